@@ -22,7 +22,7 @@ impl Kernel {
         }
     }
 
-    /// Returns the suffix of the kernel's files in a slot's folder.
+    /// Returns the suffix of this kernel's file names in the boot folder of a system slot (`a/` or `b/`).
     pub fn suffix(self) -> &'static str {
         match self {
             Self::Main => "",
@@ -113,7 +113,8 @@ impl Arch {
         }
     }
 
-    /// Returns the architecture of a kernel on a card without slots, from the name of Debian's file.
+    /// Returns the architecture for a Debian kernel's file name. Such files are found on cards that have no A/B system
+    /// slots.
     pub fn from_kernel_name(name: &str) -> Option<Self> {
         let name = name.strip_prefix("vmlinuz-")?;
         Self::value_variants()

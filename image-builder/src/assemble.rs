@@ -25,8 +25,8 @@ const FOLDER_MODE: u32 = 0o755;
 /// The estimated overhead per file, in bytes, for an inode and half an unused block.
 const FILE_OVERHEAD: u64 = 256 + 2048;
 
-/// The estimated size of a folder, in bytes. Its reported size is not used, because that depends on the host's file
-/// system.
+/// The estimated size of a folder, in bytes. A folder's reported size is not used, because it depends on the host's
+/// file system.
 const FOLDER_OVERHEAD: u64 = 4096;
 
 /// The advice added to errors about a broken base system.
@@ -37,7 +37,7 @@ pub const REBUILD_HINT: &str = "if this is a cached Debian system, rebuild it wi
 pub struct Options {
     /// The architecture.
     pub arch: Arch,
-    /// The size of each system slot, in MiB.
+    /// The size of each of the two system partitions (slots), in MiB.
     pub slot_mib: u32,
     /// Whether to favour compression speed over size.
     pub quick: bool,
@@ -52,10 +52,11 @@ pub struct Contents {
     pub os_release: String,
 }
 
-/// Builds the image `out` from the tar files `layers` and `overlay`, working in the empty folder `work`.
+/// Builds the image `out` by unpacking the tar files in `layers` and adding `overlay`. `work` is an empty folder for
+/// temporary files.
 ///
 /// # Errors
-/// When something does not fit or a tool fails.
+/// When the files do not fit their partition or a tool fails.
 pub fn assemble(
     layers: &[PathBuf],
     overlay: &Tree,
@@ -95,7 +96,7 @@ pub fn assemble(
         os_release: read("etc/os-release"),
     };
 
-    // Each file system is filled from its own folder.
+    // Move each partition's files into a separate folder, because each file system is created from one folder.
     let var = work.join("var");
     if root.join("var").exists() {
         fs::rename(root.join("var"), &var)?;

@@ -1,5 +1,5 @@
-//! The parts of an image that come from Debian: the system and its kernels. Each is a tar file that mmdebstrap builds,
-//! cached by the hash of its inputs, so that changing one does not rebuild the others.
+//! The layers of an image that come from Debian: the system and its kernels. Each layer is a tar file that mmdebstrap
+//! builds. Layers are cached by the hash of their inputs, so changing one does not rebuild the others.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use crate::{
     tools::{self, Tool},
 };
 
-/// The Debian release, set only here.
+/// The Debian release that images are based on. This is the only place that sets it.
 pub const SUITE: &str = "trixie";
 
 /// The timestamp of every file in an image. It must not predate the newest package, so that no package appears to come
@@ -27,10 +27,11 @@ pub const EPOCH: u64 = 1_764_547_200;
 /// The year, month and day of [`EPOCH`].
 pub const EPOCH_DATE: [u16; 3] = [2025, 12, 1];
 
-/// Returns the time of this release: `SOURCE_DATE_EPOCH`, which the build scripts set to the last commit's, or else [`EPOCH`].
+/// Returns this release's date from `SOURCE_DATE_EPOCH`, or [`EPOCH`] if that variable is unset. The build scripts set
+/// the variable to the time of the last commit.
 ///
 /// # Errors
-/// When that variable is not a number.
+/// When the variable is not a number.
 pub fn release_date() -> Result<api::Timestamp> {
     let seconds = std::env::var("SOURCE_DATE_EPOCH").map_or(Ok(EPOCH), |text| text.parse());
     let seconds = seconds.context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")?;
@@ -40,12 +41,12 @@ pub fn release_date() -> Result<api::Timestamp> {
 const MIRROR: &str = "http://deb.debian.org/debian";
 const SECURITY: &str = "http://deb.debian.org/debian-security";
 
-/// The release that provides the Pi's firmware. The version in [`SUITE`] is older than the newest Pi 4 boards.
+/// The Debian release that provides the Pi's firmware. The firmware in [`SUITE`] predates the newest Pi 4 boards.
 const FIRMWARE_SUITE: &str = "forky";
 
-/// The packages besides the essential ones. Recommended packages are not installed.
+/// The packages to install in addition to Debian's essential ones. Recommended packages are not installed.
 const PACKAGES: &[&str] = &[
-    // the system
+    // Base system.
     "systemd-sysv",
     "systemd-timesyncd",
     "systemd-resolved",
@@ -56,9 +57,9 @@ const PACKAGES: &[&str] = &[
     "login",
     "procps",
     "tzdata",
-    // the initramfs
+    // For the initramfs.
     "busybox-static",
-    // network
+    // Networking.
     "firmware-brcm80211",
     "wireless-regdb",
     "wpasupplicant",
@@ -67,30 +68,32 @@ const PACKAGES: &[&str] = &[
     "iputils-ping",
     "ca-certificates",
     "openssh-server",
-    // functions
+    // For running functions in containers.
     "docker.io",
     "docker-cli",
     "crun",
     "iptables",
-    // With this package, Debian compiles the whole standard library, which a read-only card could not do later.
+    // Installing this package precompiles Python's whole standard library. That cannot happen later, because the system
+    // partition is read-only.
     "python3",
-    // downloads the packages in a function's requirements.txt
+    // For downloading the packages in a function's requirements.txt.
     "python3-pip",
-    // the store's broker, which must work offline
+    // The MQTT broker for the app store's Mosquitto app, which must work offline.
     "mosquitto",
-    // the card, and USB disks for volumes
+    // File system tools for the SD card, and for USB disks that hold volumes.
     "e2fsprogs",
     "dosfstools",
 ];
 
-/// The packages of the Python kit, one per line. `scripts/test-needs` installs the same ones for the tests.
+/// The Debian packages of the Python kit (the preinstalled libraries), one per line. `scripts/test-needs` installs the
+/// same packages for the tests.
 const KIT_PACKAGES: &str = include_str!("base/kit-packages.txt");
 
 /// Options for dpkg. Most exclude files that no Pi reads.
 const DPKG_RULES: &[&str] = &[
-    // Keep the configuration files that exist before their package, because nobody can answer dpkg's questions.
+    // If a package's configuration file already exists, keep it without asking, because the build is not interactive.
     "force-confold",
-    // An interrupted build starts again from the beginning.
+    // Skipping disk syncs is safe, because an interrupted build starts again from the beginning.
     "force-unsafe-io",
     "path-exclude=/usr/share/man/*",
     "path-exclude=/usr/share/locale/*",
@@ -104,7 +107,7 @@ const DPKG_RULES: &[&str] = &[
     "path-include=/usr/lib/firmware/brcm/brcmfmac434*",
     "path-exclude=/usr/lib/firmware/cypress/*",
     "path-include=/usr/lib/firmware/cypress/cyfmac434*",
-    // Firmware for cameras and debuggers, which needs more than 16 MB of graphics memory.
+    // The camera and debug variants of the firmware. They need more than the configured 16 MB of graphics memory.
     "path-exclude=/usr/lib/raspi-firmware/*_x.*",
     "path-exclude=/usr/lib/raspi-firmware/*4x.*",
     "path-exclude=/usr/lib/raspi-firmware/*db.*",
@@ -112,11 +115,11 @@ const DPKG_RULES: &[&str] = &[
     "path-exclude=/usr/bin/containerd-shim",
     "path-exclude=/usr/bin/containerd-shim-runc-v1",
     "path-exclude=/usr/bin/containerd-stress",
-    // Headers and static libraries for compiling against numpy. Python files cannot be excluded here, because compiling
-    // a package stops at its first missing file; prune-kit.sh removes them.
+    // Headers and static libraries for compiling against numpy. Unneeded Python files cannot be excluded here, because
+    // byte-compiling a package stops at the first missing file. prune-kit.sh removes those files afterwards.
     "path-exclude=/usr/lib/*/python3-numpy/*.h",
     "path-exclude=/usr/lib/*/python3-numpy/*.a",
-    // gpiozero depends on RPi.GPIO, whose rules would hand the pins to the group dialout.
+    // gpiozero depends on RPi.GPIO, whose udev rules would give the `dialout` group access to the GPIO pins.
     "path-exclude=*/udev/rules.d/*rpi.gpio*",
 ];
 
@@ -145,7 +148,7 @@ impl Layer {
             .collect()
     }
 
-    /// Returns the programs that are needed to build it.
+    /// Returns the programs that are needed to build this layer.
     pub fn tools(&self) -> Vec<Tool> {
         vec![
             ("mmdebstrap", "mmdebstrap"),
@@ -196,8 +199,8 @@ impl Layer {
                     suite = format!("/{SUITE}-backports");
                     sources.push(format!("deb {MIRROR} {SUITE}-backports main"));
                 }
-                // The hook writes the layer. tiny-initramfs is the smallest package that satisfies the kernel's
-                // dependencies.
+                // A hook script writes the layer's tar file, so mmdebstrap itself outputs nothing. tiny-initramfs is
+                // the smallest package that satisfies the kernel's dependencies.
                 arguments.extend([
                     "--variant=extract".to_owned(),
                     "--format=null".to_owned(),
@@ -218,7 +221,8 @@ impl Layer {
 
     /// Returns the environment of mmdebstrap and its hooks.
     fn environment(&self, out: &str) -> Vec<(&'static str, String)> {
-        // This also makes Python's compiled library independent of modification times, which the image replaces.
+        // `SOURCE_DATE_EPOCH` also makes Python's bytecode files independent of source modification times. That matters
+        // because the image resets those times.
         let mut environment = vec![("SOURCE_DATE_EPOCH", EPOCH.to_string())];
         if self.arch == Arch::Arm64 {
             // QEMU's default processor has pointer authentication, which makes Debian's programs several times slower.
@@ -234,8 +238,8 @@ impl Layer {
         environment
     }
 
-    /// Returns the layer's file in `cache`. Its name depends on all inputs except the versions of Debian's packages;
-    /// `--fresh` fetches newer ones.
+    /// Returns the layer's path in `cache`. The file name depends on all inputs except the versions of Debian's
+    /// packages, so `--fresh` is needed to get newer packages.
     pub fn file(&self, cache: &Path) -> PathBuf {
         let mut hash = digest::Context::new(&SHA256);
         let values = self.environment("").into_iter().map(|(_, value)| value);
@@ -264,10 +268,10 @@ impl Layer {
     /// Builds the layer in the cache, and passes mmdebstrap's progress to `report`.
     ///
     /// # Errors
-    /// When another program is building it, or mmdebstrap fails.
+    /// When another process is building the same layer, or mmdebstrap fails.
     pub fn build(&self, cache: &Path, mut report: impl FnMut(&str)) -> Result<()> {
         fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
-        // The path is absolute because the kernel's hook changes its directory.
+        // The path must be absolute, because the kernel layer's hook script changes the working directory.
         let file = self.file(&cache.canonicalize()?);
         // The file has a temporary name until it is complete.
         let part = partial::file(&file)?;
@@ -278,7 +282,7 @@ impl Layer {
             .args(self.arguments(&out))
             .envs(self.environment(&out));
         tools::follow(&mut command, |line| {
-            // mmdebstrap prints each hook's source after the colon.
+            // Cut the line at "in shell:", because mmdebstrap prints the hook's whole script after that.
             if let Some(step) = line
                 .strip_prefix("I: ")
                 .and_then(|step| step.split(" in shell:").next())
@@ -299,8 +303,8 @@ impl Layer {
     }
 }
 
-/// Returns the option that snapshot mirrors need, if this computer's own apt is configured with it. mmdebstrap does not
-/// read that configuration.
+/// Returns this computer's apt setting for `Acquire::Check-Valid-Until`, if any, as an mmdebstrap option. Snapshot
+/// mirrors need that setting, and mmdebstrap does not read the host's apt configuration.
 fn mirror_options() -> Option<String> {
     let mut query = tools::command("apt-config");
     let setting = tools::run(query.args(["dump", "Acquire::Check-Valid-Until"])).ok()?;
@@ -314,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_epoch_and_its_date_agree() {
+    fn epoch_timestamp_matches_epoch_date() {
         let epoch = api::Timestamp::from_millis(EPOCH * 1000);
         let [year, month, day] = EPOCH_DATE;
         assert_eq!(
@@ -324,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn layers_with_different_inputs_have_different_files() {
+    fn layers_with_different_inputs_have_different_cache_files() {
         let images = [(Arch::Arm64, true), (Arch::Arm64, false), (Arch::Armhf, true)];
         let layers = images
             .into_iter()
@@ -334,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn every_layer_has_security_updates_unless_they_are_turned_off() {
+    fn layers_include_security_updates_unless_updates_are_disabled() {
         for updates in [true, false] {
             for layer in Layer::all(Arch::Arm64, updates) {
                 let has_security = layer.arguments("").iter().any(|source| source.contains(SECURITY));

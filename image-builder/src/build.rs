@@ -48,9 +48,9 @@ pub struct BuildOptions {
     pub updates: bool,
     /// The URL where the image will be published. If `None`, the Imager manifest uses the local path.
     pub url: Option<String>,
-    /// The size of each system slot, in MiB.
+    /// The size of each of the two system partitions (slots), in MiB.
     pub slot_mib: u32,
-    /// Whether to compress the system quickly rather than well.
+    /// Whether to favour compression speed over image size.
     pub quick: bool,
 }
 
@@ -80,8 +80,9 @@ pub fn build(config: &BuildOptions) -> Result<()> {
     if let Some(layer) = missing.first() {
         layer.check_runnable()?;
     }
-    // Outputs are staged in a folder beside the image and moved into place at the end, so a failed build leaves no
-    // files and keeps those of the previous build. This also cleans up after an interrupted build.
+    // Outputs are staged in a folder beside the image and moved into place at the end. A failed build therefore leaves
+    // no new files, and keeps the previous build's files. Creating the staging folder also cleans up after an
+    // interrupted build.
     let staging = OutputStaging::new(&config.out)?;
     let mut steps = Steps::new(if staging.compressed { 5 } else { 4 });
 
@@ -143,7 +144,8 @@ pub fn build(config: &BuildOptions) -> Result<()> {
         let mut reported = 0;
         let packed = staging.folder.path().join(file_name(&config.out));
         tools::pack(&image, &packed, |percent| {
-            // Never report 100%, because reading finishes before writing does.
+            // Never report 100%, because progress is measured by input read, and the output is still being written
+            // after that.
             if (reported + 10..100).contains(&percent) {
                 reported = percent / 10 * 10;
                 steps.report(&format!("{label}: {reported} %"), reported);
@@ -153,7 +155,8 @@ pub fn build(config: &BuildOptions) -> Result<()> {
         let sum = packed.with_file_name(file_name(&config.out) + ".sha256");
         write(&sum, &sum_line(&info.download.1, &file_name(&config.out)))?;
     }
-    // Imager opens both. The first suffix is its own, and `.json` is for servers that only serve known file types.
+    // Write the manifest under two suffixes, both of which Raspberry Pi Imager opens. The first is Imager's own, and
+    // `.json` is for web servers that serve only known file types.
     let manifest = release::manifest(&info);
     for suffix in [output_staging::MANIFEST, ".json"] {
         staging.write(suffix, &pretty(&manifest)?)?;

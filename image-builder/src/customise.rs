@@ -36,7 +36,7 @@ use crate::{
 };
 use place::WriteTarget;
 
-/// The file on the first partition that replaces the system's key for updates.
+/// The boot partition file that overrides the system's built-in public key for verifying updates.
 const UPDATE_KEY: &str = "update.pub";
 
 /// The time zones of this computer.
@@ -108,9 +108,10 @@ impl Customised {
 
 /// Applies `changes` to the image's settings, and writes the printable card beside the image.
 ///
-/// A copy is created atomically. In place, the new settings are first written beside the old ones, which stay unchanged
-/// if there is no room for both. FAT cannot replace a file atomically, so after a failure between the removal and the
-/// rename, the new settings are read from `bramble.toml.new`.
+/// If the output is a separate file, it is created atomically. If the image is changed in place, the new settings file
+/// is first written beside the old one, which stays unchanged if there is no room for both. FAT cannot replace a file
+/// atomically, so the old file is removed before the new one is renamed. After a failure between those steps, the
+/// settings are read from `bramble.toml.new`.
 ///
 /// # Errors
 /// If the changes or the image are invalid, or the card is mounted, nothing is written. If the disk or the boot
@@ -233,8 +234,8 @@ fn read(path: &Path, suggest_discard: bool) -> Result<(Settings, bool)> {
     })
 }
 
-/// Replaces the names of certificate files on the image at `path` with their content, so that the settings are complete
-/// on another image.
+/// Replaces each certificate file name in `settings` with that file's contents, read from the image at `path`. The
+/// settings then also work on an image that lacks those files.
 fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
     let image = Image::open(path, false)?;
     let files = crate::inspect::settings(&image.fat()?).files;
@@ -256,7 +257,7 @@ fn write_settings(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<
     let opened = Image::open(path, true)?;
     let fat = opened.fat()?;
     let error_context = "cannot write the settings to the first partition";
-    // Finish any interrupted write first, or the next write would remove the only remaining copy.
+    // Finish any interrupted write first, or the next write would remove the only remaining copy of the settings.
     fat.finish_interrupted_write(api::settings::file::FILE_NAME)
         .context(error_context)?;
     let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::file::FILE_NAME).is_err();
@@ -268,8 +269,8 @@ fn write_settings(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<
         .context(error_context)?;
     fat.write(api::settings::file::FILE_NAME, text.as_bytes())
         .context(error_context)?;
-    // The misnamed file's settings have been carried over or deliberately discarded. If a correctly named file already
-    // existed, the misnamed one belongs to the user and is kept.
+    // Remove the misnamed settings file, because its settings have been carried over or deliberately discarded. If a
+    // correctly named file also existed, the misnamed file is the user's own and is kept.
     if is_misnamed {
         fat.remove(apply::MISNAMED).context(error_context)?;
     }

@@ -31,8 +31,8 @@ pub fn make(image: &Path, part: Partition, folder: &Path, label: &str, number: u
     // Set the inode ratio explicitly, because it stays the same when the file system grows. The default for small file
     // systems gives four times as many inodes, which would take 3 GB of a 64 GB card.
     .args(["-i", "16384"])
-    // The journal does not grow with the file system. With the default for a small one, unpacking an image would force
-    // constant checkpoints, which delay Raft's writes.
+    // Set the journal size explicitly, because the journal does not grow with the file system. With the small default
+    // journal, unpacking a container image would force constant checkpoints, which delay Raft's writes.
     .args(["-J", &format!("size={JOURNAL_MIB}")])
     .args(["-O", "^orphan_file,^metadata_csum_seed"])
     .args([
@@ -50,7 +50,8 @@ pub fn make(image: &Path, part: Partition, folder: &Path, label: &str, number: u
     .env("SOURCE_DATE_EPOCH", EPOCH.to_string());
     tools::run(&mut make)?;
 
-    // Older mke2fs copies the creation time of each file, which cannot be set. So every inode is given the same time.
+    // Give every inode the same timestamps, to keep the image reproducible. Older versions of mke2fs copy each source
+    // file's creation time, which cannot be set beforehand.
     let mut script = String::new();
     for inode in used_inodes(&tools::run(tools::command("dumpe2fs").arg(&device))?) {
         for time in ["atime", "ctime", "mtime", "crtime"] {
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn needs_recovery_is_read_only_from_the_features_line() {
+    fn recovery_flag_is_ignored_outside_the_features_line() {
         assert!(needs_recovery(
             "Last mounted on: /var\nFilesystem features:      has_journal needs_recovery extent\n"
         ));

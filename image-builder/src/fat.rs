@@ -59,11 +59,11 @@ impl<'a> Fat<'a> {
         Ok(fat)
     }
 
-    /// Writes a file into the root folder, replacing an existing one. It is written under another name first,
-    /// `NAME.new`, so that the existing one stays unchanged when this fails.
+    /// Writes a file into the root folder, replacing any existing file. The content goes to `NAME.new` first, so that a
+    /// failed write leaves the existing file unchanged.
     ///
     /// # Errors
-    /// When there is no room for both, or the file system is damaged.
+    /// When there is no room for both files, or the file system is damaged.
     pub fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
         // The temporary name is longer than the final one, so the rename has room even in a full folder.
         let new = format!("{name}.new");
@@ -258,8 +258,8 @@ impl Tables<'_> {
         Ok(found)
     }
 
-    /// Checks that no other file uses the chain that starts at `first`, because changing or freeing it would destroy
-    /// that file.
+    /// Checks that no other file uses the cluster chain that starts at `first`, because changing or freeing the chain
+    /// would destroy that file.
     fn check_unshared(&mut self, first: u32, name: &str) -> io::Result<()> {
         let chain = BTreeSet::from_iter(self.table.chain(first)?);
         let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first_cluster);

@@ -5,13 +5,13 @@ use std::{
     io::{self, Read, Seek, SeekFrom, Write},
 };
 
-/// Blocks that equal this are skipped.
+/// A block of zeros. Input blocks that match it are not written, which leaves holes in the file.
 static ZEROS: [u8; 1 << 16] = [0; _];
 
-/// Copies all of `from` to an empty file.
+/// Copies all of `from` to the empty file `to`.
 ///
 /// # Errors
-/// When it cannot be read or written.
+/// When reading or writing fails.
 pub fn copy(from: &mut impl Read, to: &mut File) -> io::Result<()> {
     let mut block = Vec::new();
     let mut length = 0;

@@ -66,7 +66,7 @@ pub fn inspect(path: &Path) -> Result<String> {
         format!("{name:<14}{value}\n")
     };
     let secret = |is_set: bool| Some(if is_set { "set" } else { "none" });
-    // Images built by other tools have no stamp.
+    // Images built by other tools have no stamp (the build metadata file).
     let stamp = stamp(&fat);
     if let Some(stamp) = &stamp {
         text += &row("version", Some(&stamp.version));
@@ -159,12 +159,12 @@ fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
-/// Returns the image's stamp, if it has one.
+/// Returns the image's build metadata, if it has any.
 fn stamp(fat: &Fat<'_>) -> Option<Stamp> {
     Stamp::read(&String::from_utf8_lossy(&fat.read(stamp::NAME).ok()?))
 }
 
-/// Returns the image's architecture, unless it is a foreign image.
+/// Returns the image's architecture, or `None` if another tool built the image.
 fn arch(fat: &Fat<'_>) -> Option<Arch> {
     let by_kernel = || {
         fat.files()

@@ -14,7 +14,7 @@ pub const MIB: u64 = 1024 * 1024;
 pub const START: u64 = 4 * MIB;
 /// The size of the boot partition.
 pub const FAT_BYTES: u64 = 256 * MIB;
-/// The default size of a system slot, in MiB. It leaves 2 GB free on a 4 GB card.
+/// The default size of each system partition (slot), in MiB. This size leaves 2 GB free on a 4 GB card.
 pub const SLOT_MIB: u32 = 640;
 /// The disk id of every image. Its partitions' ids end in -01 to -04.
 pub const LABEL_ID: u32 = 0x5049_434c;
@@ -37,7 +37,8 @@ impl Partition {
     }
 }
 
-/// Returns the partitions for system slots and a `/var` of these sizes in bytes.
+/// Plans a card's four partitions. `slot` is the size of each system partition and `var` is the size of `/var`, both in
+/// bytes.
 pub fn plan(slot: u64, var: u64) -> [Partition; 4] {
     let mut next = START;
     [(0x0c, FAT_BYTES), (0x83, slot), (0x83, slot), (0x83, var)].map(|(kind, length)| {

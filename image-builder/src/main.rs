@@ -201,7 +201,7 @@ fn run(command: Command) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the result. The reader may close the pipe early.
+/// Prints `text` to standard output. A broken pipe is not an error, because the reader may exit early.
 fn show(text: &str) -> Result<()> {
     match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

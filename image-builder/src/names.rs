@@ -1,4 +1,4 @@
-//! Detects a file's type from its name and its first bytes. Pure.
+//! Detects a file's type from its name and its first bytes, without I/O.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ struct Compression {
     unpack: &'static str,
 }
 
-/// All compression formats that a name may indicate.
+/// The compression formats that are recognised by their file extension.
 const COMPRESSIONS: &[Compression] = &[
     compression(
         "xz",
@@ -42,8 +42,8 @@ const fn compression(
     }
 }
 
-/// Returns the command, without the file name, that unpacks a file starting with `bytes`, or `None` if it is not
-/// compressed.
+/// Detects a file's compression from its first `bytes`, and returns the command that unpacks it, without the file name.
+/// Returns `None` if the file is not compressed.
 pub(crate) fn unpack_command(bytes: &[u8]) -> Option<&'static str> {
     let mut formats = COMPRESSIONS.iter();
     let has_magic = |format: &&Compression| format.magic.is_some_and(|magic| bytes.starts_with(magic));

@@ -23,7 +23,7 @@ pub const UPDATE_KEY: &str = "usr/lib/bramble/update.pub";
 /// The example settings on every card.
 const SETTINGS: &str = include_str!("../../docs/reference/bramble.toml");
 
-/// The example `[card]` settings, which follow the node's.
+/// The example `[card]` settings, which come after the node's settings in the file.
 const CARD_SETTINGS: &str = include_str!("../../docs/reference/card.toml");
 
 /// The file systems besides the root. The initramfs creates the links in `/dev/bramble`.
@@ -57,7 +57,7 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     for (path, target) in appliance::files::LINKS {
         tree.link(*path, *target);
     }
-    // The node looks for the built-in functions beside itself.
+    // The node looks for the built-in functions next to its own executable.
     tree.file("usr/lib/bramble/bramble", 0o755, programs.bramble.clone());
     tree.link("usr/bin/bramble", "../lib/bramble/bramble");
     tree.file("usr/bin/bramble-firstboot", 0o755, programs.firstboot.clone());
@@ -78,7 +78,7 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
 
     tree.file("etc/fstab", 0o644, FSTAB);
     tree.file("usr/lib/modules-load.d/tryboot.conf", 0o644, "tryboot\n");
-    // No device makes udev load this module.
+    // Load `i2c-dev` explicitly, because no device triggers udev to load it.
     tree.file("usr/lib/modules-load.d/i2c.conf", 0o644, "i2c-dev\n");
     tree.file("etc/hostname", 0o644, "bramble\n");
     // Left empty, so that each card generates its own id at first boot.
@@ -88,7 +88,7 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
         0o644,
         format!("{version} {}\n", arch.name()),
     );
-    // Mark the caches as up to date, or every boot would rebuild them.
+    // Tell systemd that the system's caches are up to date, or it would rebuild them at every boot.
     tree.file("etc/.updated", 0o644, "");
     tree.file("var/.updated", 0o644, "");
     tree.dir("boot/firmware", 0o755);

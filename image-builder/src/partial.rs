@@ -54,7 +54,7 @@ pub(crate) fn file(path: &Path) -> Result<NamedTempFile> {
 #[derive(Debug)]
 pub(crate) struct Folder {
     path: PathBuf,
-    /// Dropped after the folder is removed.
+    /// The folder's file lock. It is released only after the folder has been removed.
     _lock: File,
 }
 
@@ -86,7 +86,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // If it cannot be removed now, the next build removes it.
+        // If the folder cannot be removed now, the next build removes it.
         _ = fs::remove_dir_all(&self.path);
     }
 }
@@ -111,7 +111,8 @@ fn hidden_path(path: &Path, suffix: &str) -> PathBuf {
     names::folder(path).join(format!(".{}.{suffix}", names::file_name(path)))
 }
 
-/// Creates and locks `temp_path`, the temporary file or folder for `path`. Removes an unlocked leftover first.
+/// Creates and locks `temp_path`, the temporary file or folder for `path`. First removes anything that an earlier run
+/// left there, unless another process has it locked.
 fn create_locked(
     path: &Path,
     temp_path: &Path,
@@ -155,8 +156,8 @@ fn lock(path: &Path, file: &File) -> Result<()> {
     Ok(())
 }
 
-/// Locks `file`, and returns whether it is still at `temp_path`. Another process may have removed it before it was
-/// locked.
+/// Locks `file`, and returns whether `temp_path` still refers to it. Another process may have removed the file before
+/// the lock was taken.
 fn lock_and_verify(path: &Path, temp_path: &Path, file: &File) -> Result<bool> {
     lock(path, file)?;
     let opened = file.metadata()?;

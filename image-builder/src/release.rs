@@ -139,7 +139,8 @@ pub fn manifest(info: &ImageInfo) -> Value {
             "image_download_sha256": info.download.1,
             "release_date": info.date.to_rfc3339().split('T').next(),
             "devices": tags,
-            // The first boot reads user-data and network-config, although cloud-init is not installed.
+            // Bramble does not include cloud-init, but reads cloud-init's user-data and network-config files at first
+            // boot.
             "init_format": "cloudinit",
             "architecture": architecture,
         }],
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_arm64_image_is_offered_for_the_pi_5() {
+    fn arm64_image_is_offered_for_the_pi_5() {
         let manifest = manifest(&image_info(Arch::Arm64));
         let device = &manifest["imager"]["devices"][0];
         assert_eq!(device["name"], "Raspberry Pi 5");

@@ -1,4 +1,4 @@
-//! The compressed, read-only file system in a system slot.
+//! Creates and reads SquashFS, the compressed, read-only file system of the system partitions.
 
 use std::{
     fs::{self, File},
@@ -71,7 +71,7 @@ pub fn sum(image: &File, part: Partition) -> Result<String> {
 /// Returns the absolute paths of all files and folders in `part`.
 ///
 /// # Errors
-/// When it is damaged.
+/// When the file system is damaged.
 pub fn paths(image: &Path, part: Partition) -> Result<Vec<String>> {
     let mut list = tools::command("unsquashfs");
     list.args(["-ls", "-dest", "root", "-offset", &part.start.to_string()]);

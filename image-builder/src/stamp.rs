@@ -14,11 +14,12 @@ pub const NAME: &str = "bramble-image.txt";
 pub struct Stamp {
     /// The version of the program that built the image.
     pub version: String,
-    /// The SHA-256 of the second partition's content, until a system update replaces it.
+    /// The SHA-256 of the second partition's contents at build time. It no longer applies once a system update
+    /// overwrites that partition.
     pub system: String,
-    /// The architecture. Images of version 0.6 do not state it.
+    /// The architecture, or `None` for images from version 0.6.
     pub arch: Option<Arch>,
-    /// Whether the system has a key for verifying updates. Images of version 0.6 do not state it.
+    /// Whether the system has a key for verifying updates, or `None` for images from version 0.6.
     pub has_update_key: Option<bool>,
 }
 

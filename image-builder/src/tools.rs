@@ -78,7 +78,7 @@ pub fn command(name: &str) -> Command {
 /// Runs `command` and returns its standard output.
 ///
 /// # Errors
-/// If it cannot be started or fails. The error includes its last lines of output.
+/// If the command cannot be started or fails. The error includes the command's last lines of output.
 pub fn run(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output(command)?).into_owned())
 }
@@ -86,7 +86,7 @@ pub fn run(command: &mut Command) -> Result<String> {
 /// Like [`run`], for binary output.
 ///
 /// # Errors
-/// When it cannot be started or fails.
+/// When the command cannot be started or fails.
 pub fn output(command: &mut Command) -> Result<Vec<u8>> {
     let name = command.get_program().to_string_lossy().into_owned();
     let result = command.output().with_context(|| format!("cannot start {name}"))?;
@@ -112,7 +112,7 @@ pub fn gzip(file: &Path) -> Result<()> {
 /// Runs `command` and passes each line of its standard error to `on_line`.
 ///
 /// # Errors
-/// If it cannot be started or fails. The error includes its last lines of output.
+/// If the command cannot be started or fails. The error includes the command's last lines of output.
 pub fn follow(command: &mut Command, mut on_line: impl FnMut(&str)) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     let mut child = command
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn stderr_is_streamed_and_its_tail_is_included_in_the_error() {
+    fn error_includes_the_last_lines_of_streamed_stderr() {
         let mut lines = Vec::new();
         let script = "for n in 1 2 3 4 5 6 7 8 9; do echo $n >&2; done; echo aside; exit 3";
         let error = follow(command("sh").args(["-c", script]), |line| {

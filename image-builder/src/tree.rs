@@ -13,7 +13,7 @@ pub enum Entry {
     Dir(u32),
 }
 
-/// Entries by path from the root, without a leading slash. All belong to root.
+/// File system entries, keyed by their path without a leading slash. All are owned by the root user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tree(pub BTreeMap<String, Entry>);
 

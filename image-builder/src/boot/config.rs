@@ -1,4 +1,4 @@
-//! The firmware's configuration and the kernel's command line. Pure.
+//! Generates the firmware's configuration and the kernel's command line, without I/O.
 
 use super::pi_2_b;
 use crate::{
@@ -36,7 +36,8 @@ pub(super) fn config(arch: Arch, kernels: &[Kernel]) -> String {
     config
 }
 
-/// Returns the command line of `kernel` in slot a. ssh accepts only the keys in the card's settings.
+/// Returns the command line for booting `kernel` from system slot `a`. With these options, SSH accepts only the keys in
+/// the card's settings.
 pub(super) fn command_line(arch: Arch, kernel: Kernel, version: &str) -> String {
     let console = match kernel {
         Kernel::Main => arch.console(),

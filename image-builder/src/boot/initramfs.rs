@@ -1,5 +1,6 @@
-//! Builds the initramfs: BusyBox, one script, and the drivers between a board and its system partition. It needs no
-//! emulation to build and no udev to run, so both are quicker than with Debian's initramfs-tools.
+//! Builds the initramfs from BusyBox, one script, and the drivers that a board needs to mount its system partition.
+//! This initramfs needs no emulation to build and no udev to run, so it builds and boots faster than one from Debian's
+//! initramfs-tools.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -14,15 +15,16 @@ const DRIVERS: &[&str] = &[
     // The SD card, and the regulators that power it.
     "fixed gpio_regulator mmc_block",
     "xhci_pci usb_storage uas sd_mod nvme",
-    // Emulators.
+    // Virtual disks in emulators.
     "virtio_mmio virtio_blk",
 ];
 
-/// The card and USB controllers up to the Pi 4. `onboard_usb_dev` takes over the hubs of a Pi 3 B+, which would disconnect a
-/// USB disk if it were loaded after `dwc2`.
+/// The SD card and USB drivers for boards up to the Pi 4. `onboard_usb_dev` must be loaded before `dwc2`, because it
+/// takes over the USB hubs of a Pi 3 B+, and doing that later would disconnect a USB disk.
 const OLDER_BOARDS: &str = "bcm2835 sdhci_iproc phy_generic onboard_usb_dev dwc2 reset_raspberrypi";
 
-/// The Pi 5's card controller and its pins, then its PCIe interrupts and the RP1 chip with the USB ports.
+/// The Pi 5's drivers for the SD card controller and its pins, for PCIe interrupts, and for the RP1 chip that provides
+/// the USB ports.
 const PI_5: &str = "pinctrl_brcmstb_bcm2712 gpio_brcmstb sdhci_brcmstb \
                     irq_bcm2712_mip rp1_pci clk_rp1 pinctrl_rp1 dwc3 xhci_plat_hcd";
 
@@ -37,7 +39,7 @@ pub(super) fn write(kernel: Kernel, busybox: &Path, modules: &Path, out: &Path) 
     archive.add("init", 0o100_755, include_bytes!("init.sh"));
     archive.add("bin/busybox", 0o100_755, &read(busybox)?);
 
-    // The older boards' drivers also let the Pi 5's kernel be tested on an emulated Pi 3.
+    // Always include the older boards' drivers, so that the Pi 5's kernel can be tested on an emulated Pi 3.
     let mut groups = [DRIVERS, &[OLDER_BOARDS]].concat();
     groups.extend((kernel == Kernel::Pi5).then_some(PI_5));
     let drivers: Vec<&str> = groups.iter().flat_map(|group| group.split(' ')).collect();
@@ -48,7 +50,7 @@ pub(super) fn write(kernel: Kernel, busybox: &Path, modules: &Path, out: &Path) 
         let mut unpack = tools::command("xz");
         unpack.args(["--decompress", "--force", "--stdout"]);
         let module = tools::output(unpack.arg(modules.join(path)))?;
-        // The script loads them in alphabetical order.
+        // Number the modules, because the init script loads them in alphabetical order.
         archive.add(
             &format!("modules/{number:02}-{}.ko", name(path)),
             0o100_644,
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_driver_that_the_kernel_lacks_fails_the_build() {
+    fn build_fails_if_the_kernel_lacks_a_driver() {
         let error = load_order(&["rp1_pci"], MODULES, "").unwrap_err().to_string();
         assert!(error.contains("no driver named rp1_pci"), "{error}");
     }

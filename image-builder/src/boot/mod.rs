@@ -19,7 +19,7 @@ use crate::{
     tools,
 };
 
-/// The folder of the slot that a new card starts from.
+/// The boot folder of the A/B system slot that a new card boots from.
 pub const FIRST_SLOT: &str = "a";
 
 /// The Pi 5's device tree.
@@ -28,8 +28,8 @@ pub const PI_5_TREE: &str = "bcm2712-rpi-5-b.dtb";
 /// The folder in which the kernel layers leave their files.
 const KERNELS: &str = "usr/lib/kernels";
 
-/// Moves the kernels from the system in `root` to `boot`, the folder with the firmware, and adds everything else that
-/// they need. Returns the kernels' packages in the format of dpkg's status file.
+/// Moves the kernels from the system in `root` to the firmware folder `boot`, and adds the other files needed to boot
+/// them. Returns the kernels' packages in the format of dpkg's status file.
 ///
 /// # Errors
 /// When a file or a driver is missing, or a tool fails.
@@ -60,7 +60,8 @@ pub fn fill(arch: Arch, version: &str, root: &Path, boot: &Path) -> Result<Strin
         match kernel {
             Kernel::Main => add_main_trees(arch, &source, &slot)?,
             Kernel::Pi5 => {
-                // Uncompressed, two copies would leave little room on the partition.
+                // Compress this kernel, because an uncompressed copy for each system slot would nearly fill the boot
+                // partition.
                 tools::gzip(&image)?;
                 add_pi_5_trees(&source, &slot)?;
             }
@@ -76,7 +77,8 @@ pub fn fill(arch: Arch, version: &str, root: &Path, boot: &Path) -> Result<Strin
     Ok(packages)
 }
 
-/// Moves the firmware package's overlays into the slot, because they belong to a kernel's device trees.
+/// Moves the firmware package's device tree overlays into the system slot's folder, because overlays must match the
+/// kernel's device trees.
 fn add_overlays(boot: &Path, slot: &Path) -> Result<()> {
     let overlays = slot.join("overlays");
     fs::create_dir_all(boot.join("overlays"))?;
@@ -109,7 +111,8 @@ fn add_main_trees(arch: Arch, source: &Path, slot: &Path) -> Result<()> {
     if arch == Arch::Arm64 {
         tools::run(tools::command("sh").args(["-c", pi_2_b::SCRIPT, "sh"]).arg(slot))?;
     }
-    // The firmware ignores a slot that lacks the board's tree, and may look for it under Raspberry Pi's own name.
+    // Also copy each device tree to Raspberry Pi's own name for it. The firmware may look for that name, and ignores a
+    // system slot that lacks the board's tree.
     for name in trees_in(slot)? {
         let vendor_name = name.replace("bcm2837", "bcm2710").replace("bcm2836", "bcm2709");
         if vendor_name != name {
@@ -119,7 +122,8 @@ fn add_main_trees(arch: Arch, source: &Path, slot: &Path) -> Result<()> {
     compile(include_str!("spi.dts"), source, &slot.join("overlays/spi.dtbo"))
 }
 
-/// Returns the names of the device trees in `folder`, except for the Pi 5's, which is only a stub in the main kernel.
+/// Returns the names of the device trees in `folder`. The Pi 5's tree is left out, because the main kernel has only a
+/// stub for it.
 fn trees_in(folder: &Path) -> Result<Vec<String>> {
     let entries = fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
     let names = entries

@@ -1,6 +1,6 @@
-//! Creates the device tree for the Pi 2 B v1.2, which has a 3 B's processor on a 2 B's board. Debian's 64-bit kernel
-//! has no tree for it, so one is derived from the 3 B's by applying the differences in Debian's 32-bit tree for the 2
-//! B.
+//! Creates the device tree for the Pi 2 B v1.2, which is a Pi 2 B board with a Pi 3 B processor. Debian's 64-bit kernel
+//! has no tree for this model, so this module modifies the Pi 3 B's tree. The modifications are taken from Debian's
+//! 32-bit tree for the Pi 2 B.
 
 /// The device tree's file name on the boot partition.
 pub const NAME: &str = "bcm2837-rpi-2-b.dtb";
@@ -8,8 +8,8 @@ pub const NAME: &str = "bcm2837-rpi-2-b.dtb";
 /// The lines for `config.txt`. Without them, the firmware looks for the tree under another name.
 pub(super) const CONFIG: &str = "[pi2]\ndevice_tree=bcm2837-rpi-2-b.dtb\n[all]\n";
 
-/// A script that creates the tree in the folder `$1`. A 2 B has no Wi-Fi or Bluetooth. It also lacks the 3 B's GPIO
-/// expander, so it detects a screen on pin 46 and drives its LED on pin 47.
+/// A script that creates the device tree in the folder `$1`. A Pi 2 B has no Wi-Fi or Bluetooth. It also lacks the Pi 3
+/// B's GPIO expander, so it detects a screen on pin 46 and drives its LED on pin 47.
 pub(super) const SCRIPT: &str = r#"set -e
 tree="$1/bcm2837-rpi-2-b.dtb"
 cp "$1/bcm2837-rpi-3-b.dtb" "$tree"
@@ -34,7 +34,7 @@ mod tests {
 
     use super::*;
 
-    /// The relevant part of a 3 B's tree.
+    /// The relevant part of a Pi 3 B's device tree.
     const PI_3_B_TREE: &str = r#"/dts-v1/; / {
         model = "Raspberry Pi 3 Model B"; compatible = "raspberrypi,3-model-b", "brcm,bcm2837";
         leds { led-act { gpios = <&more 2 0>; }; led-pwr { gpios = <&pins 35 0>; }; };

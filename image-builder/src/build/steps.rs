@@ -47,7 +47,7 @@ impl Steps {
         ));
     }
 
-    /// Reports a part of a step whose progress is unknown.
+    /// Reports a substep without advancing the progress bar. Used for steps whose progress is unknown.
     pub(super) fn report_substep(&self, label: &str) {
         let bar = bar(self.current, 0, self.total);
         print_line(&format!(

@@ -24,7 +24,7 @@ pub struct Changes {
     pub bramble: Option<String>,
     /// The join key, shared by all cards. Any node that has it may join.
     pub join_key: Option<String>,
-    /// A join key from the environment, which may have been left there by accident.
+    /// A join key from an environment variable. The variable may have been left set by accident.
     pub env_join_key: Option<String>,
     /// How the first user signs in.
     pub sign_in: Option<AdminSignIn>,
@@ -202,7 +202,8 @@ impl Changes {
     }
 }
 
-/// Returns the requested network. If no password is given, reuses that of the known network with the same name.
+/// Returns the requested Wi-Fi network. If no password is given, reuses the password of the `known` network with the
+/// same name.
 fn network(
     option: &str,
     name: Option<&String>,
@@ -237,7 +238,7 @@ fn keys(file: &[u8]) -> Result<Vec<String>> {
     Ok(valid)
 }
 
-/// Returns whether `path` is a time zone file. The same folder also holds tables and lists.
+/// Returns whether `path` is a time zone file, as opposed to one of the tables and lists in the zoneinfo folder.
 fn is_zone(path: &Path) -> bool {
     let mut magic = [0; 4];
     let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut magic));

@@ -75,7 +75,7 @@ fn code(address: &str) -> Result<String> {
     ))
 }
 
-/// Where to look if the bramble had to choose another name.
+/// The printed hint for finding a bramble that had to choose another name because its own was taken.
 const NAME_TAKEN: &str = "Name taken? See bramble-status.txt";
 
 /// Returns the lines of text and the card height that they need.

@@ -111,7 +111,8 @@ impl NetworkChanges {
         Ok(())
     }
 
-    /// Returns the 802.1X settings for the requested network, keeping those of `known` that are not changed.
+    /// Returns the 802.1X settings for the requested Wi-Fi network. Settings without a command-line option keep their
+    /// value from `known`.
     pub(super) fn enterprise(&self, known: Option<&Wifi>) -> Result<EnterpriseFields> {
         let known = known.filter(|_| self.wifi_identity.as_deref() != Some(NONE));
         let known = known
@@ -130,7 +131,7 @@ impl NetworkChanges {
     }
 }
 
-/// Returns the setting's value for a certificate option. The file's content is stored in `bramble.toml`.
+/// Converts a certificate option to the value for `bramble.toml`. A file name is replaced by the file's contents.
 fn certificate(option: &str) -> Result<String> {
     if [NONE, Certificate::System.as_str()].contains(&option) {
         return Ok(option.to_owned());
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn network_options_are_stored_kept_and_removed() {
+    fn network_settings_persist_until_set_to_none() {
         let options = "--time-server a.example --time-server 10.0.0.2 --address pi-1=10.0.0.11/24 --address \
                        b8:27:eb:00:00:02=10.0.0.12/24 --gateway 10.0.0.1 --dns-server 10.0.0.2 --proxy \
                        http://anna:p@ss@proxy:3128 --proxy-exception a.example --wifi School --wifi-password x \
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_network_options_are_rejected_with_their_fix() {
+    fn invalid_network_options_are_rejected_with_a_suggested_fix() {
         for (options, fix) in [
             ("--address 10.0.0.5", "--address: \"10.0.0.5\" must be"),
             (

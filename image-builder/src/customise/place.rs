@@ -34,7 +34,8 @@ pub(super) enum WriteTarget {
 }
 
 impl WriteTarget {
-    /// Decides how to write `image` to `out`. Files are compared by identity, because a file can have several paths.
+    /// Decides how to write `image` to `out`. The two are compared by inode instead of by path, because a file can have
+    /// several paths.
     pub(super) fn resolve(image: &Path, out: &Path, force: bool) -> Result<Self> {
         let from = fs::metadata(image).with_context(|| format!("cannot open {}", image.display()))?;
         let is_card = from.file_type().is_block_device();
@@ -84,8 +85,8 @@ impl WriteTarget {
         Ok(Self::Copy { force })
     }
 
-    /// Locks the image against other writers until the result is dropped. A copy is locked through its temporary file
-    /// instead.
+    /// Locks the image against other writers until the returned file is dropped. Returns `None` when writing a copy,
+    /// because the copy's temporary file has its own lock.
     pub(super) fn lock(self, out: &Path) -> Result<Option<File>> {
         match self {
             Self::InPlace | Self::Card => partial::lock_in_place(out).map(Some),
@@ -93,12 +94,14 @@ impl WriteTarget {
         }
     }
 
-    /// Returns the path of the printable card, which is beside the image, or in the current folder for an SD card.
+    /// Returns the path for the printable card. It goes beside an image file, or in the current folder when customising
+    /// an SD card.
     pub(super) fn card_path(self, out: &Path, bramble: &str) -> PathBuf {
         match self {
             Self::Card => format!("{bramble}.svg").into(),
             _ if out.extension().is_some_and(|extension| extension == "img") => out.with_extension("svg"),
-            // Append the suffix, so that class.4a and class.4b get separate cards.
+            // Append `.svg` instead of replacing the extension, so that class.4a and class.4b get separate printable
+            // cards.
             _ => with_suffix(out, "svg"),
         }
     }
@@ -168,7 +171,7 @@ fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     }
 }
 
-/// Rejects output names that belong to a compressed image or a printable card.
+/// Rejects an output name with the extension of a compressed image or a printable card.
 fn check_output_name(out: &Path) -> Result<()> {
     if names::compression_extension(out).is_some() {
         bail!(
@@ -187,8 +190,8 @@ fn check_output_name(out: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the printable card may be written. Without `force`, it may only replace a generated card. It never
-/// replaces the image.
+/// Checks that the printable card may be written to the path `card`. Without `force`, only a previously generated card
+/// may be overwritten. The image itself is never overwritten.
 pub(super) fn check_card_path(card: &Path, image: &Path, force: bool) -> Result<()> {
     let Ok(existing) = fs::metadata(card) else {
         return Ok(());
@@ -213,14 +216,14 @@ pub(super) fn check_card_path(card: &Path, image: &Path, force: bool) -> Result<
     Ok(())
 }
 
-/// Writes the printable card to a temporary file beside its final path. The file gets the owner of the existing card,
-/// or else of the folder, because root customises SD cards on another user's behalf.
+/// Writes the printable card to a temporary file beside its final path. The file gets the same owner as the printable
+/// card that it replaces, or else as its folder, because root customises SD cards on another user's behalf.
 pub(super) fn stage_card(card: &Path, drawing: &str) -> Result<NamedTempFile> {
     let context = || format!("cannot write {}", card.display());
     let mut staged = partial::file(card)?;
     staged.write_all(drawing.as_bytes()).with_context(context)?;
     if let Ok(before) = fs::metadata(card).or_else(|_| fs::metadata(folder(card))) {
-        // Only root can do this, and only root needs to.
+        // Ignore errors, because only root can change a file's owner, and only root needs to.
         _ = fchown(staged.as_file(), Some(before.uid()), Some(before.gid()));
     }
     staged.as_file().sync_all().with_context(context)?;
@@ -237,7 +240,7 @@ pub(super) fn persist_card(staged: NamedTempFile, card: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes the new name durable. Not every file system supports this.
+/// Syncs the folder that contains `path`, so that a rename survives a power cut. Not every file system supports this.
 fn sync_folder(path: &Path) {
     let _ = File::open(folder(path)).and_then(|folder| folder.sync_all());
 }

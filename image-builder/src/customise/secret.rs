@@ -1,8 +1,8 @@
-//! Generates secrets that are read from a card and typed.
+//! Generates secrets that are easy to read from a printed card and type in.
 
 use anyhow::Result;
 
-/// Characters that are not mistaken for others when they are read from a card and typed.
+/// The characters that secrets use. Easily confused ones, such as `l` and `1`, are left out.
 const LETTERS: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789-";
 
 /// Generates a secret of `groups` groups of five characters, with about 5 bits per character.

@@ -61,8 +61,8 @@ impl Settings {
         (Self { node, card }, errors)
     }
 
-    /// Returns the text of `bramble.toml`, and the settings as parsed back from it, for example with names in lower
-    /// case.
+    /// Returns the text of `bramble.toml`, and the settings that result from parsing that text. Parsing normalises
+    /// them, for example by converting names to lower case.
     ///
     /// # Errors
     /// If the settings are invalid or too large.
@@ -142,8 +142,8 @@ impl Settings {
         }
     }
 
-    /// Returns the Wi-Fi network that users should join: the card's access point, or else the first network that it
-    /// joins.
+    /// Returns the Wi-Fi network that users should join: the Pi's own access point, or else the first network that the
+    /// Pi joins.
     pub fn network(&self) -> Option<String> {
         let wifi = self.card.access_point.as_ref().or(self.card.wifi.first())?;
         Some(String::from_utf8_lossy(&wifi.ssid).into_owned())
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn only_user_comments_are_reported_as_lost() {
+    fn comment_loss_is_reported_only_for_user_comments() {
         for (text, lost) in [
             ("# mine\nbramble = \"a\"\n", true),
             ("# of another version\n", false),

@@ -13,13 +13,13 @@ use crate::{
     release::{self, combined},
 };
 
-/// Suffixes of files that depend on the bytes of an image.
+/// The suffixes of companion files that become stale whenever the image changes.
 const DERIVED_SUFFIXES: [&str; 2] = ["sha256", "bmap"];
 
 /// Suffixes of manifests, which become stale only if they list the uncompressed image.
 const MANIFESTS: [&str; 2] = ["rpi-imager-manifest", "json"];
 
-/// Removes files that describe the image as it was before, and returns a note about them.
+/// Removes the companion files that describe the image's previous contents, and returns notes about the removals.
 pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
     let mut stale: Vec<PathBuf> = DERIVED_SUFFIXES
         .iter()

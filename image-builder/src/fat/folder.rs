@@ -1,4 +1,4 @@
-//! Decodes a folder of a FAT file system. Pure.
+//! Decodes the entries of a FAT folder, without I/O.
 
 /// A file or a folder within a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub(super) struct Entry {
 const SLOT: usize = 32;
 const IS_FOLDER: u8 = 0x10;
 const IS_LABEL: u8 = 0x08;
-/// Marks a part of a long name.
+/// The attribute value of an entry that holds part of a long file name.
 const IS_LONG_NAME: u8 = 0x0f;
 
 /// Parses a folder's entries, skipping `.` and `..`.

@@ -18,14 +18,15 @@ use crate::{
     tools,
 };
 
-/// Fills `part` of `image` with the files of `folder`. The partition must be all zeros.
+/// Fills `part` of `image` with the files in `folder`. The partition must be all zeros.
 ///
 /// # Errors
-/// When they do not fit, or a tool fails.
+/// When the files do not fit, or a tool fails.
 pub fn make(image: &Path, part: Partition, folder: &Path) -> Result<()> {
     let mut format = reproducible_command("mkfs.vfat");
     format
-        // Use small clusters, because 256 MiB has too few for FAT32 at the usual size and 512 MiB would waste space.
+        // Use small clusters. At the usual cluster size, a 256 MiB partition has too few clusters for FAT32, and a 512
+        // MiB partition would waste space.
         .args(["--invariant", "-F", "32", "-S", "512", "-s", "2", "-n", "BRAMBLE"])
         .args(["-i", &format!("{LABEL_ID:08x}")])
         .args(["-h", &(part.start / SECTOR).to_string()])
@@ -38,7 +39,7 @@ pub fn make(image: &Path, part: Partition, folder: &Path) -> Result<()> {
 
 fn fill(device: &str, folder: &Path, prefix: &str) -> Result<()> {
     let mut entries = fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
-    // Files are stored in the order in which they are written.
+    // Sort the files to keep the image reproducible, because FAT stores them in the order in which they are written.
     entries.sort_by_key(fs::DirEntry::file_name);
     let mut files: Vec<PathBuf> = Vec::new();
     let mut folders = Vec::new();

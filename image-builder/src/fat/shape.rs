@@ -10,7 +10,8 @@ use std::{io, ops::Range};
 pub(super) struct Geometry {
     /// The offset of the first allocation table.
     pub table_offset: u64,
-    /// Whether that table is the active one. Linux always reads the first; fatfs writes the one that the first sector names.
+    /// Whether the first allocation table is the active one. This matters because Linux always reads the first table,
+    /// but fatfs writes to whichever table the boot sector marks as active.
     pub is_table_active: bool,
     /// The offset of the FSInfo sector, which holds the free cluster count.
     pub fs_info_offset: u64,

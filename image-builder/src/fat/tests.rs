@@ -132,7 +132,7 @@ fn names_that_differ_only_in_case_are_rejected() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn a_root_folder_that_is_full_grows() {
+fn root_folder_grows_when_it_is_full() {
     let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     for number in 0..60 {
@@ -164,7 +164,7 @@ fn folder_cycle_is_reported_as_damage() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn a_file_that_shares_clusters_with_another_is_not_changed() {
+fn file_sharing_clusters_with_another_cannot_be_modified() {
     let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("A.TXT", b"a").unwrap();

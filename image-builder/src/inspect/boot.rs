@@ -1,4 +1,4 @@
-//! Reads the boot files' names from `config.txt` and `cmdline.txt`. Pure.
+//! Parses the names of the boot files from `config.txt` and `cmdline.txt`, without I/O.
 
 use std::collections::BTreeSet;
 

@@ -29,7 +29,8 @@ const ROOT_FILES: &[&str] = &[
     "/usr/lib/systemd/system/bramble.service",
 ];
 
-/// Lines from fsck.vfat that do not indicate damage: its header and footer, and the effects of a power cut.
+/// The starts of fsck.vfat output lines that do not indicate damage. They cover the tool's header and footer, and the
+/// harmless effects of a power cut.
 const HARMLESS: &[&str] = &[
     "fsck.fat ",
     "Leaving filesystem unchanged",
@@ -80,9 +81,9 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
         }
         Err(error) => faults.push(format!("partition 1: {error:#}")),
     }
-    // The last partition is writable. It holds /var, or the root on Raspberry Pi OS. After a power cut, its journal
-    // holds unfinished writes, which a read-only e2fsck ignores. The Pi replays them at its next boot, so they are not
-    // a fault.
+    // The last partition is writable. It holds /var, or the root file system on Raspberry Pi OS. After a power cut, its
+    // journal holds unfinished writes, which a read-only e2fsck ignores. The Pi replays those writes at its next boot,
+    // so the resulting e2fsck errors are not a fault.
     let writable = image.parts.len() - 1;
     let first_ext4 = if image.has_slots() { writable } else { 1 };
     for (number, part) in image.parts.iter().enumerate().skip(first_ext4) {
@@ -103,7 +104,7 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
     Ok(faults)
 }
 
-/// Returns whether partition 2 differs from the image's checksum without having been updated.
+/// Returns whether partition 2 no longer matches its build-time checksum, even though no system update has replaced it.
 fn is_altered(path: &Path, image: &Image, fat: &Fat<'_>) -> bool {
     let Some(stamp) = stamp(fat) else { return false };
     let sum = if image.has_slots() {
@@ -152,7 +153,7 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
     }
     let prefix = printable(boot::prefix(config));
     let loaded = boot::loaded(config);
-    // The boot files of other systems are unknown.
+    // Skip the device tree check for images built by other tools, because their boot files are unknown.
     let arch = arch(fat).filter(|_| !loaded.is_empty());
     let mut trees = arch.map(Arch::device_trees).unwrap_or_default().to_vec();
     trees.extend(loaded.contains(&"vmlinuz-pi5").then_some(PI_5_TREE));
@@ -191,7 +192,8 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
     faults.extend(complaints.iter().map(|complaint| printable(complaint)));
 }
 
-/// Returns the damage that fsck.vfat finds. It runs on a copy, because it does not support partitions within files.
+/// Returns the damage that fsck.vfat finds. The tool runs on a copy of the partition, because it cannot check a
+/// partition inside an image file.
 fn fat_damage(file: &File, part: Partition) -> Result<Option<String>> {
     let mut partition = tempfile::NamedTempFile::new().context("cannot write a file for fsck.vfat")?;
     holes::copy(&mut Window::new(file, part), partition.as_file_mut()).context(

@@ -80,7 +80,8 @@ impl Image {
         })
     }
 
-    /// Returns whether it has two system slots. Images of version 0.6 and those from pi-gen have one ext4 system.
+    /// Returns whether the image has two system slots (A/B partitions). Images from version 0.6 and from pi-gen have a
+    /// single ext4 system partition.
     pub fn has_slots(&self) -> bool {
         self.parts.len() == 4
     }
@@ -100,8 +101,8 @@ impl Image {
     }
 }
 
-/// Returns the flags for `open`. Writing to a card needs exclusive access, because a system that has it mounted would
-/// overwrite the changes with cached data.
+/// Returns the flags for `open`. Writing to a card needs exclusive access, because if the card were mounted, the kernel
+/// would overwrite the changes with cached data.
 fn flags(is_card: bool, write: bool) -> i32 {
     // Without O_CREAT, O_EXCL requests exclusive access to the device and all its partitions.
     let flags = if is_card && write {
@@ -130,7 +131,7 @@ mod tests {
     #[test]
     fn card_is_opened_exclusively_for_writing() {
         assert_eq!(flags(true, true), OFlags::EXCL.bits().cast_signed());
-        // Reading disturbs no other program, and the kernel does not track this for files.
+        // Reading needs no exclusive access, and the kernel does not offer exclusive access for regular files.
         for (is_card, write) in [(true, false), (false, true), (false, false)] {
             assert_eq!(flags(is_card, write), 0);
         }

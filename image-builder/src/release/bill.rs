@@ -1,4 +1,5 @@
-//! Writes a bill of materials in SPDX 2.3: Debian's packages, and the crates of our own programs. Pure.
+//! Generates an SPDX 2.3 bill of materials, without I/O. It lists the Debian packages, and the crates that Bramble's
+//! programs use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::{ImageInfo, PLAIN};
 
-/// Every crate that is built from this repository.
+/// The workspace's `Cargo.lock`, which lists every crate in the build.
 const LOCK: &str = include_str!("../../../Cargo.lock");
 
-/// Our crates whose programs are on a card (`scripts/dist`).
+/// The workspace crates whose programs are shipped on a card (see `scripts/dist`).
 const ON_THE_CARD: &[&str] = &["appliance", "bramble", "functions", "watchdog"];
 
 /// Builds an image's bill of materials from dpkg's status file and `os-release`.

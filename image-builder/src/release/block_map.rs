@@ -1,7 +1,8 @@
 //! Generates a block map, which lets bmaptool skip the half of an image that is free space.
 //!
 //! Skipped blocks keep the card's old contents, so a block is skipped only if its file system marks it as free or it
-//! lies between partitions. Other blocks of zeros are written, because they may be a journal or an empty table.
+//! lies between partitions. All other blocks are written even if they contain only zeros, because they may belong to a
+//! journal or an empty table.
 
 use std::{
     fs::File,
@@ -42,7 +43,8 @@ fn unused_ranges(path: &Path) -> Result<Vec<Range<u64>>> {
     for (index, part) in image.parts.iter().enumerate() {
         let free = match index {
             0 => image.fat()?.free_ranges()?,
-            // The start of an empty slot is written, so that nothing mistakes old data for a system.
+            // Write the first MiB even of an empty system partition, so that old data on the card is not mistaken for a
+            // system.
             1 | 2 => iter::once(squashfs::size(&image.file, *part).unwrap_or(0) + MIB..part.length).collect(),
             _ => ext4::free_ranges(path, *part)?,
         };
@@ -119,7 +121,7 @@ mod tests {
     use crate::layout;
 
     #[test]
-    fn block_map_includes_zero_blocks_but_not_free_blocks() {
+    fn block_map_omits_free_blocks_but_keeps_zero_filled_ones() {
         let image = vec![0; 6 * 4096];
         let unused = [0..4096, 3 * 4096 - 1..4 * 4096 + 1];
         let map = map(&mut image.as_slice(), 6 * 4096, &unused).unwrap();

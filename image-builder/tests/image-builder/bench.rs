@@ -1,4 +1,4 @@
-//! A minimal system of a few files, and images built from it.
+//! Test fixtures: a minimal stand-in for the Debian system, and images built from it.
 
 use std::{
     fs::{self, File},
@@ -68,7 +68,8 @@ pub(crate) fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// Returns the command line that builds an image of `bench`. Its files belong to root, so other users need fakeroot.
+/// Returns the command line that builds an image from the fixture folder `bench`. The image's files must be owned by
+/// root, so the command uses fakeroot for other users.
 pub(crate) fn build_command(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Vec<String> {
     let (base, dist) = (bench.path().join("system.tar"), bench.path().join("dist"));
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
@@ -80,7 +81,7 @@ pub(crate) fn build_command(bench: &TempDir, out: &Path, extra_args: &[&str]) ->
     args.into_iter().map(str::to_owned).collect()
 }
 
-/// Tries to build an image of `bench`.
+/// Tries to build an image from the fixture folder `bench`.
 pub(crate) fn try_build(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Output {
     let args = build_command(bench, out, extra_args);
     Command::new(&args[0]).args(&args[1..]).output().expect(
@@ -88,7 +89,7 @@ pub(crate) fn try_build(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Out
     )
 }
 
-/// Builds an image of `bench`.
+/// Builds an image from the fixture folder `bench`.
 pub(crate) fn build(bench: &TempDir, name: &str) -> PathBuf {
     let out = bench.path().join(name);
     let built = try_build(bench, &out, &[]);
@@ -128,13 +129,13 @@ pub(crate) fn shared_build() -> PathBuf {
             "{}",
             String::from_utf8_lossy(&built.stderr)
         );
-        // Written last, so that an interrupted build is not reused.
+        // Write this marker last, so that an interrupted build is not reused.
         fs::write(built_by, identity).unwrap();
     }
     folder
 }
 
-/// Returns a new bench with a copy of the shared image that the test may change.
+/// Returns a new fixture folder with its own copy of the shared image. The test may change that copy.
 pub(crate) fn image() -> (TempDir, PathBuf) {
     let bench = bench();
     let image = bench.path().join("bramble.img");
@@ -185,7 +186,8 @@ pub(crate) fn write_nested(image: &Path, path: &str, content: &[u8]) {
     assert!(copied.unwrap().success());
 }
 
-/// Returns an image without slots: with three partitions as in version 0.6, or with two as from pi-gen.
+/// Returns an image without A/B system slots. `partitions` is 3 for the layout of version 0.6, or 2 for pi-gen's
+/// layout.
 pub(crate) fn image_without_slots(partitions: usize) -> (TempDir, PathBuf) {
     let (bench, image) = image();
     let opened = Image::open(&image, true).unwrap();

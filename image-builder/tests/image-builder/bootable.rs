@@ -1,5 +1,5 @@
-//! An image is intact only if a board can boot from it: it has the files that its configuration names, and an unchanged
-//! system partition.
+//! Tests that an image passes `check` only if a board can boot from it. Every file named in the boot configuration must
+//! exist, and the system partition must be unchanged.
 
 use std::{fs, io::Read, os::unix::fs::FileExt, path::Path};
 
@@ -12,7 +12,7 @@ fn assert_intact(image: &Path) {
     assert_eq!(check(image), (true, format!("{} is intact\n", image.display())));
 }
 
-/// Adds a kernel and the device trees of all boards to `folder`, except for the last tree, whose name it returns.
+/// Adds a kernel and all device trees but one to `folder`. Returns the name of the omitted tree.
 fn add_kernel(image: &Path, folder: &str) -> &'static str {
     write_nested(image, &format!("{folder}vmlinuz-6.12.1+deb13-arm64"), b"kernel");
     let (last, others) = Arch::Arm64.device_trees().split_last().unwrap();
@@ -54,7 +54,7 @@ fn every_file_that_the_firmware_loads_must_exist() {
 }
 
 #[test]
-fn the_slot_that_the_firmware_selects_is_checked() {
+fn check_examines_the_system_partition_selected_in_config_txt() {
     let (_bench, image) = image();
     write(&image, "config.txt", b"os_prefix=b/\n");
     assert_refused(&image, "b/cmdline.txt is not on the first partition");
@@ -62,7 +62,7 @@ fn the_slot_that_the_firmware_selects_is_checked() {
 }
 
 #[test]
-fn a_system_that_does_not_fit_its_slot_fails_the_build() {
+fn build_fails_if_the_system_exceeds_its_partition() {
     let bench = bench::bench_with(|root| {
         let mut noise = fs::File::open("/dev/urandom").unwrap().take(9 << 20);
         std::io::copy(&mut noise, &mut fs::File::create(root.join("noise")).unwrap()).unwrap();
@@ -76,7 +76,7 @@ fn a_system_that_does_not_fit_its_slot_fails_the_build() {
 }
 
 #[test]
-fn the_kernel_command_line_must_name_the_system_partition() {
+fn kernel_command_line_must_name_the_system_partition() {
     let (_bench, image) = image();
     for (root, is_valid) in [
         ("PARTUUID=5049434C-02", true),
@@ -98,7 +98,7 @@ fn the_kernel_command_line_must_name_the_system_partition() {
 }
 
 #[test]
-fn damage_that_the_file_system_check_misses_is_detected() {
+fn checksum_detects_corruption_that_fsck_misses() {
     for (_bench, image) in [image(), bench::image_without_slots(3)] {
         let opened = Image::open(&image, true).unwrap();
         let mut system = Vec::new();
@@ -123,7 +123,7 @@ fn damage_that_the_file_system_check_misses_is_detected() {
         set(system[at]);
         assert_intact(&image);
 
-        // Foreign images, such as those of pi-gen, have no checksum.
+        // Images from other tools, such as pi-gen, have no checksum.
         opened.fat().unwrap().remove("bramble-image.txt").unwrap();
         set(!system[at]);
         assert_intact(&image);
@@ -131,7 +131,7 @@ fn damage_that_the_file_system_check_misses_is_detected() {
 }
 
 #[test]
-fn a_slot_that_was_updated_is_not_compared_with_the_image() {
+fn checksum_is_skipped_after_a_system_update() {
     let (_bench, image) = image();
     let opened = Image::open(&image, true).unwrap();
     opened
@@ -147,7 +147,7 @@ fn a_slot_that_was_updated_is_not_compared_with_the_image() {
 }
 
 #[test]
-fn a_file_name_that_the_tools_would_misread_is_refused() {
+fn image_names_with_unsupported_characters_are_refused() {
     let (bench, image) = image();
     for name in ["why?.img", "a@@b.img"] {
         let odd = bench.path().join(name);

@@ -20,7 +20,7 @@ use crate::class::{
 };
 
 #[test]
-fn output_path_that_aliases_the_input_is_changed_in_place() {
+fn image_is_changed_in_place_if_output_is_the_same_file() {
     for other in ["./bramble.img", "../FOLDER/bramble.img", "link.img", "hard.img"] {
         let folder = folder();
         symlink("bramble.img", folder.path().join("link.img")).unwrap();
@@ -111,7 +111,7 @@ fn invalid_settings_on_the_image_are_not_discarded_silently() {
 }
 
 #[test]
-fn a_second_image_copies_the_settings_of_the_first() {
+fn settings_can_be_copied_from_another_image() {
     let folder = folder();
     image(&folder.path().join("armhf.img"), &overlay::settings());
     let stderr = expect_success(&customise(
@@ -130,7 +130,7 @@ fn a_second_image_copies_the_settings_of_the_first() {
     for key in ["bramble", "join_key", "first_visit_code"] {
         assert_eq!(line(&one, key), line(&two, key));
     }
-    // A card that does not create the network joins it, with its password.
+    // The second image joins the first image's Wi-Fi network instead of creating it, and reuses the password.
     assert_eq!(line(&two, "access_point"), "");
     assert_eq!(
         line(&two, "wifi"),
@@ -217,7 +217,7 @@ fn failed_customisation_leaves_no_files_behind() {
 }
 
 #[test]
-fn a_full_partition_keeps_its_existing_settings() {
+fn existing_settings_are_kept_if_the_boot_partition_is_full() {
     let original = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
     // Try with no free space, then with just enough for the example file.
     for left in [0, overlay::settings().len().next_multiple_of(1024)] {
@@ -240,7 +240,7 @@ fn a_full_partition_keeps_its_existing_settings() {
 }
 
 #[test]
-fn an_interrupted_copy_is_cleaned_up_and_concurrent_copies_are_refused() {
+fn leftover_partial_image_is_removed_unless_it_is_locked() {
     let folder = folder();
     let part = folder.path().join(".class.img.part");
     fs::write(&part, "secrets of last time").unwrap();
@@ -279,7 +279,7 @@ fn settings_saved_with_a_txt_extension_keep_their_join_key() {
         ["bramble-example.toml", "bramble.toml"]
     );
 
-    // A Pi ignores the misnamed file if bramble.toml exists, so it is left alone.
+    // If bramble.toml also exists, the misnamed file is left alone, because a Pi ignores it.
     image_with(
         &folder.path().join("both.img"),
         &[
@@ -442,7 +442,7 @@ fn ssh_keys_are_read_with_a_bom_comments_and_crlf() {
 }
 
 #[test]
-fn a_name_is_shown_in_lower_case_everywhere() {
+fn bramble_name_is_shown_in_lower_case_everywhere() {
     let folder = folder();
     let stderr = expect_success(&customise(
         &folder,
@@ -457,7 +457,7 @@ fn a_name_is_shown_in_lower_case_everywhere() {
 }
 
 #[test]
-fn an_update_key_is_written_and_copied_but_a_private_key_is_refused() {
+fn update_key_is_stored_only_if_it_is_a_public_key() {
     let public = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA6kpsY+KcUgq+9VB7Ey7F+ZVHdq6+vnuSQh7qaRRG0iw=\n\
                   -----END PUBLIC KEY-----\n";
     let folder = folder();

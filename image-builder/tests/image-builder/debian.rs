@@ -1,4 +1,4 @@
-//! Builds that create the Debian system first. Short shell scripts replace the real tools.
+//! Tests image builds that have to create the Debian system first. Short shell scripts replace the real tools.
 
 use std::{
     env, fs,
@@ -12,12 +12,12 @@ use tempfile::TempDir;
 
 use crate::bench::{bench, build_command, text};
 
-/// Writes the bench's system to the given path, or an empty archive for a kernel.
+/// A stub for mmdebstrap. It outputs the fixture's minimal system, or an empty archive for a kernel layer.
 const MMDEBSTRAP: &str = "#!/bin/sh\ncd \"$(dirname \"$0\")/..\" && echo >>calls\n\
     [ -z \"$OUT\" ] || exec tar --create --file \"$OUT\" --files-from /dev/null\n\
     while [ \"$1\" != trixie ]; do shift; done\ncat system.tar >\"$2\"\n";
 
-/// Creates a bench with stub tools, using the given script for `arch-test`.
+/// Creates a fixture folder with stub tools, using the given script for `arch-test`.
 fn tools(arch_test: &str) -> TempDir {
     let bench = bench();
     for (name, script) in [
@@ -62,7 +62,7 @@ fn cached(bench: &TempDir, name: &str) -> PathBuf {
 }
 
 #[test]
-fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
+fn debian_system_is_cached_between_builds() {
     let bench = tools("#!/bin/sh\n");
     let out = bench.path().join("a.img");
     for extra_args in [&[][..], &[], &["--fresh"]] {
@@ -93,7 +93,7 @@ fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
 }
 
 #[test]
-fn problems_are_reported_before_debian_is_built() {
+fn prerequisites_are_checked_before_debian_is_built() {
     let bench = tools("#!/bin/sh\n");
     let output = build(&bench, &bench.path().join("no/such/x.img"), &[]);
     let stderr = String::from_utf8_lossy(&output.stderr);

@@ -3,10 +3,10 @@
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 
 #[test]
-fn an_arm_computer_gets_no_emulator() {
+fn no_emulator_is_registered_on_an_arm_host() {
     let folder = tempfile::tempdir().unwrap();
     let programs = [("uname", "echo aarch64"), ("setarch", ""), ("id", "echo 0")];
-    // The remaining programs would change this computer.
+    // Replace these programs with empty stubs, because the real ones would change this computer.
     let disabled = ["apt-get", "mount", "mkdir", "ln"].map(|name| (name, ""));
     for (name, script) in programs.into_iter().chain(disabled) {
         let path = folder.path().join(name);

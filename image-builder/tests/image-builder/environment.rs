@@ -1,4 +1,5 @@
-//! Secrets passed in environment variables, which other users cannot see but which may be left over from an earlier run.
+//! Tests passing secrets in environment variables. Other users cannot see such variables, but a variable may be left
+//! over from an earlier run.
 
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
 
@@ -49,11 +50,11 @@ fn join_key_variable_does_not_replace_an_existing_key() {
         assert!(stderr.contains("unset BRAMBLE_JOIN_KEY"), "{stderr}");
         assert_eq!(read_settings(&folder, "class.img"), before);
     }
-    // If the image has no key yet, the variable is used and this is reported.
+    // If the image has no key yet, the command uses the variable and reports doing so.
     let stderr = expect_success(&with_key("bramble.img --out mine.img"));
     assert!(stderr.contains("join key: from BRAMBLE_JOIN_KEY\n"), "{stderr}");
     expect_success(&with_key("mine.img --out mine.img"));
-    // An option on the command line is intentional.
+    // The `--join-key` option does replace the key, because it cannot be left over by accident.
     expect_success(&with_key(
         "mine.img --out mine.img --join-key five-other-random-words-here",
     ));
@@ -61,7 +62,7 @@ fn join_key_variable_does_not_replace_an_existing_key() {
 }
 
 #[test]
-fn a_network_without_a_password_is_reported_as_open() {
+fn wifi_network_without_a_password_is_reported_as_open() {
     let folder = folder();
     let open = "School will be joined as an open network because no password was given (BRAMBLE_WIFI_PASSWORD is not set)";
     let stderr = expect_success(&customise(&folder, "bramble.img --out a.img --wifi School"));
@@ -77,7 +78,7 @@ fn a_network_without_a_password_is_reported_as_open() {
 }
 
 #[test]
-fn a_password_that_is_not_utf_8_is_refused_rather_than_ignored() {
+fn non_utf8_password_is_refused() {
     let folder = folder();
     let output = command(&folder, "bramble.img --out class.img --wifi School")
         .env("BRAMBLE_WIFI_PASSWORD", OsStr::from_bytes(b"K\xe4sebrot"))

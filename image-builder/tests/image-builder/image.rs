@@ -271,7 +271,7 @@ fn combined_manifest_lists_every_image_in_the_folder() {
 }
 
 #[test]
-fn a_build_keeps_other_files_and_a_failed_one_leaves_nothing() {
+fn failed_build_leaves_the_output_folder_unchanged() {
     let bench = bench();
     let folder = bench.path().join("images");
     fs::create_dir_all(folder.join("my.work/precious")).unwrap();
@@ -305,7 +305,7 @@ fn a_build_keeps_other_files_and_a_failed_one_leaves_nothing() {
 }
 
 #[test]
-fn an_unsupported_compression_suffix_is_refused() {
+fn unsupported_compression_suffix_is_refused() {
     let bench = bench();
     let out = bench.path().join("bramble.img.gz");
     let output = try_build(&bench, &out, &[]);

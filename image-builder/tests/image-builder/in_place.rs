@@ -38,7 +38,7 @@ fn settings_from_an_interrupted_write_survive_a_full_partition() {
 }
 
 #[test]
-fn an_image_without_settings_gets_new_ones_only_on_request() {
+fn image_without_a_settings_file_is_refused_by_default() {
     let folder = folder();
     image_with(&folder.path().join("other.img"), &[("config.txt", "")]);
     let stderr = expect_failure(&customise(&folder, "other.img --out other.img"));
@@ -51,7 +51,7 @@ fn an_image_without_settings_gets_new_ones_only_on_request() {
 }
 
 #[test]
-fn an_image_is_changed_by_one_program_at_a_time() {
+fn image_locked_by_another_process_is_not_changed() {
     let folder = folder();
     let image = File::open(folder.path().join("bramble.img")).unwrap();
     image.lock().unwrap();
@@ -77,7 +77,7 @@ fn image_is_unchanged_if_the_printable_card_cannot_be_written() {
 }
 
 #[test]
-fn printable_card_is_owned_by_its_previous_owner_or_the_folder_owner() {
+fn printable_card_keeps_its_owner_or_inherits_the_folder_owner() {
     let folder = folder();
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
         _ = std::io::stderr().write_all(b"\nnot run: the owner of a drawing, which only root can change\n");
@@ -115,7 +115,7 @@ fn unrelated_svg_is_overwritten_only_with_force() {
 }
 
 #[test]
-fn the_error_for_an_existing_image_explains_how_to_change_it() {
+fn error_for_existing_output_suggests_customising_in_place() {
     let folder = folder();
     let customise = |args: [&str; 3]| command(&folder, "").args(args).output().unwrap();
     let stderr = expect_success(&customise(["bramble.img", "--out", "my class.img"]));

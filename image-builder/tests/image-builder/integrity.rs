@@ -1,4 +1,4 @@
-//! `check` and `inspect` on intact images, damaged file systems, invalid settings and files that are not images.
+//! Tests `check` and `inspect` on intact images, damaged file systems, invalid settings and files that are not images.
 
 use std::{
     fs::{self, File},
@@ -54,7 +54,7 @@ fn noise(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn the_boot_partition_passes_fsck_before_and_after_customising() {
+fn boot_partition_passes_fsck_before_and_after_customising() {
     let (bench, image) = image();
     assert_fat_is_intact(&image);
     let class = bench.path().join("class.img");
@@ -84,7 +84,7 @@ fn the_boot_partition_passes_fsck_before_and_after_customising() {
 }
 
 #[test]
-fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
+fn flashing_with_the_block_map_works_on_a_card_with_old_data() {
     let (bench, image) = image();
     let map = fs::read_to_string(shared_build().join("bramble.img.bmap")).unwrap();
     let card = bench.path().join("card.img");
@@ -116,7 +116,7 @@ fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
 }
 
 #[test]
-fn an_image_is_a_sparse_file() {
+fn built_image_is_a_sparse_file() {
     let metadata = fs::metadata(shared_build().join("bramble.img")).unwrap();
     assert!(
         metadata.len() > 300 << 20 && metadata.blocks() * 512 < 96 << 20,
@@ -125,7 +125,7 @@ fn an_image_is_a_sparse_file() {
 }
 
 #[test]
-fn a_damaged_boot_partition_is_reported_without_a_panic() {
+fn damaged_boot_partition_is_reported_without_a_panic() {
     let (bench, image) = image();
     let boot = {
         let mut sector = vec![0; 512];
@@ -145,7 +145,7 @@ fn a_damaged_boot_partition_is_reported_without_a_panic() {
         let start = opened.parts[0].start;
         opened.file.read_exact_at(&mut entries, start + root).unwrap();
         let at = entries.windows(8).position(|name| name == b"A       ").unwrap();
-        // Clusters have 1024 bytes, and the root is number 2.
+        // Clusters are 1024 bytes long, and the root folder is in cluster 2.
         root + (u64::from(entries[at + 26]) - 2) * 1024
     };
     let damaged = bench.path().join("damaged.img");
@@ -173,7 +173,7 @@ fn a_damaged_boot_partition_is_reported_without_a_panic() {
 }
 
 #[test]
-fn invalid_settings_are_reported_with_their_line() {
+fn invalid_settings_are_reported_with_a_line_number() {
     let (_bench, image) = image();
     write(
         &image,
@@ -184,7 +184,7 @@ fn invalid_settings_are_reported_with_their_line() {
 }
 
 #[test]
-fn upper_case_names_and_utf_16_text_are_read_as_a_pi_reads_them() {
+fn upper_case_file_names_and_utf16_settings_are_accepted() {
     let (_bench, image) = image();
     let settings: Vec<u8> = "\u{feff}bramble = \"class-4b\"\r\n"
         .encode_utf16()
@@ -232,7 +232,7 @@ fn debugfs(image: &Path, part: usize, request: &str) {
 }
 
 #[test]
-fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
+fn power_cut_errors_are_tolerated_only_on_the_writable_partition() {
     // Partitions are counted from 0. Only the last one is writable.
     for ((_bench, card), part, is_writable) in [
         (image(), 3, true),
@@ -255,7 +255,7 @@ fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
 }
 
 #[test]
-fn the_data_partition_has_a_journal_for_a_full_size_card() {
+fn data_partition_has_a_64_mib_journal() {
     let image = shared_build().join("bramble.img");
     let at = Image::open(&image, false).unwrap().parts[3].start;
     let mut dump = Command::new("/usr/sbin/dumpe2fs");
@@ -295,7 +295,7 @@ fn unreadable_settings_are_not_shown_as_empty() {
 }
 
 #[test]
-fn settings_from_imager_are_shown_as_a_pi_reads_them() {
+fn inspect_shows_settings_written_by_raspberry_pi_imager() {
     let (_bench, image) = image();
     let shown = |image: &Path| String::from_utf8(bramble_image(&["inspect", text(image)]).stdout).unwrap();
     let before = shown(&image);
@@ -330,7 +330,7 @@ fn settings_from_imager_are_shown_as_a_pi_reads_them() {
 }
 
 #[test]
-fn inspect_shows_the_details_of_a_card_without_control_characters() {
+fn inspect_replaces_control_characters_in_its_output() {
     let (_bench, image) = image();
     write(
         &image,
@@ -354,7 +354,7 @@ fn inspect_shows_the_details_of_a_card_without_control_characters() {
 }
 
 #[test]
-fn a_closed_output_pipe_is_not_an_error() {
+fn closed_output_pipe_is_not_an_error() {
     let (_bench, image) = image();
     for command in ["inspect", "check"] {
         let (reader, output) = std::io::pipe().unwrap();
@@ -373,7 +373,7 @@ fn a_closed_output_pipe_is_not_an_error() {
 }
 
 #[test]
-fn a_file_that_is_not_a_complete_image_gets_a_specific_error() {
+fn truncated_or_compressed_image_gets_a_specific_error() {
     let (bench, image) = image();
     let length = fs::metadata(&image).unwrap().len();
     let file = File::options().write(true).open(&image).unwrap();

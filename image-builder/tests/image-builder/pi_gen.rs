@@ -1,5 +1,5 @@
-//! The pi-gen stage produces the same appliance as the builder. Its scripts run on a minimal system, as pi-gen would run
-//! them. They use chroot, so the test needs root.
+//! Tests that the pi-gen stage produces the same appliance as the image builder. The test runs the stage's scripts on a
+//! minimal system, as pi-gen would. The scripts use chroot, so the test needs root.
 
 use std::{
     fs,
@@ -16,13 +16,13 @@ fn link(root: &Path, path: &str) -> Option<PathBuf> {
     fs::read_link(root.join(path)).ok()
 }
 
-/// Raspberry Pi OS manages its own partitions.
+/// The systemd unit that the pi-gen stage leaves out, because Raspberry Pi OS manages its own partitions.
 const OMITTED_UNIT: &str = "bramble-grow.service";
 
 #[test]
 fn pi_gen_stage_installs_the_same_files_as_the_builder() {
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
-        // The test harness would hide `eprintln!` output, because this test passes.
+        // Write to stderr directly, because the test harness hides `eprintln!` output from passing tests.
         _ = std::io::stderr()
             .write_all(b"\nnot run: the scripts of the stage for pi-gen, which change their root, as root\n");
         return;

@@ -1,4 +1,5 @@
-//! `make release` and the signing key. The checks are in `scripts/release-try`, which replaces the compilers with stand-ins.
+//! Tests `make release` and the signing key. The checks are in `scripts/release-try`, which replaces the compilers with
+//! stubs.
 
 use std::{
     fs,
@@ -23,7 +24,7 @@ fn assert_passes(command: &mut Command) {
     let output = command
         .output()
         .expect("run the tests as root, or install fakeroot");
-    // The script reports here what it could not run.
+    // Show the script's output, which lists any checks that it could not run.
     io::stdout().write_all(&output.stdout).unwrap();
     assert!(
         output.status.success(),
@@ -33,22 +34,22 @@ fn assert_passes(command: &mut Command) {
 }
 
 #[test]
-fn a_release_requires_a_signing_key_and_an_image_creates_one() {
+fn signing_key_is_required_for_releases_but_generated_for_images() {
     assert_passes(&mut release_try("Keys"));
 }
 
 #[test]
-fn a_release_contains_every_download_and_no_stale_files() {
+fn release_contains_every_download_and_no_stale_files() {
     assert_passes(&mut release_try("Contents"));
 }
 
 #[test]
-fn a_release_with_a_secret_or_the_wrong_public_key_is_rejected() {
+fn release_containing_a_secret_or_wrong_public_key_is_rejected() {
     assert_passes(&mut release_try("Secrets"));
 }
 
 #[test]
-fn a_release_can_be_built_with_the_real_image_builder() {
+fn release_can_be_built_with_the_real_image_builder() {
     let bench = bench();
     assert_passes(
         release_try("RealImage")

@@ -107,7 +107,7 @@ fn typical_card_measures_130_by_54_mm() {
 }
 
 #[test]
-fn card_shows_address_and_code_but_not_join_key_or_hash() {
+fn printable_card_omits_the_join_key_and_password_hash() {
     let mut settings = settings("class-4b", "Tom & \"Jerry\"");
     let card = draw(&settings).unwrap();
     assert!(card.contains(">http://class-4b.local/<") && card.contains("tall-lamp-42"));
