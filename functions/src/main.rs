@@ -13,8 +13,8 @@
 //! In the last form, a `|` argument starts the next stage of a pipeline (`pipeline`). The watchdog splits `fprocess` at
 //! spaces and runs it without a shell, so `cat | rev | tr a-z A-Z` arrives as arguments to `cat`.
 //!
-//! The tools are implemented here and support only common options. Sixteen of them from uutils' coreutils, with its
-//! translations and collation, took 6.8 MB and 219 packages, compared with 2.3 MB for this whole program.
+//! The tools are implemented here to save space, and support only common options. Taking sixteen of them from uutils'
+//! coreutils, with its translations and collation, cost 6.8 MB and 219 packages. This whole program is 2.3 MB.
 
 mod args;
 mod builtin;

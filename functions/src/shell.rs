@@ -11,7 +11,7 @@ use crate::args;
 use crate::pipeline;
 use crate::tools::{Failure, Streams};
 
-/// The condition for running a pipeline, given the status of the one before.
+/// The condition for running a pipeline, based on the previous pipeline's exit status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum When {
     Always,
@@ -134,7 +134,7 @@ fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pi
 
 struct Parser {
     pipelines: Vec<Pipeline>,
-    /// The condition of the pipeline that is being read.
+    /// The condition for running the pipeline that is currently being parsed.
     when: When,
     stages: Vec<Vec<String>>,
     words: Vec<String>,
@@ -190,7 +190,7 @@ impl Parser {
     }
 }
 
-/// Reads to the closing quote, adds to `word`, and returns the rest.
+/// Appends the text up to the closing double quote to `word`, and returns the text after that quote.
 fn double_quoted<'a>(
     text: &'a str,
     word: &mut String,

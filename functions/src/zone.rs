@@ -1,4 +1,4 @@
-//! Loads time zones from the data that runtime images copy from the node.
+//! Loads time zones from the zoneinfo files, which are copied from the node into the runtime images.
 
 use std::{env, fs};
 
@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 
 const FOLDER: &str = "/usr/share/zoneinfo";
 
-/// Returns the zone with a name such as `Europe/Berlin`.
+/// Looks up a time zone by a name such as `Europe/Berlin`.
 pub(crate) fn named(name: &str) -> Option<TimeZone> {
     if name == "UTC" {
         return Some(TimeZone::UTC);
@@ -22,7 +22,7 @@ pub(crate) fn from_tz_variable(value: &str) -> Option<TimeZone> {
     named(value.trim_start_matches(':')).or_else(|| TimeZone::posix(value).ok())
 }
 
-/// Returns the zone that `TZ` selects, or UTC if it is not set.
+/// Returns the time zone that `TZ` selects, or UTC if `TZ` is not set.
 ///
 /// # Errors
 /// When the zone is unknown.

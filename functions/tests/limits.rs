@@ -12,7 +12,7 @@ use image::{DynamicImage, ImageFormat, Rgb, RgbImage};
 use programs::Programs;
 
 #[test]
-fn an_oversized_body_is_refused_with_a_message() {
+fn oversized_body_is_rejected_with_a_message() {
     let programs = Programs::find();
     let response = programs.start_named("figlet").post("", &[b'x'; 2000]);
     assert_eq!(response.status, 413);
@@ -103,7 +103,7 @@ fn guestbook_stores_and_escapes_entries() {
 }
 
 #[test]
-fn load_page_work_endpoint_allows_any_origin() {
+fn load_test_page_allows_cross_origin_work_requests() {
     let programs = Programs::find();
     let response = programs.start_named("load-page").get("/?work=100");
     assert_eq!(response.headers["access-control-allow-origin"], "*");

@@ -159,8 +159,8 @@ impl Call {
         })
     }
 
-    /// Returns the body as text, falling back to `?text=…` so that a browser's address bar is enough. `expected`
-    /// describes the input in the error message.
+    /// Returns the body as text. Falls back to `?text=…`, so that the function can be called from a browser's address
+    /// bar. `expected` describes the required input, for the error message.
     pub(crate) fn text(&self, expected: &str) -> Result<&str, CallError> {
         let text = if self.body.is_empty() {
             self.option("text").unwrap_or_default()
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_out_of_range_is_refused_with_the_range() {
+    fn out_of_range_error_states_the_allowed_range() {
         let error = Call::post(b"", "width=200")
             .number("width", 1..=100, 5)
             .unwrap_err();
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn editor_byte_order_marks_do_not_change_the_text() {
+    fn byte_order_mark_is_stripped_from_the_body() {
         let notepad: Vec<u8> = "\u{feff}Äpfel\r\n"
             .encode_utf16()
             .flat_map(u16::to_le_bytes)

@@ -23,11 +23,11 @@ pub(super) struct Limits {
     /// The address space limit in bytes.
     pub(super) memory: u64,
     pub(super) time: Duration,
-    /// The number of concurrent calls; further calls wait.
+    /// Limits the number of concurrent calls. Further calls wait.
     pub(super) concurrency: &'static Semaphore,
 }
 
-/// The most output that is read from a child process.
+/// The maximum number of bytes read from a child process's output.
 const MAX_RESPONSE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The maximum length of the first line, which holds the status and content type.
@@ -83,7 +83,7 @@ pub(super) async fn handle(
 
 async fn feed(stdin: Option<ChildStdin>, body: &[u8]) {
     if let Some(mut stdin) = stdin {
-        // If the child exits early, its output gives the reason.
+        // Ignore write errors. If the child exits early, its output gives the reason.
         _ = stdin.write_all(body).await;
     }
 }
@@ -111,7 +111,8 @@ fn parse(output: &[u8]) -> Option<CallResponse> {
     })
 }
 
-/// Applies the limits to this process. If the system refuses one, the others and the caller's timeout remain.
+/// Applies the memory and CPU time limits to this process. If setting one limit fails, the other limit and the parent's
+/// timeout still apply.
 pub(super) fn apply_limits(limits: &Limits) {
     let at_most = |limit| Rlimit {
         current: Some(limit),

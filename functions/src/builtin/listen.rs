@@ -30,7 +30,7 @@ use tokio::time::{sleep, timeout};
 use crate::args;
 use crate::tools::Failure;
 
-/// The watchdog's header limit, plus room for the headers that it adds.
+/// The limits for request headers. They equal the watchdog's limits, plus room for the headers that the watchdog adds.
 const MAX_HEADER_BYTES: usize = (1 << 20) + (16 << 10);
 const MAX_HEADERS: usize = 1100;
 
@@ -114,7 +114,8 @@ where
         let response = service(request);
         async move {
             let mut response = response.await;
-            // hyper frames every response, so the gateway needs no precautions when it reuses the connection.
+            // This header tells the gateway that it can safely reuse the connection, because hyper never sends extra
+            // bytes after a response.
             response
                 .headers_mut()
                 .insert(FRAMED.as_str(), HeaderValue::from_static("1"));
@@ -130,7 +131,7 @@ where
     loop {
         tokio::select! {
             biased;
-            // Whatever the error, the client is gone or did not speak HTTP.
+            // Ignore any error, because it only means that the client disconnected or sent invalid HTTP.
             _ = serving.as_mut() => return,
             _ = closing.wait_for(|closing| *closing), if !shutting_down => {
                 shutting_down = true;
@@ -140,8 +141,8 @@ where
     }
 }
 
-/// Resolves when standard input closes, or never if not `enabled`. A thread does the reading, because the stream may be
-/// of any kind, and making it non-blocking would also affect the parent process.
+/// Resolves when standard input closes, or never if `enabled` is false. A separate thread does blocking reads, because
+/// standard input may be any kind of file, and making it non-blocking would also affect the parent process.
 fn stdin_closed(enabled: bool) -> io::Result<impl Future<Output = ()>> {
     let (sender, receiver) = oneshot::channel();
     if enabled {

@@ -6,8 +6,9 @@
 //!   functions apart NAME   handles one call for `serve`, with memory and time limits (isolated)
 //! ```
 //!
-//! Each is a plain function from a [`call::Call`] to a [`call::Reply`], in its category's folder. Only the oldest, in
-//! `machine`, read their streams and variables directly.
+//! Each built-in is a plain Rust function from a [`call::Call`] to a [`call::Reply`], and lives in its category's
+//! folder. The exceptions are the oldest built-ins, in `machine`, which read their input and environment variables
+//! directly.
 
 mod call;
 mod isolated;
@@ -58,7 +59,7 @@ const MIB: usize = 1024 * KIB;
 
 /// Runs memory-intensive calls one at a time.
 static MEMORY_SLOTS: Semaphore = Semaphore::const_new(1);
-/// Limits CPU-intensive calls to the core count of the smallest current Pi.
+/// Limits the number of concurrent CPU-intensive calls to four, the core count of the smallest current Pi.
 static CPU_SLOTS: Semaphore = Semaphore::const_new(4);
 
 const fn quick(name: &'static str, limit: usize, function: fn(&Call) -> Reply) -> Builtin {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::example::{Example, get};
 use super::options::Parameter;
 
-/// How requests reach a function, in the watchdog's terms. A `direct` function has its own entry point.
+/// The watchdog mode through which requests reach a function. A `direct` function has its own entry point instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Mode {
@@ -49,11 +49,11 @@ pub(super) struct Function {
     title: &'static str,
     pub(super) sentence: &'static str,
     pub(super) category: Category,
-    /// The command that the watchdog runs; absent for `direct`.
+    /// The command that the watchdog runs, or `None` in `direct` mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     fprocess: Option<&'static str>,
     mode: Mode,
-    /// The command that an image runs; for `direct` only.
+    /// The image's entry point. Set only in `direct` mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     entrypoint: Option<Vec<&'static str>>,
     /// Extra environment variables for the function's image.
@@ -89,16 +89,16 @@ macro_rules! icon {
 }
 pub(super) use icon;
 
-/// Shortens the watchdog's 30-second wait before shutdown, which is unnecessary because a replica is removed from the
-/// routes before it is stopped.
+/// The setting that shortens the watchdog's 30-second wait before shutdown. That wait is unnecessary, because a replica
+/// is removed from the routes before it is stopped.
 const FAST_SHUTDOWN: (&str, &str) = ("healthcheck_interval", "1s");
 
 /// The default memory limit, which is several times what a simple function uses.
 const DEFAULT_MEMORY: &str = "16Mi";
 
 impl Function {
-    /// Describes a function whose `fprocess` the watchdog starts for each request. The root is writable for the
-    /// watchdog's lock file.
+    /// Describes a function for which the watchdog starts `fprocess` on each request. The root file system is writable,
+    /// because the watchdog creates a lock file.
     pub(super) fn process(
         name: &'static str,
         texts: [&'static str; 2],
@@ -144,7 +144,8 @@ impl Function {
         }
     }
 
-    /// A runtime for source code in one language. The watchdog appends the code's folder to `fprocess`.
+    /// Describes a language runtime for users' source code. The watchdog appends the source folder's path to
+    /// `fprocess`.
     pub(super) fn runtime(
         name: &'static str,
         texts: [&'static str; 2],
@@ -216,6 +217,7 @@ impl Function {
 pub(super) struct Table {
     pub(super) v: u32,
     pub(super) functions: Vec<Function>,
-    /// The tool names that an image links to this executable, so that any `fprocess` can use them.
+    /// The names of the built-in tools. Each image has links with these names to this executable, so that any
+    /// `fprocess` can run the tools.
     pub(super) tools: Vec<&'static str>,
 }

@@ -73,7 +73,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Blinks an LED on a GPIO pin. An admin must first allow GPIO access on the Pi.",
             ],
             icon!("blink"),
-            // This also matches the response that explains how to allow GPIO access.
+            // The expected text also appears when the function has no GPIO access, so the example passes either way.
             get("pin=17&times=3").expect_contains("GPIO 17 "),
         )
         .option(integer("pin", "GPIO pin", 2, 27).or("17"))

@@ -8,13 +8,13 @@ use std::process;
 
 use parking_lot::Mutex;
 
-/// Requests that the code be loaded. The response is empty.
+/// Asks the runtime to load the function's code. The response is empty.
 pub(super) const LOAD: u32 = 0;
 /// A call. The head has the method, URL and headers, one per line.
 pub(super) const CALL: u32 = 1;
 /// A call has timed out and needs an immediate response. The body holds the time limit.
 pub(super) const STOP: u32 = 2;
-/// The watchdog has another call and is waiting for the runtime to report that it is free.
+/// The watchdog has another call to send, and asks the runtime to report when it can take one.
 pub(super) const ASK: u32 = 3;
 
 /// The runtime can take another call.
@@ -82,7 +82,7 @@ impl Inbox {
 }
 
 impl Outbox {
-    /// Returns an outbox for a run in the console, which has no channel.
+    /// Returns an outbox that discards all messages. Console runs use it, because they have no channel to the watchdog.
     pub(super) fn discarding() -> io::Result<Self> {
         Ok(Self(Mutex::new(File::options().write(true).open("/dev/null")?)))
     }
@@ -92,7 +92,7 @@ impl Outbox {
         self.send(RESPONSE, call, head, body);
     }
 
-    /// Replies to [`ASK`] that the runtime can take another call while others are in progress.
+    /// Replies to [`ASK`], reporting that the runtime can take another call while earlier calls are still in progress.
     pub(super) fn report_free(&self) {
         self.send(FREE, 0, "", b"");
     }
@@ -107,7 +107,7 @@ impl Outbox {
         let numbers = [kind, call, length(head.as_bytes()), length(body)];
         let start = [numbers.map(u32::to_ne_bytes).as_flattened(), head.as_bytes()].concat();
         let mut socket = self.0.lock();
-        // If the watchdog has exited, `Inbox::receive` detects it.
+        // Ignore write errors. They mean that the watchdog has exited, which `Inbox::receive` detects.
         _ = socket.write_all(&start).and_then(|()| socket.write_all(body));
     }
 }

@@ -7,19 +7,19 @@ use std::os::unix::net::UnixStream;
 
 use serde_json::{Map, json};
 
-/// Explanations are truncated to this length, to keep the event within its size limit.
+/// Error explanations are truncated to this many characters, to keep the console event within its size limit.
 const MAX_BODY_CHARS: usize = 8000;
 
 /// The console that this process runs in.
 pub(super) struct Console {
     socket: OsString,
     pub(super) arguments: Vec<String>,
-    /// Whether the run is one of a task's checks.
+    /// Whether this run is an automatic check of a pupil's solution to a task.
     pub(super) is_check: bool,
 }
 
 impl Console {
-    /// Returns `None` in a process that serves HTTP calls.
+    /// Reads the console's settings from the environment. Returns `None` in a process that serves HTTP calls.
     pub(super) fn from_environment() -> Option<Self> {
         let arguments = env::var("BRAMBLE_CONSOLE_ARGS").unwrap_or_default();
         Some(Self {
@@ -29,7 +29,8 @@ impl Console {
         })
     }
 
-    /// Sends the response that an HTTP call would have given for an error. `head` has one header per line.
+    /// Reports an error to the console, in the form of the error response that an HTTP call would have received. `head`
+    /// has one header per line.
     pub(super) fn report_failure(&self, head: &str, body: &[u8]) {
         let headers: Map<_, _> = head
             .lines()
@@ -41,7 +42,7 @@ impl Console {
             .take(MAX_BODY_CHARS)
             .collect();
         let event = json!({"type": "failure", "headers": headers, "body": body});
-        // The error has also been printed, so only its explanation can be lost.
+        // Ignore socket failures. The error itself has been printed, so at worst the user misses its explanation.
         if let Ok(mut socket) = UnixStream::connect(&self.socket) {
             _ = socket.write_all(format!("{event}\n").as_bytes());
         }

@@ -39,7 +39,7 @@ enum Event {
     Finished(Finished),
 }
 
-/// State shared between the listener and the engine, for interrupting calls. Call id 0 means none.
+/// The state for interrupting calls, shared by the listener thread and the engine. A call id of 0 means no call.
 #[derive(Default)]
 struct InterruptState {
     /// The call whose code is running, or 0 if that is unknown.
@@ -97,8 +97,8 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
     .map(|()| 1)
 }
 
-/// Runs an engine on this thread. If `isolated` is set, it gives calls.js the kind of code, and the engine stops after
-/// one call.
+/// Runs a JavaScript engine on this thread. If `isolated` is set, the engine stops after one call, and the value tells
+/// calls.js which kind of code it is running.
 fn engine(
     events: &UnboundedSender<Event>,
     receiver: UnboundedReceiver<Event>,
@@ -198,7 +198,7 @@ async fn serve(
     outbox: &Outbox,
 ) -> Result<(), Error> {
     let ctx = calls.ctx();
-    // The location at which the code was interrupted, kept until its call gets a response.
+    // The stack trace of the interrupted code, kept until the interrupted call gets its response.
     let mut interrupted = String::new();
     while let Some(event) = receiver.recv().await {
         let mut outcome = match event {
@@ -245,7 +245,7 @@ async fn serve(
                 if interrupt.timed_out.swap(0, Relaxed) == 0 {
                     call_export(calls, "broken", (interrupt.running.load(Relaxed), reason))?;
                 } else if let Some(error) = reason.as_object() {
-                    // The newline keeps this non-empty even without a stack trace.
+                    // The newline keeps `interrupted` non-empty even if there is no stack trace.
                     interrupted = error.get::<_, String>("stack").unwrap_or_default() + "\n";
                 }
             }

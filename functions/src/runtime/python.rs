@@ -21,7 +21,8 @@ const FROM_SOURCE: &str = include_str!("python/from_source.py");
 /// The path of [`print_byte_code`]'s output in the runtime image. If it is missing, modules are compiled at each start.
 const BYTE_CODE: &str = "/usr/lib/bramble-python.bin";
 
-/// Embeds the files in `python/`, given each folder and its modules, as pairs of a path without `.py` and the source.
+/// Embeds modules from `python/`. Takes a list of module names for each folder, and produces `(path without .py,
+/// source)` pairs.
 macro_rules! modules {
     ($($folder:literal: $($module:ident)+;)+) => {
         &[$($((
@@ -31,7 +32,8 @@ macro_rules! modules {
     };
 }
 
-/// Bramble's own modules. They take precedence over the standard library and the kit, and each is loaded when it is first imported.
+/// Bramble's own Python modules. They take precedence over the standard library and the preinstalled packages (the
+/// kit). Each is loaded when it is first imported.
 const MODULES: &[(&str, &str)] = modules! {
     "": bramble;
     "_bramble/": __init__ calls channel explain failure flask_context form handler interactive kit layout lines
@@ -45,8 +47,8 @@ const MODULES: &[(&str, &str)] = modules! {
     "turtle/": __init__ _colours _drawing _images _navigator _picture _screen _turtle _window;
 };
 
-/// Makes Python ignore the environment and site packages, use UTF-8, and write no byte code, because the folder is
-/// read-only.
+/// The options that make Python ignore the environment and site packages, and use UTF-8. They also stop it from writing
+/// byte code, because the source folder is read-only.
 const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
 
 /// Replaces this process with the interpreter. If that fails, responds to every call with the reason.
@@ -104,7 +106,8 @@ pub(super) fn print_byte_code() -> Result<u8, Failure> {
     Err(error.into())
 }
 
-/// Returns the folders of this version's wheels, separated by colons. The node lists them in a file beside the code.
+/// Returns the folders of the Python packages (wheels) that this version of the function uses, separated by colons. The
+/// node lists them in a file beside the code.
 fn packages() -> Option<String> {
     let home = env::var("packages_path").unwrap_or_else(|_| "/home/app/packages".to_owned());
     let list = fs::read_to_string(".packages").ok()?;
@@ -113,8 +116,8 @@ fn packages() -> Option<String> {
 }
 
 /// Returns an in-memory file with [`FROM_SOURCE`] and all [`MODULES`], and an index of `NAME:START:LENGTH` entries. The
-/// interpreter inherits the file. An argument would waste memory, because Python keeps several copies at four bytes per
-/// character.
+/// interpreter inherits the file. Passing the sources as a command-line argument would waste memory, because Python
+/// keeps several copies of its arguments at four bytes per character.
 fn sources() -> io::Result<(File, String)> {
     let mut file = File::from(memfd_create("modules", MemfdFlags::empty())?);
     let mut index = Vec::new();

@@ -29,11 +29,11 @@ use crate::tools::Failure;
 
 const SCRIPT: &str = "handler.sh";
 
-/// The host's shell, or the built-in one in images from a host that has none.
+/// The shell's path. The image contains the host's shell there, or the built-in shell if the host has none.
 const SHELL: &str = "/bin/sh";
 
-/// The maximum number of concurrent scripts. Each uses several processes and threads, and a replica is limited to a few
-/// hundred.
+/// The maximum number of concurrent scripts. Each script uses several processes and threads, and a replica may have
+/// only a few hundred of those in total.
 const MAX_CALLS: usize = 16;
 
 /// The stack size of each thread. The default 2 MiB would count against the process's memory limit.
@@ -47,7 +47,8 @@ const LOGGED_OUTPUT: usize = 64 << 10;
 
 const HTML: &str = "text/html; charset=utf-8";
 
-/// The elements that an HTML fragment can start with. Browsers only draw an SVG without a namespace as part of a page.
+/// The elements that an HTML fragment can start with. The list includes `svg`, because browsers draw an SVG that has no
+/// namespace only when it is served as HTML.
 const ELEMENTS: &str = "a article audio b blockquote body br button canvas center code details div dl em fieldset figure font \
     footer form h1 h2 h3 h4 h5 h6 head header hr html i iframe img input label li link main marquee meta nav ol p pre script \
     section select small span strong style svg table textarea title u ul video";
@@ -82,7 +83,7 @@ impl Calls {
                 explain::failure(500, None, "cannot-run", &[("error", &error.to_string())])
             };
             let (head, body) = response.unwrap_or_else(cannot_run);
-            // A successful call has taken its output as the response.
+            // Output is left over only if the call failed, because a successful call uses its output as the response.
             let unsent = output.take();
             if log.is_marked() {
                 log.relay(&unsent[unsent.len().saturating_sub(LOGGED_OUTPUT)..], |_| ());
@@ -179,7 +180,7 @@ fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) 
     let folder = writes::may_write(&script).then(|| folders.lend());
     match &folder {
         Some(Ok(folder)) => _ = command.current_dir(folder.path()),
-        // This call may not need to write at all.
+        // Only log the problem, because this call may not need to write any files.
         Some(Err(reason)) => log.relay(
             format!("The function's files are read-only, because they could not be copied: {reason}")
                 .as_bytes(),

@@ -9,7 +9,7 @@ use std::{env, io, process};
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
-/// A copy of the current directory, which is deleted when this is dropped.
+/// A temporary copy of the current directory. The copy is deleted on drop.
 pub(super) struct WorkingFolder(PathBuf);
 
 impl WorkingFolder {
@@ -37,7 +37,7 @@ fn parent() -> PathBuf {
     env::temp_dir().join(".bramble/calls")
 }
 
-/// Deletes the folders of runtimes that were killed. Call this before creating any.
+/// Deletes the working folders left behind by runtimes that were killed. Call this before creating any working folder.
 pub(super) fn remove_abandoned() {
     for entry in fs::read_dir(parent()).into_iter().flatten().flatten() {
         let owner = || Pid::from_raw(entry.file_name().to_str()?.split_once('-')?.0.parse().ok()?);

@@ -1,4 +1,4 @@
-//! `dd`: copies blocks of data. Short reads are always completed, as with `iflag=fullblock`.
+//! `dd`: copies blocks of data. It always keeps reading until a block is full, as with `iflag=fullblock`.
 
 use std::ffi::OsString;
 use std::fs::File;

@@ -111,7 +111,7 @@ impl<W: Write> Wrapped<W> {
 }
 
 impl<W: Write> Write for Wrapped<W> {
-    /// Writes everything or fails, because the encoder treats a partial write as the end.
+    /// Writes all of `text` or fails, because the Base64 encoder treats a partial write as the end of the output.
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         if self.width == 0 {
             self.inner.write_all(text)?;

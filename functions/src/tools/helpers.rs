@@ -19,10 +19,11 @@ use crate::builtin::network::exchange::send_request;
 /// The maximum size of a request or response.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The start of the error that ends an endless chain of calls. Each caller passes it on unchanged.
+/// The start of the error message that stops an endless chain of calls. Each function in the chain passes that error on
+/// unchanged.
 const TOO_DEEP: &str = "functions have called or triggered each other";
 
-/// `call [-t TYPE] NAME [DATA]`.
+/// Implements `call [-t TYPE] NAME [DATA]`, which calls another function.
 pub(super) fn call(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let usage = || Failure::Usage("usage: call [-t CONTENT-TYPE] NAME [DATA]".to_owned());
     let (kind, operands) = match arguments.as_slice() {
@@ -68,7 +69,7 @@ pub(super) fn call(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
     print(&mut streams, response.body())
 }
 
-/// `publish TOPIC [DATA]`.
+/// Implements `publish TOPIC [DATA]`, which publishes an MQTT message.
 pub(super) fn publish(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let usage = || Failure::Usage("usage: publish TOPIC [DATA]".to_owned());
     let (topic, data) = arguments.split_first().ok_or_else(usage)?;
@@ -152,7 +153,7 @@ fn data_or_input(words: &[OsString], streams: &mut Streams) -> Result<Vec<u8>, F
     Ok(data)
 }
 
-/// Returns the current call's headers that are forwarded with each request.
+/// Returns the headers that every outgoing request inherits from the current call.
 fn forwarded_headers() -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, variable) in [
@@ -190,7 +191,8 @@ fn url_encode(word: &OsString) -> String {
     percent_encode(word.as_bytes(), NON_ALPHANUMERIC).to_string()
 }
 
-/// Sends a request to one of the node's services. Its path replaces `/kv` in `kv_url`, which may end with a token.
+/// Sends a request to one of the node's services. The URL is the `kv_url` variable with `/kv` replaced by `service`,
+/// keeping any token that follows.
 fn send(
     method: Method,
     service: &str,
@@ -216,7 +218,8 @@ fn successful(response: Response<Bytes>) -> Result<Bytes, Failure> {
     }
 }
 
-/// Returns the start of an error response as one line, because a failed script reports only its last line.
+/// Returns the start of an error response as one line, because only the last line of a failed script's error output is
+/// reported.
 fn text(response: &Response<Bytes>) -> String {
     let text = String::from_utf8_lossy(response.body());
     let text: String = text.trim().chars().take(1000).collect();

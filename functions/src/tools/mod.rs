@@ -162,7 +162,7 @@ impl Streams {
             self.input.read_to_end(&mut bytes)?;
             let text = text::decode_with_bom(&bytes).map_or(bytes, String::into_bytes);
             let (reader, mut writer) = io::pipe()?;
-            // The thread exits once everything is read, or when the tool exits.
+            // The thread exits once the tool has read all the text, or when the tool exits.
             thread::spawn(move || writer.write_all(&text));
             self.input = BufReader::with_capacity(BUFFER, File::from(OwnedFd::from(reader)));
         }
@@ -193,8 +193,8 @@ impl Streams {
         Ok(())
     }
 
-    /// Like [`Self::for_each_file`], but line by line. `each` receives the line without its newline and its number
-    /// across all files, and returns whether to continue.
+    /// Like [`Self::for_each_file`], but line by line. `each` receives a line, without the newline, and a line number
+    /// that continues across files. It returns whether to keep reading.
     ///
     /// # Errors
     /// See [`Self::for_each_file`].

@@ -73,7 +73,7 @@ fn from_basic(pattern: &str) -> String {
     extended
 }
 
-/// Copies the rest of a bracket expression, in which only `]` is special unless it comes first.
+/// Copies the rest of a bracket expression. Only `]` is special there, and even that is literal if it comes first.
 fn bracket(letters: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
     if let Some(not) = letters.next_if_eq(&'^') {
         out.push(not);

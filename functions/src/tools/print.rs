@@ -99,7 +99,7 @@ pub(super) fn printf(arguments: Vec<OsString>, mut streams: Streams) -> Result<u
     Ok(0)
 }
 
-/// A conversion such as `%-08.3f`, without its letter.
+/// The flags, width and precision of a `printf` conversion such as `%-08.3f`.
 #[derive(Default)]
 struct Conversion {
     left_align: bool,
@@ -284,7 +284,7 @@ pub(super) fn seq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     } else {
         0
     };
-    // A billionth of a step is tolerated, so that rounding does not lose the last number.
+    // Allow values to overshoot by a billionth of a step, so that rounding errors do not drop the last number.
     let is_past_end = |value: f64| {
         if step > 0.0 {
             value > last + step * 1e-9

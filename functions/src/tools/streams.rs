@@ -55,8 +55,8 @@ struct Amount {
     from_other_end: bool,
 }
 
-/// Parses the options of `head` and `tail`: `-n N`, `-c N` and `-N`. A number prefixed with `other_end` counts from the
-/// opposite end.
+/// Parses the options of `head` and `tail`: `-n N`, `-c N` and `-N`. If the number starts with the character
+/// `other_end`, it counts from the opposite end of the input.
 fn amount(arguments: Vec<OsString>, other_end: char) -> Result<(Amount, Vec<OsString>), Failure> {
     let mut parser = args::parser(arguments);
     let mut amount = Amount {
@@ -180,7 +180,7 @@ fn tail_lines(
     Ok(())
 }
 
-/// Converts a count to an index. Saturating is safe, because no input is that long.
+/// Converts a count to an index, saturating at `usize::MAX`. This is safe because no input is that long.
 fn to_index(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
@@ -210,8 +210,7 @@ pub(super) fn rev(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     streams.for_each_file(&arguments, |_, input, output| {
         let mut line = Vec::new();
         while next_line(input, &mut line)? {
-            // A Windows line ending stays in place. So does a leading \r, so that applying `rev` twice restores the
-            // input.
+            // Do not move a Windows line ending or a leading \r, so that applying `rev` twice restores the input.
             let before = line.iter().take_while(|byte| **byte == b'\r').count();
             let text = &strip_newline(&line)[before..];
             let text = &text[..text

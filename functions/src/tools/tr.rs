@@ -53,7 +53,7 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
 struct Table {
     replacements: [u8; 256],
     dropped: [bool; 256],
-    /// Bytes whose repetitions are removed from the output.
+    /// For each byte, whether a run of that byte is shortened to one in the output.
     squeezed: [bool; 256],
 }
 
@@ -74,7 +74,7 @@ impl Table {
             let last = *to
                 .last()
                 .ok_or_else(|| Failure::Usage("the second set is empty".to_owned()))?;
-            // A shorter second set is extended with its last character.
+            // If the second character set is shorter than the first, repeat its last character.
             for (index, byte) in from.iter().enumerate().rev() {
                 table.replacements[usize::from(*byte)] = to.get(index).copied().unwrap_or(last);
             }

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal};
 use crate::support::{functions, run};
 
 #[test]
-fn json_list_matches_snapshot() {
+fn list_command_json_output_matches_snapshot() {
     let output = run(functions().args(["list", "--json"]), b"");
 
     let actual = String::from_utf8(output.stdout).unwrap();
@@ -26,7 +26,7 @@ fn json_list_matches_snapshot() {
 }
 
 #[test]
-fn text_list_includes_functions_and_tools() {
+fn list_command_prints_functions_and_tools() {
     let output = run(functions().arg("list"), b"");
 
     let text = String::from_utf8(output.stdout).unwrap();
@@ -159,7 +159,7 @@ struct Echo {
     address: SocketAddr,
 }
 
-/// Returns an unused loopback address. The host is unique to the test process, and the port to the server.
+/// Returns an unused loopback address. Each test process gets its own IP address, and each server gets its own port.
 fn unique_address() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(8080);
     let host = u32::from(Ipv4Addr::new(127, 0, 0, 0)) | std::process::id() & 0xff_ffff;
@@ -205,7 +205,7 @@ impl Drop for Echo {
 }
 
 #[test]
-fn echo_sends_back_the_body_and_its_type() {
+fn echo_returns_the_request_body_and_content_type() {
     let echo = Echo::start(&[]);
     let body = vec![7; 5 * 1024 * 1024];
     let head = format!(

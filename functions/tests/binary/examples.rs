@@ -1,4 +1,5 @@
-//! Runs each function's example as its image would, and checks the response and the options.
+//! Starts each function the way its container image does, sends the example request, and checks the response and the
+//! function's options.
 //!
 //! To test binaries for other architectures, set the variables described in `support/programs.rs`.
 
@@ -15,8 +16,8 @@ use text::hex;
 use crate::programs::{HttpResponse, Programs};
 use crate::servers;
 
-/// Functions that re-execute their own binary, which requires a kernel that can run it. Under an emulator they are run
-/// once, without their HTTP server.
+/// Functions that re-execute their own binary, which only works if the kernel can run that binary. Under an emulator,
+/// the test runs these functions as a single command, without their HTTP server.
 const SELF_SPAWNING: [&str; 4] = ["jq", "primes", "resize", "grayscale"];
 
 #[derive(Debug, Deserialize)]
@@ -67,7 +68,8 @@ impl Example {
         self
     }
 
-    /// Sets an option in the query, or removes it from the query and the headers.
+    /// Sets an option in the query string. If `value` is `None`, removes the option from the query string and the
+    /// headers.
     fn with_option(mut self, name: &str, value: Option<&str>) -> Self {
         let others = form_urlencoded::parse(self.query.as_bytes()).filter(|(other, _)| other != name);
         let mut query = form_urlencoded::Serializer::new(String::new());

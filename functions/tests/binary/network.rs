@@ -4,7 +4,7 @@ use crate::programs::Programs;
 use crate::servers;
 
 #[test]
-fn curl_shows_headers_follows_redirects_and_sends_data() {
+fn curl_supports_header_redirect_and_data_options() {
     let curl = Programs::find().start_named("curl");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let run = |command: String| curl.post("", command.as_bytes());
@@ -35,7 +35,7 @@ fn curl_shows_headers_follows_redirects_and_sends_data() {
 }
 
 #[test]
-fn curl_sends_credentials_after_a_redirect_only_to_the_same_server() {
+fn curl_drops_credentials_when_redirected_to_another_server() {
     let curl = Programs::find().start_named("curl");
     let (first, second) = (servers::http(), servers::http());
     for (port, secrets) in [(first, 2), (second, 0)] {
@@ -128,7 +128,7 @@ fn nslookup_queries_the_given_server() {
 }
 
 #[test]
-fn hey_counts_responses_by_status_and_node() {
+fn hey_load_tester_counts_responses_by_status_and_node() {
     let hey = Programs::find().start_named("hey");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let report = hey
@@ -151,7 +151,7 @@ fn hey_counts_responses_by_status_and_node() {
 }
 
 #[test]
-fn load_page_reports_status_and_node_of_called_function() {
+fn load_test_page_reports_the_status_and_node_of_a_call() {
     let programs = Programs::find();
     let mut page = programs.catalogue_entry("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}/", servers::http()).into();
@@ -171,7 +171,7 @@ fn load_page_reports_status_and_node_of_called_function() {
 }
 
 #[test]
-fn load_page_returns_502_with_cors_if_gateway_is_down() {
+fn load_test_page_returns_502_with_cors_if_gateway_is_down() {
     let programs = Programs::find();
     let mut page = programs.catalogue_entry("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", wait::free_port()).into();

@@ -162,7 +162,7 @@ fn tools_produce_the_expected_output() {
 }
 
 #[test]
-fn a_byte_order_mark_does_not_change_the_output() {
+fn tools_ignore_a_byte_order_mark_in_their_input() {
     for line in [
         "tr a-z A-Z",
         "rev",
@@ -193,8 +193,8 @@ fn a_byte_order_mark_does_not_change_the_output() {
 fn every_tool_has_a_test_case() {
     let listed: serde_json::Value =
         serde_json::from_slice(&run(functions().args(["list", "--json"]), b"").stdout).unwrap();
-    // Tools that never exit, report on this machine or fail are tested individually below.
-    // Those that send requests are tested in runtimes/helpers.rs.
+    // These tools are not in `CASES`. Tools that never exit, always fail or print machine-specific output have their
+    // own tests below. Tools that send requests are tested in runtimes/helpers.rs.
     let elsewhere = ["false", "hostname", "printenv", "yes", "call", "kv", "publish"];
 
     for tool in listed["tools"].as_array().unwrap() {
@@ -207,7 +207,7 @@ fn every_tool_has_a_test_case() {
 }
 
 #[test]
-fn tools_fail_with_a_status_and_a_message() {
+fn failing_tools_set_an_exit_code_and_print_an_error() {
     for (line, status, part) in [
         ("false", 1, ""),
         ("grep nothing", 1, ""),
@@ -257,7 +257,7 @@ fn symlink_name_selects_the_tool() {
 }
 
 #[test]
-fn a_pipeline_finds_other_programs_in_the_path() {
+fn pipeline_finds_external_programs_through_path_variable() {
     let folder = TempDir::new().unwrap();
     let program = folder.path().join("shout");
     fs::write(&program, "#!/bin/sh\ntr a-z A-Z\n").unwrap();
@@ -280,14 +280,14 @@ fn a_pipeline_finds_other_programs_in_the_path() {
 }
 
 #[test]
-fn a_quoted_pipe_is_an_ordinary_argument() {
+fn quoted_pipe_character_is_treated_as_literal_text() {
     let output = run(functions().args(["sh", "-c", "echo 'a | b' | tr a c"]), b"");
 
     assert_eq!(output.stdout, b"c | b\n");
 }
 
 #[test]
-fn five_megabytes_through_cat_rev_rev_come_back_intact() {
+fn large_binary_input_passes_through_a_pipeline_intact() {
     let mut state = 0x2545_f491_u32;
     let mut next = || {
         state ^= state << 13;

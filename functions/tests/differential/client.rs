@@ -1,4 +1,4 @@
-//! Sends a case exactly as written, and reduces the response to the parts that are compared.
+//! Sends a test case's HTTP request exactly as written, and extracts the parts of the response that the tests compare.
 
 use std::fmt;
 use std::io::{Read, Write};
@@ -8,7 +8,8 @@ use std::thread;
 use crate::TIMEOUT;
 use crate::table::{Case, escaped, readable};
 
-/// Headers that describe the server or the connection, or that only Bramble's editor reads.
+/// Headers left out of the comparison, because they describe the server or the connection, or because only Bramble's
+/// editor reads them.
 const IGNORED: [&str; 11] = [
     "connection",
     "date",
@@ -23,10 +24,10 @@ const IGNORED: [&str; 11] = [
     "x-function-error-type",
 ];
 
-/// The compared parts of a response.
+/// The parts of a response that the tests compare.
 pub(crate) struct Outcome {
     pub(crate) status: u16,
-    /// Lines with lower-case names, sorted by name. Repeated headers keep their order.
+    /// Header lines with lower-case names, sorted by name. Repeated headers keep their order.
     pub(crate) headers: Vec<String>,
     pub(crate) body: Vec<u8>,
 }
@@ -102,7 +103,7 @@ fn parse(response: &[u8], case: &Case) -> Option<Outcome> {
             headers.push((name, value));
         }
     }
-    // The wording of an explanation can change without affecting this test.
+    // Compare only the id of an error explanation, so that its wording can change without breaking this test.
     if let Some(id) = explanation {
         body = format!("explanation {}", id.as_str()?).into_bytes();
     }

@@ -31,7 +31,7 @@ use crate::table::{Function, Results};
 /// The read timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The page that must describe every exception.
+/// The manual page that must describe every allowed difference from the expected results.
 const MANUAL: &str = "../../../docs/functions/templates.md";
 
 #[test]
@@ -46,7 +46,7 @@ fn responses_match_the_openfaas_templates() {
             if is_classic && reference.headers.is_empty() {
                 actual.headers.retain(|line| !line.starts_with("content-type:"));
             }
-            // Bramble has its own error messages, which other tests check.
+            // For error pages, compare only the status. Bramble has its own error messages, which other tests check.
             let expected = if reference.is_error_page() && reference.status == actual.status {
                 &actual
             } else {
@@ -59,7 +59,7 @@ fn responses_match_the_openfaas_templates() {
 }
 
 #[test]
-fn successful_responses_are_unchanged_unless_a_template_is_selected() {
+fn responses_without_a_template_match_the_recorded_release() {
     const RECORDED: &str = "expected/release.toml";
     let programs = Programs::find();
     let mut results = Vec::new();
@@ -130,12 +130,13 @@ fn write_files(folder: &Path, function: &Function) {
     }
 }
 
-/// Checks results, allowing only the exceptions that a file lists.
+/// Compares actual with expected results, allowing only the differences listed in `file`.
 struct Comparison {
     file: &'static str,
-    /// Bramble's results for the listed cases that have not been checked yet.
+    /// The result expected from Bramble for each case that is allowed to differ. An entry is removed once it has been
+    /// checked.
     exceptions: Results,
-    /// The number of listed cases for each kind of exception.
+    /// The number of cases in `file` for each kind of allowed difference.
     kinds: BTreeMap<String, usize>,
     cases: usize,
     problems: Vec<String>,

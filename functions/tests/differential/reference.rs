@@ -13,13 +13,13 @@ use crate::client::{self, Outcome};
 use crate::table::{Case, Function, path};
 use crate::{support, write_files};
 
-/// The locations of the pinned frameworks.
+/// The install locations of the pinned Flask and Express versions.
 pub(crate) struct Frameworks {
     python: PathBuf,
     node_modules: String,
 }
 
-/// A server that is stopped when this is dropped.
+/// A server process, which is stopped on drop.
 struct Server(Child);
 
 impl Drop for Server {
@@ -131,7 +131,8 @@ fn run_classic(mut command: Command, function: &Function, case: &Case) -> Outcom
             body: Vec::new(),
         };
     }
-    // Without `content_type`, the watchdog repeats the request's type or guesses one. That is not compared.
+    // Without `content_type`, the classic watchdog copies the request's content type or guesses one, so the test does
+    // not compare that header.
     let content_type = function.env.get("content_type");
     Outcome {
         status: 200,

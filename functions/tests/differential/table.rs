@@ -20,12 +20,12 @@ pub(crate) struct Function {
     pub(crate) files: BTreeMap<String, String>,
     #[serde(default)]
     pub(crate) env: BTreeMap<String, String>,
-    /// The default request target.
+    /// The path and query string for requests that do not specify their own.
     target: Option<String>,
     /// Headers added to every request.
     #[serde(default)]
     headers: Vec<String>,
-    /// The names of lists in `requests.toml`.
+    /// The names of the shared request lists in `requests.toml` to send to this function.
     #[serde(default)]
     shared: Vec<String>,
     #[serde(default)]
@@ -61,7 +61,7 @@ pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) method: String,
     pub(crate) target: String,
-    /// Lines such as `Accept: */*`, without the headers that frame the body.
+    /// Header lines such as `Accept: */*`, excluding `Content-Length` and `Transfer-Encoding`.
     pub(crate) headers: Vec<String>,
     pub(crate) body: Option<Vec<u8>>,
     pub(crate) chunked: bool,
@@ -126,12 +126,12 @@ pub(crate) fn read<T: DeserializeOwned>(name: &str) -> T {
     toml::from_str(&fs::read_to_string(path(name)).unwrap()).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// Whether `ONLY` selects the case with this name.
+/// Whether the named case should run, which is when its name starts with the value of the `ONLY` environment variable.
 pub(crate) fn is_selected(name: &str) -> bool {
     name.starts_with(&env::var("ONLY").unwrap_or_default())
 }
 
-/// Returns the functions of all templates, with the selected cases.
+/// Returns the test functions for all templates, keeping only the cases that the `ONLY` environment variable selects.
 pub(crate) fn functions() -> Vec<Function> {
     let shared: BTreeMap<String, Vec<Entry>> = read("cases/requests.toml");
     let mut functions = Vec::new();

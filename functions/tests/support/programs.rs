@@ -1,7 +1,7 @@
-//! Locates and starts the binaries under test, which come from this build or run under an emulator.
+//! Locates and starts the binaries under test. By default, they come from the current Cargo build.
 //!
-//! `BRAMBLE_FUNCTIONS_UNDER_TEST` names a folder that contains `functions` and `fwatchdog`. `BRAMBLE_EMULATOR` names
-//! the program that runs them, such as `qemu-aarch64-static`.
+//! To test other binaries, set `BRAMBLE_FUNCTIONS_UNDER_TEST` to a folder that contains `functions` and `fwatchdog`.
+//! `BRAMBLE_EMULATOR` names the emulator that runs them, such as `qemu-aarch64-static`.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -14,12 +14,13 @@ use std::{env, fs, thread};
 
 use tempfile::TempDir;
 
-/// Generous, because the largest pictures take 15 seconds and other tests compete for the CPU.
+/// This timeout is generous, because processing the largest pictures takes 15 seconds and other tests compete for the
+/// CPU.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Programs {
     functions: PathBuf,
-    /// Missing when only this package was built.
+    /// The path of `fwatchdog`, or `None` if only the `functions` package was built.
     watchdog: Option<PathBuf>,
     emulator: Option<String>,
     /// Mirrors an image's `/bin`, with an entry for each tool and for `functions`.
@@ -117,7 +118,7 @@ impl Programs {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// Starts a function as its image would.
+    /// Starts a function with the same command and environment as its container image.
     pub fn start(&self, function: &serde_json::Value) -> Running {
         let port = wait::free_port();
         let text = |name: &str| function[name].as_str().unwrap_or_default().to_owned();

@@ -44,14 +44,14 @@ const LOADS: [u32; 2] = [1, 16];
 /// How long to wait for the watchdog to close its idle connections.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-/// A watchdog mode to measure, and its targets.
+/// A watchdog mode to measure, and its CPU and memory targets.
 struct Scenario {
     mode: &'static str,
     /// Whether requests carry a body.
     has_body: bool,
     /// The targets for CPU per request (in microseconds, at each of [`LOADS`]) and for resident memory after the load
-    /// (in MiB). They are below a third of of-watchdog's figures in http mode, and no higher than classic-watchdog's in
-    /// the forking modes.
+    /// (in MiB). In http mode, the targets are less than a third of what OpenFaaS's `of-watchdog` uses. In the forking
+    /// modes, they are no more than what `classic-watchdog` uses.
     cpu_us: [f64; LOADS.len()],
     after_mib: f64,
 }

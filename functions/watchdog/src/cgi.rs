@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_use_go_spelling_and_their_first_value() {
+    fn header_variables_have_capitalised_names_and_the_first_value() {
         let variables = variables_of(
             Request::post("/")
                 .header("content-type", "text/plain")
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_query_stays_raw_and_the_path_is_decoded() {
+    fn path_is_percent_decoded_but_query_string_is_not() {
         let variables = variables_of(Request::get("/a%20b/%C3%A9?q=a%20b&r"));
 
         assert_eq!(value(&variables, "Http_Query").as_deref(), Some("q=a%20b&r"));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_query_is_not_set() {
+    fn empty_query_string_leaves_http_query_unset() {
         assert_eq!(value(&variables_of(Request::get("/?")), "Http_Query"), None);
     }
 

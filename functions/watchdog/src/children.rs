@@ -1,8 +1,8 @@
 //! Spawns, reaps and kills child processes.
 //!
-//! Every child leads its own process group. A single task reaps *all* children, including the orphans that the watchdog
-//! inherits as PID 1 of a container, and forwards each exit status to the task that awaits it. No other code may
-//! therefore wait for a process.
+//! Every child runs in its own process group. A single task reaps *all* children, including the orphans that the
+//! watchdog inherits as PID 1 of a container, and forwards each exit status to the task that awaits it. For this
+//! reason, no other code may wait for a process directly.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -82,7 +82,8 @@ impl Children {
         ))
     }
 
-    /// Reaps exited children for as long as it is polled. `sigchld` must be registered before the first spawn.
+    /// Reaps exited children for as long as the returned future is polled. `sigchld` must be registered before the
+    /// first child is spawned.
     pub(crate) async fn reap(&self, mut sigchld: unix::Signal) {
         loop {
             while let Ok(Some((pid, status))) = rustix::process::wait(WaitOptions::NOHANG) {
@@ -114,12 +115,12 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Leaves the remaining processes running.
+    /// Drops this handle without killing the processes that remain in the group.
     pub(crate) fn detach(mut self) {
         self.children = None;
     }
 
-    /// Returns a handle that can kill the group while another task owns it.
+    /// Returns a handle that can kill the process group while another task owns the `Group`.
     pub(crate) fn killer(&self) -> Killer {
         Killer {
             leader: self.leader,

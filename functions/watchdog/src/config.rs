@@ -18,23 +18,27 @@ use hyper::http::uri::PathAndQuery;
 use crate::upstream::Upstream;
 use crate::variables::{Kind, Variables};
 
-/// A Bramble variable that makes the watchdog exit when standard input is closed. Hidden from the function.
+/// A Bramble-specific environment variable that makes the watchdog exit when standard input is closed. It is not passed
+/// to the function.
 pub(crate) const EXIT_WITH_STDIN: &str = "bramble_exit_with_stdin";
 
-/// A Bramble variable that sets the port for `/metrics`, or 0 to disable it. Hidden from the function.
+/// A Bramble-specific environment variable that sets the port for `/metrics` (0 disables metrics). It is not passed to
+/// the function.
 pub(crate) const METRICS_PORT: &str = "bramble_metrics_port";
 
-/// A Bramble variable that lists this replica's private temporary folders, separated by colons. Source mode empties
-/// them for each new version. Hidden from the function.
+/// A Bramble-specific environment variable that lists this replica's private temporary folders, separated by colons. In
+/// source mode, the watchdog empties these folders for each new version of the code. The variable is not passed to the
+/// function.
 pub(crate) const PRIVATE_TMP: &str = "bramble_private_tmp";
 
-/// The default maximum length of a log line, as in of-watchdog.
+/// The default maximum length of a log line, matching OpenFaaS's `of-watchdog`.
 const DEFAULT_MAX_LINE_LENGTH: usize = 64 * 1024;
 
-/// The default read, write and exec timeout, as in of-watchdog.
+/// The default read, write and exec timeout, matching OpenFaaS's `of-watchdog`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Variables whose invalid values are logged and replaced by the default, because of-watchdog tolerates them too.
+/// If one of these variables has an invalid value, the watchdog logs a warning and uses the default, because OpenFaaS's
+/// `of-watchdog` also tolerates such values.
 const LENIENT: [(&str, Kind); 13] = [
     ("read_timeout", Kind::Duration),
     ("write_timeout", Kind::Duration),
@@ -59,12 +63,12 @@ pub(crate) struct Config {
     pub(crate) listen_address: Option<IpAddr>,
     /// The port to listen on. If it is 0, the system picks one, which is logged as `Listening on port:`.
     pub(crate) port: u16,
-    /// The port for `/metrics`. Metrics are not served if it is already in use.
+    /// The port for `/metrics`. If the port is already in use, the watchdog runs without metrics.
     pub(crate) metrics_port: Option<u16>,
     /// The timeout for reading a request's headers, and each chunk of its body. `None` means no limit.
     pub(crate) read_timeout: Option<Duration>,
-    /// The time allowed from a request's headers to the end of its response, after which the connection is closed. Also
-    /// limits draining at shutdown.
+    /// The maximum time from receiving a request's headers to finishing the response, after which the connection is
+    /// closed. This also limits how long shutdown waits for in-flight requests.
     pub(crate) write_timeout: Duration,
     /// The function's execution timeout. `None` means no limit.
     pub(crate) exec_timeout: Option<Duration>,
@@ -144,7 +148,8 @@ pub(crate) struct LogFormat {
 }
 
 impl LogFormat {
-    /// Whether the output passes through the watchdog. If not, the process writes directly to our streams.
+    /// Whether the function's output passes through the watchdog. If not, the function inherits the watchdog's stdout
+    /// and stderr and writes to them directly.
     pub(crate) fn is_relayed(self) -> bool {
         self.prefix || self.rate > 0 || crate::log_sink::has_tag()
     }
@@ -327,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_match_of_watchdog() {
+    fn defaults_match_the_openfaas_watchdog() {
         let config = config(&[("fprocess", "cat")]).unwrap();
 
         assert_eq!(config.mode.name(), "streaming");
@@ -409,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_settings_are_refused_with_the_variable_name() {
+    fn error_for_an_invalid_setting_names_the_variable() {
         for (variables, part) in [
             (&[("port", "8080")][..], "fprocess"),
             (
@@ -489,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn booleans_are_parsed_as_in_of_watchdog() {
+    fn boolean_parsing_matches_the_openfaas_watchdog() {
         for (text, go, flag) in [
             ("true", true, true),
             ("1", true, true),

@@ -1,8 +1,8 @@
 //! Limits a call's duration by closing its connection.
 //!
-//! A mode that is waiting for its function detects a timeout itself and reports it in the response. Once the headers
-//! are sent, the response can only be aborted. The connection has to do that, because the body is not polled while the
-//! caller is not reading.
+//! While the watchdog is waiting for the function, the code for each mode detects a timeout itself and reports it in
+//! the response. Once the headers are sent, the only option is to abort the response. The connection's task must abort
+//! it, because the response body is not polled while the caller is not reading.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    /// Returns the status to log and record in place of the one that was sent.
+    /// Returns the HTTP status for logs and metrics, which replaces the status already sent to the caller.
     fn status(self) -> StatusCode {
         match self {
             Self::Response | Self::Process(_) => StatusCode::INTERNAL_SERVER_ERROR,

@@ -37,7 +37,7 @@ impl Limiter {
         (!self.is_full()).then(|| self.force_admit())
     }
 
-    /// Returns a permit regardless of the limit, which does not apply to readiness probes.
+    /// Returns a permit even if the limit is reached. Used for readiness probes, which are exempt from the limit.
     pub(crate) fn force_admit(&self) -> Permit {
         self.in_flight.set(self.in_flight.get() + 1);
         Permit {
@@ -46,13 +46,14 @@ impl Limiter {
     }
 }
 
-/// Counts a call as in flight until it is dropped.
+/// A guard for one call. The call counts as in flight until the guard is dropped.
 pub(crate) struct Permit {
     in_flight: Rc<Cell<usize>>,
 }
 
 impl Permit {
-    /// Returns a second permit for a call that continues as a tunnel after its response.
+    /// Returns a second permit, for a call whose connection stays open as a tunnel (such as a WebSocket) after the
+    /// response.
     pub(crate) fn share(&self) -> Self {
         self.in_flight.set(self.in_flight.get() + 1);
         Self {

@@ -1,7 +1,8 @@
-//! The lock file that marks the function as ready for engines and probes.
+//! The lock file that shows container engines and health probes that the function is ready.
 //!
-//! The function is healthy if the watchdog accepts calls and the file exists, so deleting the file makes it unhealthy,
-//! as of-watchdog documents. Source mode stays healthy without the file, because user code may empty `/tmp`.
+//! The function is healthy if the watchdog accepts calls and the file exists. Deleting the file therefore makes the
+//! function unhealthy, as documented for OpenFaaS's `of-watchdog`. In source mode the function stays healthy without
+//! the file, because user code may empty `/tmp`.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -49,7 +50,7 @@ impl Lock {
     /// Marks the function as unhealthy and removes the file.
     pub(crate) fn remove(&self) {
         self.accepting.set(false);
-        // The file may have been suppressed or already removed.
+        // The file may already be gone, or may never have been written because of `suppress_lock`.
         _ = fs::remove_file(&self.path);
     }
 

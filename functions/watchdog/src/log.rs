@@ -28,7 +28,8 @@ pub(crate) fn line(text: std::fmt::Arguments<'_>) {
     log_sink::write(Stream::Stderr, format!("{date} {text}\n").as_bytes());
 }
 
-/// Logs the request line that `describe` appends, batched with other requests that finish at the same time.
+/// Logs a line about a finished request. `describe` appends the line's text. Lines for requests that finish at the same
+/// time are written together.
 pub(crate) fn batched(describe: impl FnOnce(&mut String)) {
     thread_local! {
         /// The most recent timestamp and its formatted text.
@@ -53,8 +54,8 @@ macro_rules! log {
 }
 pub(crate) use log;
 
-/// Relays `source` to `stream` line by line until end of file. Overlong lines are split, whereas of-watchdog drops
-/// them. A slow log reader applies backpressure to the function for a while before lines are dropped.
+/// Relays `source` to `stream` line by line until end of file. Overlong lines are split, whereas `of-watchdog` drops
+/// them. If the log is read too slowly, the function's writes block for a while, and after that lines are dropped.
 pub(crate) async fn relay(source: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
     let mut reader = BufReader::with_capacity(4096, source);
     let mut chunk = Vec::new();
@@ -108,7 +109,8 @@ fn relay_line(chunk: &[u8], stream: Stream, format: LogFormat) {
     }
 }
 
-/// Returns the line if `rate` allows it now. Otherwise it is written within a moment, unless newer lines replace it.
+/// Returns the line if the rate limit allows writing it now. Otherwise the line is held back and written shortly
+/// afterwards, unless newer lines displace it.
 fn within_budget(line: Line, rate: u32) -> Option<Line> {
     if rate == 0 {
         return Some(line);
@@ -138,7 +140,7 @@ async fn release_later() {
     }
 }
 
-/// Writes the lines that the budget has held back, after a notice about those that it dropped.
+/// Writes the lines that the rate limit held back, preceded by a notice if any lines were dropped.
 pub(crate) fn release_held() {
     let released = BUDGET.with_borrow_mut(|budget| budget.as_mut().map(Budget::release));
     let (dropped, lines) = released.unwrap_or_default();

@@ -25,7 +25,7 @@ pub(crate) struct Budget {
     /// The number of bytes that may be written now. Can be negative after a long line.
     balance: f64,
     refilled: Instant,
-    /// The most recent lines that were held back, and their total cost.
+    /// The most recent lines that were held back, and their total size in bytes, including the per-line overhead.
     held: VecDeque<Line>,
     held_cost: usize,
     dropped: u64,
@@ -74,7 +74,7 @@ impl Budget {
         self.balance > 0.0
     }
 
-    /// Returns how many lines were dropped, and the held lines that followed them.
+    /// Returns the number of dropped lines, and the newer lines that were held back.
     pub(crate) fn release(&mut self) -> (u64, VecDeque<Line>) {
         self.balance -= std::mem::take(&mut self.held_cost) as f64;
         (std::mem::take(&mut self.dropped), std::mem::take(&mut self.held))

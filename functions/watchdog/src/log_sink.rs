@@ -25,7 +25,8 @@ use rustix::stdio::{stderr, stdout};
 const MAX_QUEUE_BYTES: usize = 256 * 1024;
 const LINE_OVERHEAD: usize = 64;
 
-/// How long a slow reader may block a function's output before it is considered absent. Storage can stall for seconds.
+/// How long a slow log reader may block a function's output before the watchdog assumes that nothing reads the log.
+/// This allows for storage stalls, which can last for seconds.
 const READER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -35,10 +36,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum size of a batch. Writes to a pipe are atomic up to this size (`PIPE_BUF`).
 const MAX_BATCH_BYTES: usize = 4096;
 
-/// Docker splits lines at 16 KiB, and the second part would lack its tag.
+/// Tagged lines must be shorter than 16 KiB, because Docker splits longer lines and the second part would have no tag.
 const MAX_TAGGED_LINE_LENGTH: usize = 16_000;
 
-/// The prefix that lets the node distinguish this function's lines from other functions' in a recycled sandbox.
+/// A prefix for every log line. In a recycled sandbox, the node uses it to distinguish this function's lines from those
+/// of other functions that used the sandbox.
 static TAG: OnceLock<Vec<u8>> = OnceLock::new();
 
 static SINK: LogSink = LogSink {
@@ -124,7 +126,7 @@ pub(crate) async fn write_batches() {
     .await
 }
 
-/// Waits until the queue has room for a burst, or the reader appears to be absent.
+/// Waits until the queue has room for a burst of lines, or until the log appears to have no reader.
 pub(crate) async fn wait_for_room() {
     let deadline = Instant::now() + READER_TIMEOUT;
     while SINK.state.lock().queue.needs_backpressure() {
@@ -145,7 +147,7 @@ pub(crate) fn flush() {
 
 struct LogSink {
     state: Mutex<State>,
-    /// Wakes the writer thread, which notifies `drained` once it has written everything.
+    /// `queued` wakes the writer thread. The thread notifies `drained` once it has written every queued line.
     queued: Condvar,
     drained: Condvar,
 }
@@ -156,7 +158,8 @@ struct State {
     batch: String,
     batch_writer: Option<Waker>,
     queue: Queue,
-    /// Whether a line is queued or being written by the thread, so that no other caller may write.
+    /// Whether the writer thread still has lines to write. While this is set, callers must queue lines instead of
+    /// writing them directly.
     is_busy: bool,
     has_writer: bool,
     /// Streams that do not support non-blocking writes.
@@ -189,7 +192,7 @@ impl State {
         if self.has_writer {
             SINK.queued.notify_one();
         } else {
-            // If no thread can be started now, the next line tries again.
+            // If the writer thread cannot be started now, try again when the next line is logged.
             let writer = std::thread::Builder::new().name("log".to_owned());
             self.has_writer = writer.stack_size(64 * 1024).spawn(run_writer).is_ok();
         }
@@ -256,7 +259,8 @@ fn write_all(line: &Line) {
 struct Queue {
     lines: VecDeque<Line>,
     bytes: usize,
-    /// The number of dropped lines. New lines are rejected until it is reported, so that the notice appears at the gap.
+    /// The number of dropped lines. New lines are also dropped until a notice with this number is queued, so that the
+    /// notice appears exactly where the lines are missing.
     lost: u64,
     /// Whether the log appears to have no reader.
     is_unread: bool,
@@ -348,7 +352,7 @@ mod tests {
         );
 
         assert_eq!(queue.next(), Some(line(0)));
-        // There is a little room, but the earlier loss has not been reported.
+        // The queue has room again, but drops this line because it has not yet reported the earlier dropped lines.
         queue.add(line(1000));
         for number in 1..accepted {
             assert_eq!(queue.next(), Some(line(number)));

@@ -71,7 +71,8 @@ use crate::sandbox::Occupied;
 use crate::server::Server;
 use crate::service::{ListenerKind, Service};
 
-/// How long a sandbox holds the node's first probe while the code loads, which saves dozens of further probes.
+/// How long a sandbox may delay responding to the node's first probe while the function's code loads. Without the
+/// delay, the node would send dozens of further probes.
 const PROBE_DELAY: Duration = Duration::from_millis(400);
 
 fn main() -> ExitCode {
@@ -131,8 +132,8 @@ fn main() -> ExitCode {
         }
     };
     let children = Rc::new(Children::default());
-    // This must come after creating the runtime, because its signal sockets are never closed and belong in the
-    // baseline.
+    // Enter the sandbox only after creating the Tokio runtime. The runtime's signal sockets are never closed, so they
+    // must be part of the baseline state that the sandbox records.
     let sandbox = is_sandbox.then(Occupied::enter).flatten();
     let mut is_recalled = false;
     let result = runtime.block_on(async {
@@ -299,7 +300,7 @@ async fn function_exited(forked: &mut Option<Forked>) -> ExitStatus {
     }
 }
 
-/// The events that can end this process.
+/// The events that can stop the watchdog.
 struct Signals {
     terminate: Signal,
     interrupt: Signal,

@@ -27,14 +27,15 @@ pub(crate) struct Head {
     pub(crate) method: Method,
     /// `None` if the request names only a host, as `CONNECT` does.
     target: Option<PathAndQuery>,
-    /// The target as it was sent, if it had to be [escaped](http1::target) for hyper.
+    /// The path and query string as the client sent them. Only set if they had to be [escaped](http1::target) for
+    /// hyper.
     original_target: Option<String>,
     pub(crate) version: Version,
     pub(crate) headers: Headers,
 }
 
 impl Request {
-    /// Converts a request from `http1`, whose body has already been read.
+    /// Converts a request from the `http1` server. The request body has already been read.
     pub(crate) fn from_http1(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
         Self {
             head: Head {
@@ -50,7 +51,7 @@ impl Request {
         }
     }
 
-    /// Converts a request from hyper, whose body may stall for up to `read_timeout`.
+    /// Converts a request from hyper. Reading the request body fails if it stalls for longer than `read_timeout`.
     pub(crate) fn from_hyper(
         request: hyper::Request<Incoming>,
         read_timeout: Option<Duration>,

@@ -77,7 +77,7 @@ pub(crate) struct Call {
     pub(crate) started: Instant,
     /// The call id, if it should be logged.
     pub(crate) id: Option<String>,
-    /// Readiness probes are not logged.
+    /// Whether the call is logged. This is false for readiness probes.
     pub(crate) logged: bool,
     pub(crate) status: StatusCode,
     /// Whether the call failed after its status was sent. Such calls are logged as 500.
@@ -85,7 +85,7 @@ pub(crate) struct Call {
     pub(crate) sent: u64,
     /// The deadline for closing the connection. Cleared when the call ends.
     pub(crate) deadline: Rc<Deadline>,
-    /// Counts the call as in flight until it is dropped.
+    /// The call counts as in flight until this permit is dropped.
     pub(crate) permit: Permit,
     /// Where the call is recorded, or `None` for readiness probes.
     pub(crate) metrics: Option<Rc<Metrics>>,
@@ -95,7 +95,8 @@ impl Drop for Call {
     fn drop(&mut self) {
         self.deadline.clear();
         let elapsed = self.started.elapsed();
-        // A truncated response is not recorded with the status that was sent, because the caller sees it as incomplete.
+        // If a timeout truncated the response, record an error status instead of the status that was sent, because the
+        // caller received an incomplete response.
         let status = self.deadline.status_if_expired().unwrap_or(self.status);
         if let Some(metrics) = &self.metrics {
             metrics.record(status, &self.method, elapsed);
@@ -242,7 +243,7 @@ impl Body for ResponseBody {
 
 impl Drop for ResponseBody {
     fn drop(&mut self) {
-        // A body without content is never polled.
+        // An empty body is never polled, so end the call here.
         if self.is_end_stream() {
             self.complete();
         }

@@ -1,6 +1,7 @@
 //! Empties the replica's temporary folders, so that one version of the code cannot break the next.
 //!
-//! Only folders that the engine declares private are touched. `TMPDIR` alone may be shared with the whole computer.
+//! Only folders that the container engine declares private are emptied. Being named in `TMPDIR` is not enough, because
+//! that folder may be shared with the whole computer.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -12,7 +13,8 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 
 use crate::log::log;
 
-/// The prefix of the runtimes' own files. The folder with exactly this name holds the active console runs, in [`RUNS`].
+/// The name prefix of files that belong to the runtimes. The folder with exactly this name has a subfolder, [`RUNS`],
+/// for the active console runs.
 const INTERNAL: &str = ".bramble";
 const RUNS: &str = "runs";
 const LOCK: &str = ".lock";
@@ -75,7 +77,7 @@ pub(crate) fn empty(root: &Path) -> io::Result<()> {
     }
 }
 
-/// Restores the owner's access to a folder, which the code may have removed.
+/// Restores the owner's permissions on a folder, in case the function's code has removed them.
 fn unlock(folder: &Path) {
     if folder
         .metadata()
@@ -91,8 +93,8 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.path()).collect()
 }
 
-/// Removes `path` without following links. Its subfolders are moved up to `root` and added to `pending`, so that no
-/// depth exceeds the limits on paths and open files.
+/// Removes `path` without following links. Instead of recursing, this moves subfolders up to `root` and adds them to
+/// `pending`, so that deep nesting cannot exceed the limits on path length and open files.
 fn remove(root: &Path, path: &Path, pending: &mut Vec<PathBuf>) -> io::Result<()> {
     if !path.symlink_metadata()?.is_dir() {
         return fs::remove_file(path);
@@ -111,8 +113,9 @@ fn remove(root: &Path, path: &Path, pending: &mut Vec<PathBuf>) -> io::Result<()
     fs::remove_dir(path)
 }
 
-/// Kills the processes of all calls, which could refill the folders or keep deleted files open. Console runs have their
-/// own sessions, and are spared. Does nothing outside a container, where the session has other members.
+/// Kills the processes of all calls, because they could refill the temporary folders or keep deleted files open.
+/// Console runs are spared, because they run in separate Unix sessions. Does nothing outside a container, because
+/// unrelated processes share the watchdog's session there.
 pub(crate) fn kill_writers() {
     if !getpid().is_init() || fs::read_link("/proc/self").ok().as_deref() != Some(Path::new("1")) {
         return;

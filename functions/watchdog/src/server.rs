@@ -1,6 +1,7 @@
-//! Accepts connections, closes those that time out, and drains them at shutdown.
+//! Accepts connections, closes those that time out, and drains the rest at shutdown.
 //!
-//! `http1` serves a connection until it meets a request that it does not support, and then hands it over to hyper.
+//! The `http1` server handles each connection until an unsupported request arrives, and then hands the connection over
+//! to hyper.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -34,8 +35,9 @@ use crate::service::{ListenerKind, Service};
 /// The delay after a failed accept. Retrying immediately does not help when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// The maximum number and total size of a message's headers. The size, just over 1 MB, matches of-watchdog, which does
-/// not limit the number. hyper briefly needs 64 bytes per allowed header for every request that it parses.
+/// The maximum number and total size of a message's headers. The size limit, just over 1 MB, matches `of-watchdog`.
+/// Unlike `of-watchdog`, this watchdog also limits the number, because hyper briefly needs 64 bytes per allowed header
+/// for every request that it parses.
 pub(crate) const MAX_HEADERS: usize = 1024;
 pub(crate) const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 
@@ -77,7 +79,8 @@ impl Server {
         Ok(self.listener.local_addr()?.port())
     }
 
-    /// Accepts connections for as long as it is polled. Accepted connections outlive the future.
+    /// Accepts connections for as long as the returned future is polled. Accepted connections stay open after the
+    /// future is dropped.
     pub(crate) async fn serve(&self, service: &Rc<Service>) -> Infallible {
         loop {
             match self.listener.accept().await {
@@ -142,8 +145,8 @@ impl Connection {
                 Box::pin(self.serve_with_hyper(stream)).await;
             }
         });
-        // One timer per connection, not per request. Returning drops the connection, and with it the call and its
-        // processes.
+        // Use one timer per connection rather than per request. Returning from here drops the connection, which cancels
+        // the call and kills its processes.
         let timer = pin!(sleep(self.write_timeout));
         tokio::select! {
             biased;

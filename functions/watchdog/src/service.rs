@@ -23,7 +23,7 @@ use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");
 const CALL_ID: Name = Name::new("x-call-id");
-/// Marks the items of a job. They are not logged, because logs are written to the card.
+/// The header that marks a request as a job item. Job items are not logged, to avoid writes to the SD card.
 const JOB: Name = Name::new("x-bramble-job");
 
 /// The listener that a request came through.
@@ -105,7 +105,7 @@ impl Service {
             .call(request, call.started, &call.permit, deadline)
             .await;
         if deadline.next().is_none() {
-            // The limit was lifted while the call waited for a job.
+            // Restart the write timeout, which was removed while the call waited for a job.
             deadline.add(Limit::new(Instant::now(), self.write_timeout, Reason::Response));
         }
         call.status = response.status;
@@ -121,7 +121,7 @@ impl Service {
         }
     }
 
-    /// Returns the status for `/_/ready`, or the path to request from the function to find it out.
+    /// Returns either the status for `/_/ready`, or the path at which the function must be asked whether it is ready.
     fn ready(&self, method: &Method) -> ControlFlow<StatusCode, &PathAndQuery> {
         ControlFlow::Break(match &self.ready_path {
             _ if method != Method::GET => StatusCode::METHOD_NOT_ALLOWED,
@@ -192,8 +192,8 @@ fn internal_response(response: Response<Content>) -> Response<ResponseBody> {
     finish(response, None)
 }
 
-/// Attaches `call` to a response and marks it as correctly framed, so that the gateway can reuse the connection without
-/// the precautions that a function's own server needs.
+/// Attaches `call` to a response, and adds a header that declares the HTTP framing correct. The gateway can then reuse
+/// the connection without the precautions that it takes against framing errors in a function's own server.
 fn finish(mut response: Response<Content>, call: Option<Box<Call>>) -> Response<ResponseBody> {
     response.headers.append(FRAMED, "1");
     response.map(|content| ResponseBody::new(content, call))

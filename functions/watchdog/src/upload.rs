@@ -1,7 +1,8 @@
 //! Streams a request body to the function, with a read timeout.
 //!
-//! If the body is dropped early, the rest is still read and discarded. A client that is disconnected while sending may
-//! never see the response, because its system discards received data after a reset.
+//! If the body is dropped early, the rest is still read and discarded. Otherwise the client would be disconnected while
+//! sending and might never see the response, because its operating system discards received data after a connection
+//! reset.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -26,7 +27,8 @@ pub(crate) struct Upload {
 struct UnreadBody {
     body: Incoming,
     read_timeout: Option<Duration>,
-    /// Runs only while waiting for the client, so a body that arrives in one chunk needs no timer.
+    /// The timer for `read_timeout`. It runs only while waiting for the client, so a body that arrives in one chunk
+    /// needs no timer.
     timer: Option<Pin<Box<Sleep>>>,
 }
 

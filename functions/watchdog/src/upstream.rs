@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_upstream_may_be_an_address_or_a_name() {
+    fn upstream_host_can_be_an_ip_address_or_a_host_name() {
         for (url, host, port) in [
             (
                 "http://10.0.0.7",

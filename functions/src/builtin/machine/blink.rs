@@ -1,7 +1,7 @@
 //! `blink`: toggles a GPIO pin a few times to flash an LED, showing that a function can control hardware.
 //!
-//! It uses the GPIO character device, which a replica gets only if its function requests it and an admin allows it. The
-//! kernel reserves the pin while it is in use.
+//! It uses the GPIO character device. A replica can access that device only if the function requests GPIO and an admin
+//! approves. The kernel reserves the pin while it is in use.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ impl PinError {
     }
 }
 
-/// Explains a kernel error. Matches on the message, because gpiocdev exposes the error number only there.
+/// Explains a kernel error. It inspects the error's text, because gpiocdev exposes the error number nowhere else.
 fn explain_kernel_error(text: &str) -> String {
     if text.contains("(os error 16)") {
         "the pin is in use by another replica, this node's status light or a driver; choose another with \
@@ -155,7 +155,7 @@ impl Pin {
     }
 }
 
-/// Sets the pin low, because the caller may disconnect while it is high and the kernel may keep that level.
+/// Sets the pin low. Otherwise, the pin could stay high if the caller disconnects in the middle of a blink.
 impl Drop for Pin {
     fn drop(&mut self) {
         _ = self.set(false);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_failing_pin_stops_the_blinking() {
+    async fn blinking_stops_at_the_first_pin_error() {
         let options = Options {
             pin: 17,
             times: 20,
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn kernel_errors_become_messages_with_a_fix() {
+    fn kernel_error_messages_suggest_a_fix() {
         let message = |errno| {
             let error = gpiocdev::Error::from(std::io::Error::from_raw_os_error(errno));
             PinError::from(error).to_call_error(17).sentence

@@ -1,7 +1,7 @@
 //! The `nodeinfo` function describes the node as text, or as JSON if the caller requests that.
 //!
-//! Labels and units match the store function of the same name (`x64`, `Total mem: 906MB`). The values come from the
-//! kernel, so all but the hostname describe the node, even in a container.
+//! Labels and units match `nodeinfo` in the OpenFaaS store (`x64`, `Total mem: 906MB`). The values come from the
+//! kernel, so they describe the node instead of the container, except for the hostname.
 
 use std::env;
 use std::fs;

@@ -1,8 +1,13 @@
-//! The `sleep` function waits and reports the duration, in the same format as the store function of that name.
+//! The `sleep` function waits and reports the duration, in the same format as `sleep` in the OpenFaaS store.
 //!
-//! The duration is the first available of: `?sleep=`, a random value between the headers `X-Min-Sleep` and
-//! `X-Max-Sleep`, `X-Sleep`, the variable `sleep_duration`, and two seconds. The query and headers arrive as variables,
-//! because the watchdog runs this once per request.
+//! The duration comes from the first of these that is set, and defaults to two seconds:
+//!
+//! 1. The query parameter `sleep`.
+//! 2. The headers `X-Min-Sleep` and `X-Max-Sleep`, which select a random value between them.
+//! 3. The header `X-Sleep`.
+//! 4. The environment variable `sleep_duration`.
+//!
+//! The query and headers arrive as environment variables, because the watchdog runs this program once per request.
 
 use std::env;
 use std::io::{self, Write};
@@ -15,8 +20,8 @@ const DEFAULT: Duration = Duration::from_secs(2);
 /// Sleeps and prints the duration.
 ///
 /// # Errors
-/// If a duration is invalid. The message names the header or variable. Under a watchdog, it is printed as the response
-/// instead, because the caller would otherwise see only the exit status.
+/// If a duration is invalid. The error names the offending header or variable. Under a watchdog, the error is printed
+/// as the response instead, because the caller would otherwise see only the exit status.
 pub(crate) fn run() -> Result<u8, Failure> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let duration = match sleep_duration(&variable, fraction_of_now()) {
@@ -83,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn sleep_headers_override_the_variable_and_the_default() {
+    fn duration_headers_override_the_environment_variable() {
         assert_eq!(duration_with(&[]).unwrap(), Duration::from_secs(2));
         assert_eq!(
             duration_with(&[("sleep_duration", "3")]).unwrap(),

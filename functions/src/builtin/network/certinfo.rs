@@ -16,7 +16,7 @@ use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 /// The time limit for the whole call.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The maximum number of names to list. The rest are only counted.
+/// The maximum number of a certificate's host names to list. The rest are only counted.
 const MAX_NAMES: usize = 20;
 
 pub(crate) async fn handle(call: Call) -> Reply {

@@ -1,4 +1,4 @@
-//! `curl`: fetches a page, with the options of `curl` that lessons use.
+//! `curl`: fetches a URL. It supports the curl options that are used in lessons.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ struct Options {
 impl Options {
     fn read(line: &str) -> Result<Self, CallError> {
         let mut words = words::split(line)?;
-        // Users often paste the whole command.
+        // Ignore a leading `curl`, because users often paste the whole command.
         if words.first().is_some_and(|word| word == "curl") {
             words.remove(0);
         }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_may_be_absolute_or_relative() {
+    fn absolute_and_relative_redirects_are_resolved() {
         let (target, uri) = Target::parse("https://a:444/b/c/d?e=f").unwrap();
         for (location, expected) in [
             ("http://other/x", "http://other/x"),

@@ -30,7 +30,7 @@ impl Exchange {
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|error| connection_error(&target.host, &error))?;
-        // Connection errors also reach the task that is waiting for a response.
+        // Connection errors can be ignored here, because they also reach the task that is waiting for a response.
         let driver = spawn_local(async move { _ = connection.await });
         Ok(Self {
             sender,

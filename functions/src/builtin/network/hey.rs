@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_is_optional() {
+    fn omitted_options_use_their_defaults() {
         let plan = plan("").unwrap();
         assert_eq!((plan.requests, plan.workers, plan.method), (200, 10, Method::GET));
         assert_eq!(plan.target.host, "gateway");
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_counts_the_responses() {
+    fn report_counts_responses_by_status_and_node() {
         let outcome = |millis, status: Result<u16, String>| Outcome {
             latency: Duration::from_millis(millis),
             status,

@@ -12,7 +12,7 @@ const MONTH: f64 = 29.530_588_853;
 /// A new moon (6 January 2000, 18:14 UTC), in days since the beginning of 1970.
 const NEW_MOON: f64 = 10_962.76;
 
-/// How far from its exact moment a new, half or full moon is still called that, in days.
+/// The moon counts as new, half or full for this many days before and after the exact moment.
 const PHASE_TOLERANCE: f64 = 1.2;
 
 const PHASES: [(&str, &str); 8] = [

@@ -10,13 +10,13 @@ const RATE: u32 = 22_050;
 /// The peak amplitude, out of 32767. It is low because many devices play at once in a classroom.
 const AMPLITUDE: f64 = 9_000.0;
 
-/// Length of a melody's notes, in seconds; `:2` makes one twice as long.
+/// The default length of a note, in seconds. The suffix `:2` doubles a note's length.
 const BEAT: f64 = 0.35;
 
 /// The maximum duration of a file.
 const MAX_SECONDS: f64 = 20.0;
 
-/// Duration of a note's fade-in and fade-out, in seconds; without it there is a click.
+/// The duration of a note's fade-in and fade-out, in seconds. Without fading, each note would click.
 const FADE: f64 = 0.01;
 
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +58,8 @@ pub(crate) fn handle(call: &Call) -> Reply {
         .flat_map(|note| samples(note, wave))
         .flat_map(i16::to_le_bytes)
         .collect();
-    // When the sound is opened in its own tab, Chromium's player fetches it again from the sandbox's origin.
+    // Allow any origin. When the sound is opened in its own tab, Chromium's player fetches it again from the sandbox's
+    // separate origin.
     Ok(CallResponse::new("audio/wav", wav(&samples)).with_header("access-control-allow-origin", "*"))
 }
 
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wave_crosses_zero_twice_per_cycle() {
+    fn every_waveform_crosses_zero_twice_per_cycle() {
         for wave in [Wave::Sine, Wave::Square, Wave::Triangle, Wave::Sawtooth] {
             let samples: Vec<_> = samples((100.0, 1.0), wave).collect();
             let crossings = samples

@@ -1,5 +1,5 @@
 //! `guestbook`: a page that visitors can sign. In a bramble, all replicas share one book in the key-value store.
-//! Elsewhere, each keeps its own in memory.
+//! Outside a bramble, each replica keeps its own book in memory.
 
 use std::collections::VecDeque;
 
@@ -18,13 +18,14 @@ const KEY: &str = "guestbook";
 /// The maximum number of entries; the newest are kept.
 const MAX_ENTRIES: usize = 200;
 
-/// The book is kept small, because each new entry rewrites it on every controller's card.
+/// The size limit for the book. It is small because each new entry rewrites the whole book on every controller's SD
+/// card.
 const MAX_BOOK_BYTES: usize = 32 * 1024;
 
 const MAX_NAME_CHARS: usize = 40;
 const MAX_MESSAGE_CHARS: usize = 500;
 
-/// The number of attempts to add an entry when another replica writes first.
+/// The maximum number of attempts to add an entry. An attempt fails if another replica changes the book first.
 const ATTEMPTS: usize = 20;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -38,15 +39,15 @@ struct Entry {
 /// The guestbook's entries, newest first.
 type Book = VecDeque<Entry>;
 
-/// This replica's own book. Signing locks it even if the book is stored elsewhere, because taking turns is faster than
-/// retrying after conflicts.
+/// This replica's in-memory book. Adding an entry takes this lock even if the book is in the key-value store, because
+/// taking turns is faster than retrying after write conflicts.
 static LOCAL_BOOK: Mutex<Book> = Mutex::const_new(VecDeque::new());
 
 pub(crate) async fn handle(call: Call) -> Reply {
     match call.method.as_str() {
         "POST" => {
             sign(read(&call, Timestamp::now())?).await?;
-            // Redirect to the page, so that reloading it does not sign again.
+            // Redirect to the page, so that reloading it does not submit the entry again.
             Ok(CallResponse {
                 status: 303,
                 ..CallResponse::text("Thank you!\n").with_header("location", "?")
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_book_that_grows_too_long_loses_its_oldest_entries() {
+    fn oversized_guestbook_drops_its_oldest_entries() {
         let entry = |number: usize| Entry {
             name: number.to_string(),
             message: "x".repeat(MAX_MESSAGE_CHARS),

@@ -1,7 +1,7 @@
 //! `load-page`: a page that generates load on this or another function from the browser.
 //!
-//! The page always calls the function that served it, which allows any origin. The browser could not read another
-//! function's response, so this function makes such calls through the gateway and reports the result.
+//! The page always calls this function, because its responses allow any origin (CORS). The browser could not read
+//! another function's response, so this function makes such calls through the gateway and reports the result.
 
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ use crate::builtin::numbers::primes::primes;
 
 const PAGE: &str = include_str!("load.html");
 
-/// The maximum work per call, which blocks the replica for a few milliseconds on a Pi.
+/// The largest accepted value of `?work=`. That much work blocks the replica for a few milliseconds on a Pi.
 const MAX_WORK: u32 = 100_000;
 
 /// The gateway's URL inside a container, and the path prefix for functions.
@@ -62,7 +62,7 @@ pub(crate) async fn handle(call: Call) -> Reply {
 async fn call_function(function: &str) -> Reply {
     let gateway = env::var("gateway_url").ok().and_then(|url| Url::parse(&url).ok());
     let gateway = gateway.unwrap_or_else(|| Url::parse(GATEWAY).expect("it is an address"));
-    // Reject names that escape the prefix, such as `../system`.
+    // Reject names that would lead outside `/function/`, such as `../system`.
     let address = gateway
         .join(&format!("{FUNCTION}{function}"))
         .ok()
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn page_is_served_by_default_and_excessive_work_is_rejected() {
+    async fn work_parameter_above_the_limit_is_rejected() {
         let page = handle(Call::post(b"", "")).await.unwrap();
         assert_eq!(page.content_type, "text/html; charset=utf-8");
         assert!(work(&Call::post(b"", "work=1000000")).is_err());

@@ -7,7 +7,7 @@ pub(super) mod guestbook;
 pub(super) mod load;
 mod shared_value;
 
-/// Returns the replica's host name, which is the container's if it runs in one.
+/// Returns the replica's host name. Inside a container, this is the container's host name.
 fn replica() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::builtin::call::CallError;
 use crate::builtin::network::exchange::send_request;
 
-/// The size limit for responses from the store, which must fit a whole guestbook.
+/// The size limit for responses from the key-value store. It must be large enough for a whole guestbook.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
 /// How long to wait for the store, which may itself be waiting for a new leader.

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_picture_depends_only_on_the_name_and_differs_between_names() {
+    fn identicon_is_determined_by_the_name() {
         let picture = |name: &str| handle(&Call::post(name.as_bytes(), "")).unwrap().body;
         assert_eq!(picture("Ada"), picture("Ada"));
         assert_ne!(picture("Ada"), picture("Grace"));

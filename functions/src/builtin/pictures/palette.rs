@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_colour_is_refused() {
+    fn invalid_colour_is_refused() {
         for text in ["pink", "#fff", "+12345", "#gggggg"] {
             assert!(read(text).is_err(), "{text}");
         }

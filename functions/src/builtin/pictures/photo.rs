@@ -1,6 +1,7 @@
-//! `resize` and `grayscale`: transform a PNG or JPEG within the memory of the smallest Pi, keeping its format.
+//! `resize` and `grayscale`: transform a PNG or JPEG and return it in the same format. Both fit within the memory of
+//! the smallest Pi.
 //!
-//! Oversized pictures are rejected from their header, before they are decoded.
+//! Oversized pictures are rejected before they are decoded, based on the size in their header.
 
 use std::io::Cursor;
 
@@ -117,7 +118,8 @@ impl Header {
     }
 }
 
-/// Returns the output size. A side of 0 follows the aspect ratio. If both are 0, the width is 320.
+/// Returns the output size. A requested width or height of 0 is computed from the aspect ratio. If both are 0, the
+/// width is 320.
 fn output_size(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), CallError> {
     let in_proportion = |known: u32, from: u32, to: u32| {
         let other = (u64::from(known) * u64::from(to) + u64::from(from) / 2) / u64::from(from);
@@ -178,7 +180,7 @@ fn decoder(file: &[u8]) -> Result<(impl ImageDecoder + '_, ImageFormat), CallErr
     let mut reader = ImageReader::new(Cursor::new(file))
         .with_guessed_format()
         .map_err(|_| unsupported_format())?;
-    // Our own limits are stricter.
+    // Disable the image library's limits, because this module applies stricter ones.
     reader.no_limits();
     let format = reader.format().ok_or_else(unsupported_format)?;
     Ok((reader.into_decoder().map_err(|_| unsupported_format())?, format))
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_keeps_its_format() {
+    fn output_picture_has_the_same_format_as_the_input() {
         for (format, kind) in [(ImageFormat::Png, "image/png"), (ImageFormat::Jpeg, "image/jpeg")] {
             let response = resize(&Call::post(&file(64, 32, format), "width=16")).unwrap();
             assert_eq!(
@@ -254,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_stored_sideways_is_rotated_upright() {
+    fn picture_is_rotated_according_to_its_exif_orientation() {
         // An Exif block that specifies a 90° clockwise rotation.
         let exif = b"\xff\xe1\x00\x22Exif\0\0II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
         let jpeg = file(64, 32, ImageFormat::Jpeg);
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn an_oversized_picture_is_refused_before_decoding() {
+    fn oversized_picture_is_refused_before_decoding() {
         // The header claims far more pixels than the file contains.
         let mut png = file(1, 1, ImageFormat::Png);
         png[16..24].copy_from_slice(&[0, 0, 0x80, 0, 0, 0, 0x80, 0]);

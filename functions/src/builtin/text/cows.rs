@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_animal_is_refused_with_the_list_of_animals() {
+    fn unknown_animal_error_lists_the_valid_animals() {
         let error = handle(&Call::post(b"hi", "animal=yak")).unwrap_err();
         assert!(error.sentence.contains("cow, cat, penguin"), "{error}");
     }

@@ -102,7 +102,7 @@ fn convert(text: &str, call: &Call) -> Result<Vec<u8>, CallError> {
         .into_records()
         .collect::<Result<Vec<_>, _>>()
         .map_err(invalid_table)?;
-    // Spreadsheets save empty lines, too.
+    // Drop empty rows, which spreadsheets include in their exports.
     rows.retain(|row| row.iter().any(|text| !text.is_empty()));
     if let Some(row) = rows.iter().find(|row| row.len() != names.len()) {
         return Err(CallError::new(format!(
@@ -153,11 +153,11 @@ fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
         .from_reader(text.as_bytes())
 }
 
-/// Guesses the separator, and returns it with the table stripped of Excel's `sep=` line.
+/// Guesses the separator. Also returns the table's text without Excel's `sep=` line.
 fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
     let first = text.lines().next().unwrap_or_default();
     if let Some(&[separator]) = first.strip_prefix("sep=").map(str::as_bytes) {
-        // An empty line remains, so that all lines keep their numbers.
+        // Leave an empty line in place of `sep=`, so that line numbers do not change.
         return (separator, &text[first.len()..]);
     }
     let columns = |separator: u8| reader(text, separator).headers().map_or(0, StringRecord::len);
@@ -167,7 +167,7 @@ fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
         columns > 1
             && rows.all(|row| row.is_ok_and(|row| row.len() == columns || row.iter().all(str::is_empty)))
     };
-    // Try tabs, then semicolons, then commas, which are the most likely to occur inside values.
+    // Try tabs, then semicolons, then commas. Commas come last because they are the most likely to occur inside values.
     let mut candidates = separators.into_iter().rev();
     let likely = candidates.find(|separator| fits(*separator));
     // In a single column of decimal numbers, commas are not separators.
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_title_above_the_table_is_reported() {
+    fn title_line_above_the_column_names_causes_an_error() {
         assert!(error_message("Pis,,\nname,ram,os\na,1,b\n", "").contains("Several columns have no name"));
         assert!(error_message("Pis\nname,ram,os\na,1,b\n", "").contains("Line 2 has 3 values"));
     }

@@ -8,7 +8,8 @@ use jaq_json::{Val, read, write};
 
 use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
-/// Standard library definitions that need an omitted feature, exit the process or write to its log.
+/// The jq standard library functions that are left out, because they need an omitted feature, exit the process or write
+/// to the log.
 const EXCLUDED: &[&str] = &[
     "stderr",
     "debug",

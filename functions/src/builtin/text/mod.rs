@@ -11,7 +11,7 @@ pub(super) mod markdown;
 pub(super) mod morse;
 pub(super) mod wordcount;
 
-/// Breaks a text into lines of at most `width` characters, at spaces where there are any.
+/// Wraps `text` into lines of at most `width` characters, breaking at spaces where possible.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
@@ -47,7 +47,7 @@ mod tests {
     use super::wrap;
 
     #[test]
-    fn lines_break_at_spaces_and_long_words_anywhere() {
+    fn wrapping_breaks_at_spaces_and_splits_overlong_words() {
         assert_eq!(wrap("one two three", 8), ["one two", "three"]);
         assert_eq!(wrap("abcdefghij kl", 4), ["abcd", "efgh", "ij", "kl"]);
         assert_eq!(wrap("a\n\nb", 4), ["a", "", "b"]);

@@ -6,7 +6,7 @@ const SIGNS: &str = "A.- B-... C-.-. D-.. E. F..-. G--. H.... I.. J.--- K-.- L.-
     S... T- U..- V...- W.-- X-..- Y-.-- Z--.. 0----- 1.---- 2..--- 3...-- 4....- 5..... 6-.... 7--... 8---.. 9----. \
     ,--..-- ?..--.. !-.-.-- /-..-. @.--.-. =-...- +.-.-. :---... '.----. \".-..-.";
 
-/// The characters that are themselves dots or dashes in [`SIGNS`].
+/// The codes for `.` and `-`. They are listed separately, because [`SIGNS`] uses those two characters as Morse symbols.
 const SPECIAL: [(char, &str); 2] = [('.', ".-.-.-"), ('-', "-....-")];
 
 fn signs() -> impl Iterator<Item = (char, &'static str)> {

@@ -10,7 +10,7 @@ use crate::builtin::call::{Call, CallResponse, Reply};
 const WORDS_PER_MINUTE: usize = 200;
 
 pub(crate) fn handle(call: &Call) -> Reply {
-    // Normalise the text, because macOS may encode ä as a followed by a combining mark.
+    // Normalise the text, because macOS may encode `ä` as the letter `a` plus a combining mark.
     let text = ComposingNormalizerBorrowed::new_nfc().normalize(call.text("some text")?);
     let top = call.number("top", 0..=100, 5)?;
     let words: Vec<String> = text

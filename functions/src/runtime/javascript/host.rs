@@ -31,7 +31,7 @@ impl<'js> FromJs<'js> for Content {
         if let Some(text) = value.as_string() {
             return Ok(Self(text.to_string_lossy()?.into_bytes()));
         }
-        // Reading the array directly needs unsafe code, and this is the fastest way around it.
+        // Reading the array directly would need unsafe code. Converting through Base64 is the fastest safe alternative.
         let array: Object<'js> = value.get()?;
         let encoded: String = array.get::<_, Function<'js>>("toBase64")?.call((This(array),))?;
         let bytes = BASE64_STANDARD.decode(encoded);
@@ -46,7 +46,8 @@ impl<'js> IntoJs<'js> for Content {
     }
 }
 
-/// Creates the object `host`. `report` receives each timer or request that has finished, for `settle` in node/pending.js.
+/// Creates the JavaScript `host` object. `report` is called for each finished timer or request, and must pass it on to
+/// `settle` in node/pending.js.
 ///
 /// Timers and requests need a local Tokio runtime.
 pub(super) fn object<'js>(

@@ -34,7 +34,7 @@ struct Calls {
     outbox: Arc<Outbox>,
 }
 
-/// Adds `isolate` and `stopIsolated` to the main engine's host.
+/// Adds the functions `isolate` and `stopIsolated` to the main engine's `host` object.
 pub(super) fn add_to(host: &Object<'_>, outbox: &Arc<Outbox>) -> Result<(), Error> {
     let calls = Rc::new(Calls {
         open: RefCell::default(),
@@ -68,7 +68,7 @@ impl Calls {
         let (events, receiver) = unbounded_channel();
         _ = events.send(Event::Received(frame));
         let interrupt = Arc::new(InterruptState::default());
-        // No call has this number, so a time limit does not interrupt the engine while it starts.
+        // Use an id that no call has, so that a timeout cannot interrupt the engine while it is starting.
         interrupt.running.store(u32::MAX, Relaxed);
         self.open
             .borrow_mut()
@@ -94,8 +94,8 @@ impl Calls {
         }
     }
 
-    /// Makes a running call respond that it has taken too long. For a call that is still waiting, this returns the request's head
-    /// instead, and the caller must respond.
+    /// Stops a timed-out call. A running call sends its own timeout response. If the call has not started yet, this
+    /// returns its request head, and the caller must send the response.
     fn stop(&self, call: u32, limit: String) -> Option<String> {
         match self.open.borrow_mut().remove(&call)? {
             Call::Waiting(frame) => Some(frame.head),

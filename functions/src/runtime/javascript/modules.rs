@@ -11,7 +11,8 @@ macro_rules! files {
     ($($name:literal,)*) => { &[$(($name, include_str!($name))),*] };
 }
 
-/// The files by their path in this folder. node/registry.js lists those that a function can require.
+/// The embedded JavaScript files, by their path in this folder. node/registry.js lists the ones that a function can
+/// `require`.
 const FILES: &[(&str, &str)] = files![
     "bramble.js",
     "calls.js",

@@ -1,4 +1,5 @@
-//! Explains why a shell script failed. The editor translates the sentences using `web/texts/de/runtime/shell.toml`.
+//! Explains why a shell script failed. The portal's code editor translates the messages using
+//! `web/texts/de/runtime/shell.toml`.
 
 use std::fmt::Write as _;
 
@@ -13,7 +14,7 @@ const MAX_ARGUMENT_CHARS: usize = 200;
 /// The maximum length of the `x-function-error-i18n` value.
 const MAX_HEADER_BYTES: usize = 2 << 10;
 
-/// The English text of each sentence, by the part of its id after `shell.`.
+/// The English text of each message, keyed by its id without the `shell.` prefix.
 const TEXTS: [(&str, &str); 8] = [
     (
         "command-not-found",
@@ -43,7 +44,8 @@ const TEXTS: [(&str, &str); 8] = [
     ),
 ];
 
-/// The error that `dash` reports for a Bash feature, the syntax that must be on that line, and its POSIX equivalent.
+/// Bash features that `dash` lacks. Each entry has the error that `dash` reports, the Bash syntax to look for on the
+/// failing line, and the POSIX equivalent.
 const BASH: [(&str, &str, &str); 9] = [
     ("[[: not found", "[[", "[ … ]"),
     ("source: not found", "source", ". ./file"),
@@ -59,7 +61,7 @@ const BASH: [(&str, &str, &str); 9] = [
 /// The head and body of a response.
 pub(super) type Response = (String, Vec<u8>);
 
-/// Returns an error response with the sentence `id`, and the script's `line` if it is known.
+/// Returns an error response with the message `id`, and the script's line number if it is known.
 pub(super) fn failure(status: u16, line: Option<&str>, id: &str, arguments: &[(&str, &str)]) -> Response {
     let (_, text) = TEXTS.iter().find(|(known, _)| *known == id).unwrap_or(&("", ""));
     let fill = |text: String, (name, value): &(&str, &str)| text.replace(&format!("{{{name}}}"), value);
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn every_sentence_is_translated_with_the_same_placeholders() {
+    fn every_message_has_a_translation_with_the_same_placeholders() {
         fn placeholders(text: &str) -> BTreeSet<&str> {
             text.split('{')
                 .skip(1)
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_header_is_ascii_json_of_limited_length() {
+    fn message_id_header_is_ascii_json_of_limited_length() {
         let header = |error: &str| {
             let (head, _) = failure(500, None, "cannot-run", &[("error", error)]);
             assert!(head.is_ascii());

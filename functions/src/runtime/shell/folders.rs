@@ -1,4 +1,5 @@
-//! Lends working folders to calls. A folder that a call leaves unchanged is used again, so reading costs no further copies.
+//! A pool of working folders, each a writable copy of the function's files. A folder that a call leaves unchanged is
+//! reused, so calls that only read need no new copy.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 use super::small_thread;
 use crate::runtime::working_folder::WorkingFolder;
 
-/// Spare folders take up the replica's memory, so no more are kept once they hold this many bytes.
+/// The limit on the total size of spare working folders, which count against the replica's memory.
 const SPARE_BYTES: u64 = 4 << 20;
 
 /// The mode, size and modification time of everything in a folder.
@@ -30,7 +31,8 @@ pub(super) struct Folder {
 impl Folders {
     pub(super) fn lend(&self) -> io::Result<Folder> {
         let spare = self.spare.lock().pop();
-        // The temporary folder may have been cleared in the meantime.
+        // Check the spare folder again, because the system's temporary directory may have been cleared since its last
+        // use.
         if let Some(folder) = spare.filter(Folder::is_unchanged) {
             return Ok(folder);
         }
@@ -39,7 +41,8 @@ impl Folders {
         Ok(Folder { copy, original })
     }
 
-    /// Keeps or deletes a folder. If `script` has left commands running there, it is deleted when they have exited.
+    /// Keeps a working folder for reuse after a call, or deletes it. If `script` left background commands running
+    /// there, the folder is deleted once they have exited.
     pub(super) fn take_back(&self, folder: Folder, script: &str) {
         if script.replace("&&", "").replace(">&", "").contains('&') && folder.is_in_use() {
             _ = small_thread().spawn(move || {

@@ -10,7 +10,8 @@ use super::{BASH_NOTICE, SCRIPT, explain, read_script, shell};
 use crate::runtime::console::Console;
 use crate::tools::Failure;
 
-/// Defines `clear`. It is prepended without a newline, so that the script's line numbers stay the same.
+/// Shell code that defines the `clear` command. It is prepended to the script without a newline, so that line numbers
+/// stay the same.
 const PRELUDE: &str = r"clear() { printf '\033[H\033[2J'; }; ";
 
 /// Returns the script's exit code.
@@ -19,7 +20,7 @@ pub(in crate::runtime) fn run(console: &Console) -> Result<u8, Failure> {
     if explain::asks_for_bash(&script) {
         _ = writeln!(io::stderr(), "{BASH_NOTICE}");
     }
-    // Survive Ctrl+C, which the script may trap.
+    // Keep this process alive on Ctrl+C, because the script may trap the signal and continue.
     let tasks = Builder::new_current_thread().enable_io().build()?;
     let _interrupts = tasks.block_on(async { signal(SignalKind::interrupt()) })?;
     let status = shell()
@@ -49,7 +50,8 @@ fn syntax_error(script: &str) -> Option<String> {
     )
 }
 
-/// Returns the shell's error if the last line, which sets the exit code, starts with an unknown command.
+/// Returns the shell's "not found" error if the script's last line starts with an unknown command. Only that line is
+/// checked, because it determines the exit code.
 fn missing_command(script: &str) -> Option<String> {
     let (number, line) = (1..).zip(script.trim_end().lines()).last()?;
     let name = line.split_whitespace().next()?;

@@ -1,8 +1,9 @@
-//! Writes one call's lines to the log, marked with the call's `X-Function-Run` header if it has one.
+//! Logs one call's output. If the request has an `X-Function-Run` header, each line is prefixed with that run id.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-/// Longer lines are logged in chunks, leaving room for the run marker within the watchdog's own limit.
+/// Lines longer than this are logged in chunks. The value leaves room for the run id prefix within the watchdog's line
+/// limit.
 const MAX_LINE_BYTES: u64 = 60 << 10;
 
 /// The log of one call.
@@ -24,7 +25,7 @@ impl Log {
         }
     }
 
-    /// Whether the editor is waiting for this call's lines.
+    /// Whether the call has a run id, which means that the portal's code editor is waiting for its log lines.
     pub(super) fn is_marked(&self) -> bool {
         self.run.is_some()
     }

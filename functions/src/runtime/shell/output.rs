@@ -1,4 +1,4 @@
-//! Collects a script's standard output where the thread that handles its timeout can also reach it.
+//! Collects a script's standard output in a shared buffer, so that the thread that handles timeouts can also read it.
 
 use std::io::{self, Write};
 use std::mem;

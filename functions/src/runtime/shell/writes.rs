@@ -1,4 +1,5 @@
-//! Decides from a script's text whether it needs a working folder, because a shell's writes cannot be intercepted.
+//! Guesses from a script's text whether it needs a writable copy of the function's files. This has to be decided in
+//! advance, because a shell's writes cannot be intercepted.
 
 /// Commands that write files, or that run code which is not in the script.
 const WRITERS: &str = ". chmod cp dd eval ln mkdir mv rm rmdir sh tee touch";
@@ -17,7 +18,7 @@ pub(super) fn may_write(script: &str) -> bool {
 }
 
 fn redirects_to_folder(script: &str) -> bool {
-    // The characters that close the open quotes, comments and substitutions.
+    // A stack with the closing character of each quote, comment or substitution that is currently open.
     let mut open = Vec::new();
     let mut letters = script.char_indices();
     while let Some((at, letter)) = letters.next() {
@@ -31,7 +32,8 @@ fn redirects_to_folder(script: &str) -> bool {
             (Some('"'), _) => {}
             (_, '"' | '\'') => open.push(letter),
             (_, '#') if at == 0 || before.ends_with(char::is_whitespace) => open.push('\n'),
-            // Quotes need not be balanced in a here-document.
+            // Quotes in a here-document need not be balanced, so stop tracking them and treat every later `>` as a
+            // possible redirection.
             (_, '<') if after.starts_with('<') => return after.split('>').skip(1).any(is_relative),
             (_, '>') if is_relative(after) => return true,
             _ => {}

@@ -18,7 +18,7 @@ fn example(file: &str) -> String {
 fn editor_examples_return_the_expected_text() {
     let expected = [
         ("weather", "It is 17.5 °C."),
-        // Each language formats the two dice differently, so only the space is checked.
+        // Each language formats the two dice differently, so only check for the space between them.
         ("dice", " "),
         ("page", "<h1>Hello"),
         ("form", "<h1>Hello, world!"),
@@ -59,7 +59,7 @@ fn drawing_examples_return_svg() {
         ("shell", "picture", "sh"),
     ] {
         let text = example(&format!("{runtime}/{name}.{extension}"));
-        // The editor sets this for new functions. Without it, a shell script's output stays text.
+        // The editor sets this variable for new functions. Without it, a shell script's output is served as plain text.
         let variables = [("handler_template", "bramble")];
         let function = UserFunction::start_with(
             runtime,
@@ -86,7 +86,8 @@ answer = handler.handle(event, SimpleNamespace(hostname="localhost"))
 print(answer["statusCode"], answer["body"])
 "#;
 
-/// Runs a handler as OpenFaaS's node22 template does, without its web server and in our engine.
+/// Runs a handler as OpenFaaS's node22 template does, but in Bramble's JavaScript engine and without the template's web
+/// server.
 const NODE_TEMPLATE: &str = r#"
 const handler = require("./function");
 

@@ -141,7 +141,7 @@ module.exports = async () => {
 }
 
 #[test]
-fn fetch_sends_credentials_after_a_redirect_only_to_the_same_origin() {
+fn fetch_drops_credentials_when_redirected_to_another_origin() {
     let function = UserFunction::javascript(
         r#"
 const headers = { Authorization: "s3cret", Cookie: "s3cret", "X-Lesson": "one" };
@@ -178,7 +178,7 @@ echo "$Http_Method $Http_Path"
 }
 
 #[test]
-fn a_function_may_have_several_files() {
+fn function_can_consist_of_several_files() {
     let python = [
         (
             "handler.py",

@@ -140,7 +140,7 @@ fn scripts_and_es_modules_propagate_call_depth() {
 }
 
 #[test]
-fn the_shell_has_commands_for_the_helpers() {
+fn shell_provides_call_publish_and_kv_commands() {
     let script = r#"
         call echo; echo
         call -t application/json "Zoë/dice" '{}'; echo

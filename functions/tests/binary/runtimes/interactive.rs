@@ -1,4 +1,4 @@
-//! Runs JavaScript and shell scripts as the watchdog does for the console.
+//! Tests JavaScript and shell scripts interactively, starting them the way the watchdog does for the live console.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -89,7 +89,7 @@ impl Run {
             .unwrap();
     }
 
-    /// Waits for the exit code and the output, without closing the input.
+    /// Waits for the program to exit, without closing its stdin. Returns the exit code and the output.
     fn finish(&mut self) -> (i32, String) {
         let status = wait::until("the run to end", || {
             self.child.try_wait().unwrap().ok_or("running")
@@ -106,7 +106,7 @@ impl Drop for Run {
 }
 
 #[test]
-fn programs_prompt_for_input_and_exit_with_stdin_open() {
+fn program_exits_after_its_prompts_even_if_stdin_stays_open() {
     let lines = "const lines = require('readline').createInterface(process.stdin, process.stdout);";
     for (language, code) in [
         ("javascript", "console.log(prompt('A? ') + input('B? '))"),
@@ -138,7 +138,7 @@ fn programs_prompt_for_input_and_exit_with_stdin_open() {
 }
 
 #[test]
-fn javascript_check_hides_prompts_and_uses_a_separate_store() {
+fn javascript_task_check_hides_prompts_and_uses_its_own_kv_store() {
     let code = "const { kv } = require('bramble');
         await kv.set('a b', prompt('A? '));
         alert(await require('readline').createInterface(process.stdin, process.stdout).question('B? '));
@@ -171,7 +171,7 @@ fn javascript_reads_piped_input_to_its_end() {
 }
 
 #[test]
-fn programs_get_their_arguments_write_files_and_set_the_exit_code() {
+fn programs_can_use_arguments_files_and_exit_codes() {
     let save = "require('fs').writeFileSync('saved', process.argv.slice(2).join());";
     for (language, code) in [
         (
@@ -237,7 +237,7 @@ fn programs_can_catch_an_interrupt() {
 }
 
 #[test]
-fn an_error_is_printed_and_reported_with_its_explanation() {
+fn program_error_is_printed_and_sent_as_a_failure_event() {
     for (language, code, exit_code, explanation) in [
         (
             "javascript",

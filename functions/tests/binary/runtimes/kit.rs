@@ -1,11 +1,11 @@
-//! Tests the `turtle` module and gpiozero's pin factory. The engine tests cover the other bundled Python libraries (the
-//! kit).
+//! Tests the `turtle` module and gpiozero's pin factory, which are part of the kit (the bundled Python libraries). The
+//! container engine's tests cover the rest of the kit.
 
 use std::thread;
 
 use super::{UserFunction, outcome};
 
-/// Starts a Python function with Debian's packages as its kit.
+/// Starts a Python function that uses Debian's Python packages as its bundled libraries (the kit).
 fn with_kit(files: &[(&str, &str)], pin_factory: &str) -> UserFunction {
     let variables = [
         ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
@@ -37,7 +37,7 @@ fn turtle_geometry_matches_cpython() {
 }
 
 #[test]
-fn a_turtle_script_responds_with_its_drawing() {
+fn turtle_script_responds_with_its_drawing() {
     let script = "\
 from turtle import *
 setup(300, 200); bgcolor('Light Blue'); speed('fastest'); tracer(0); colormode(255)
@@ -120,7 +120,7 @@ fn turtle_errors_report_the_line_and_a_fix() {
 }
 
 #[test]
-fn gpiozero_uses_only_header_pins_and_serialises_calls() {
+fn gpiozero_drives_only_gpio_header_pins_one_call_at_a_time() {
     let files = [
         ("handler.py", include_str!("kit/wiring.py")),
         ("gpiod.py", include_str!("kit/fake_gpiod.py")),
@@ -138,7 +138,7 @@ fn gpiozero_uses_only_header_pins_and_serialises_calls() {
 }
 
 #[test]
-fn a_script_can_create_the_same_mock_led_on_every_call() {
+fn script_can_recreate_the_same_mock_led_on_every_call() {
     let script =
         "from gpiozero import LED, Button\nled = LED(17)\nled.blink()\nprint(Button(2).is_pressed)\n";
     let function = with_kit(&[("handler.py", script)], "mock");
@@ -148,7 +148,7 @@ fn a_script_can_create_the_same_mock_led_on_every_call() {
 }
 
 #[test]
-fn gpiozero_without_a_grant_explains_how_to_get_one() {
+fn gpiozero_error_explains_how_to_get_gpio_access() {
     // Hide any real GPIO devices on the test machine.
     let script = "import glob, gpiozero\nglob.glob = lambda pattern: []\ngpiozero.LED(17)\n";
     let response = with_kit(&[("handler.py", script)], "").running.get("/");
@@ -174,7 +174,7 @@ fn missing_library_error_names_the_debian_package() {
 }
 
 #[test]
-fn library_for_another_python_version_suggests_a_rebuild() {
+fn python_version_mismatch_error_suggests_rebuilding_the_image() {
     let variables = [
         ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
         ("BRAMBLE_PYTHON_KIT_SUFFIX", ".cpython-30-vax.so"),

@@ -1,4 +1,4 @@
-//! Tests that calls that exceed a time or size limit fail with a message and do not block other calls.
+//! Tests the time and size limits. A call that exceeds a limit must fail with a message and must not block other calls.
 
 use std::{fs, thread};
 
@@ -111,7 +111,7 @@ fn top_level_infinite_loop_times_out_and_reports_the_line() {
 }
 
 #[test]
-fn an_oversized_or_missing_response_is_reported() {
+fn oversized_body_or_killed_handler_produces_an_error_response() {
     let function = UserFunction::python(
         r#"
 import os, time

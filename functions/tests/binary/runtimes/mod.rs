@@ -32,7 +32,7 @@ struct UserFunction {
     /// Owns the symlinks in the function's `PATH`.
     programs: Programs,
     folder: TempDir,
-    /// The function's stored values.
+    /// The contents of the function's key-value store.
     stored: StoredValues,
 }
 
@@ -48,7 +48,7 @@ impl UserFunction {
         save(&folder, 1, files);
         let (address, stored) = servers::store();
         let programs = Programs::find();
-        // Put this before `fprocess` to send the function's output to a file.
+        // A test can prefix the `fprocess` command with `logged` to send the function's output to a file.
         programs.put_script("logged", r#"exec "$@" >>"$TMPDIR/log" 2>&1"#);
         let mut function = programs.catalogue_entry(runtime);
         let env = function["env"].as_object_mut().unwrap();
@@ -85,7 +85,7 @@ impl UserFunction {
         save(&self.folder, version, files);
     }
 
-    /// Returns the output of a function that was started with `logged`.
+    /// Returns the function's output. The function must have been started through the `logged` wrapper script.
     fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
@@ -102,7 +102,7 @@ impl UserFunction {
     }
 }
 
-/// Writes a version's files and then switches `current` atomically, as a node does.
+/// Writes the files of a source code version and then atomically points `current` at them, as a node does.
 fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
     let version_folder = folder.path().join(version.to_string());
     for (name, text) in files {

@@ -35,7 +35,7 @@ fn classic_handlers_print_their_response_and_read_http_variables() {
 }
 
 #[test]
-fn javascript_keeps_repeated_fields_and_rejects_only_malformed_json() {
+fn javascript_parses_repeated_form_fields_and_validates_json() {
     let function = UserFunction::javascript("module.exports = async (event) => ({ body: event.body });");
     assert_eq!(
         post(&function, FORM, b"pet=cat&pet=dog").1,
@@ -64,7 +64,7 @@ fn binary_and_raw_bodies_arrive_unchanged() {
 }
 
 #[test]
-fn javascript_behaves_as_node_does() {
+fn javascript_runtime_behaves_like_node_js() {
     let files = [
         (
             "handler.js",
@@ -107,7 +107,7 @@ fn each_cookie_has_its_own_header() {
 }
 
 #[test]
-fn python_behaves_as_flask_does() {
+fn python_runtime_behaves_like_flask() {
     let code = "import urllib.request\nfrom .email import SUBJECT\n\ndef handle(event, context):\n    return eval(event.body)\n";
     let function = UserFunction::start(
         "python",
@@ -153,7 +153,7 @@ fn python_kv_add_accepts_a_trailing_newline() {
 }
 
 #[test]
-fn an_unfinished_line_is_logged_when_the_call_ends() {
+fn output_without_a_newline_is_logged_when_the_call_ends() {
     let code = "import sys\n\ndef handle(req):\n    sys.stderr.write('got ' + req)\n    return req\n";
     let function = python(&[("fprocess", "logged functions runtime python")], code);
     function.running.post("", b"Ada");

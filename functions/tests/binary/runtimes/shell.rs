@@ -11,7 +11,7 @@ fn start(template: &str, script: &str) -> UserFunction {
 }
 
 #[test]
-fn bash_syntax_is_explained_instead_of_giving_a_wrong_result() {
+fn bash_only_syntax_fails_with_an_explanation() {
     let function = start("", "#!/bin/bash\necho fine\n");
     assert_eq!(function.running.get("").text(), "fine\n");
     assert!(function.log().contains("asks for Bash"));
@@ -57,7 +57,7 @@ fn bash_syntax_is_explained_instead_of_giving_a_wrong_result() {
 }
 
 #[test]
-fn only_a_call_with_a_valid_run_id_is_marked_in_the_log() {
+fn log_lines_are_tagged_only_if_the_run_id_is_valid() {
     let function = start("", "echo response\nprintf unfinished >&2\nexit $(cat)\n");
     for (id, code) in [("0123abcd", b"0"), ("not an id", b"1"), ("ABCDEF012", b"1")] {
         function

@@ -1,14 +1,15 @@
-//! Tests that SVG written in the lenient style of inline HTML is served in a form that browsers can render.
+//! Tests SVG that is valid inside an HTML page but not as a standalone file. The runtimes must serve it in a form that
+//! browsers can render.
 
 use super::UserFunction;
 
 #[test]
-fn printed_svg_gets_a_namespace_or_is_served_as_html() {
+fn printed_svg_gets_an_xmlns_attribute_or_is_served_as_html() {
     let functions = [
         UserFunction::python("print(input(), end='')"),
         UserFunction::javascript("process.stdout.write(input())"),
     ];
-    // `@` is where the namespace is added.
+    // `@` marks where the runtime should insert the `xmlns` attribute.
     for (markup, content_type) in [
         (
             "<svg@ width='9'><text x='1'>ü &amp; a</text><g/></svg>",

@@ -68,7 +68,7 @@ fn new_version_serves_new_calls_while_old_calls_finish() {
 }
 
 #[test]
-fn request_for_a_newer_version_waits_until_it_is_saved() {
+fn request_waits_until_the_requested_code_version_is_saved() {
     let function = UserFunction::python("def handle(req):\n    return 'one'\n");
     assert_eq!(function.running.get("").text(), "one");
     let headers = [("X-Function-Version", "2")];
@@ -125,7 +125,7 @@ fn job_item_runs_on_the_requested_version_or_is_rejected() {
 }
 
 #[test]
-fn alternating_jobs_keep_their_interpreters_up_to_a_limit() {
+fn each_job_reuses_its_interpreter_unless_too_many_jobs_alternate() {
     let function = UserFunction::javascript("let count = 0; module.exports = () => String(++count)");
     function.save(2, &[("handler.js", "")]);
     let counts = |jobs: &str| -> String {
@@ -157,7 +157,7 @@ def handle(outside):
 ";
 
 #[test]
-fn new_version_clears_only_private_tmp_and_keeps_console_runs() {
+fn new_version_empties_private_tmp_except_for_console_run_folders() {
     let (tmp, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let path = tmp.path().to_str().unwrap();
     let start =
@@ -187,7 +187,7 @@ fn new_version_clears_only_private_tmp_and_keeps_console_runs() {
 }
 
 #[test]
-fn a_running_call_keeps_its_temporary_files_until_it_ends() {
+fn temporary_files_are_not_deleted_while_a_call_is_running() {
     let tmp = TempDir::new().unwrap();
     let variables = [("bramble_private_tmp", tmp.path().to_str().unwrap())];
     let function = UserFunction::start_with(

@@ -37,7 +37,7 @@ fn start(language: &str, code: &str) -> UserFunction {
     UserFunction::start(language, "60s", &[(file, code), ("data/names", "names:")])
 }
 
-/// Returns the number of working folders, or `None` if there has never been one.
+/// Returns the number of per-call working folders, or `None` if the runtime has never created any.
 fn count_copies(function: &UserFunction) -> Option<usize> {
     Some(
         fs::read_dir(function.folder.path().join(".bramble/calls"))
@@ -68,7 +68,7 @@ fn files_written_by_a_call_are_private_and_discarded() {
 }
 
 #[test]
-fn nothing_is_copied_for_a_call_that_only_reads() {
+fn read_only_call_copies_no_files() {
     for function in [
         start("javascript", JAVASCRIPT),
         start("shell", "cat data/names 2>/dev/null"),
@@ -79,7 +79,7 @@ fn nothing_is_copied_for_a_call_that_only_reads() {
 }
 
 #[test]
-fn a_shell_script_reuses_an_unchanged_copy_until_its_runtime_ends() {
+fn shell_reuses_an_unchanged_working_folder_until_the_runtime_exits() {
     let function = start("shell", "false && echo > file; pwd");
     let folder = function.running.get("").text();
     assert_eq!(function.running.get("").text(), folder);
@@ -94,7 +94,7 @@ fn a_shell_script_reuses_an_unchanged_copy_until_its_runtime_ends() {
 }
 
 #[test]
-fn a_background_command_keeps_its_folder_until_it_exits() {
+fn working_folder_is_kept_until_background_commands_exit() {
     let script = r#"echo later > key
 (until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; kv set $(cat key) 1) >/dev/null 2>&1 &"#;
     let function = start("shell", script);

@@ -13,7 +13,7 @@ use rustix::fs::{Mode, OFlags};
 
 use super::link::Link;
 
-/// Returns the run folder of the supervisor with this pid.
+/// Returns the temporary folder of a console run, given the pid of the run's supervisor.
 pub(super) fn home(supervisor: u32) -> PathBuf {
     env::temp_dir().join(format!(".bramble/runs/{supervisor}"))
 }
@@ -76,12 +76,13 @@ fn hash(path: &Path) -> io::Result<u64> {
 pub(super) struct WorkingFolder {
     pub(super) path: PathBuf,
     pub(super) version: u64,
-    /// The size and hash of each file at the start. The version's own folder may be gone by the end of the run.
+    /// The size and hash of each file when the run started. These are recorded because the original source folder may
+    /// be deleted before the run ends.
     original: BTreeMap<PathBuf, (u64, u64)>,
 }
 
 impl WorkingFolder {
-    /// Copies the current version in `source` into `home`.
+    /// Copies the current version of the function's files from `source` into the run's folder, `home`.
     pub(super) fn create(source: &Path, home: &Path) -> io::Result<Self> {
         let current = || -> io::Result<u64> {
             fs::read_to_string(source.join("current"))?
@@ -92,7 +93,8 @@ impl WorkingFolder {
         loop {
             let version = current()?;
             let copy = Self::copy(source, version, home);
-            // A version that has been replaced may have been removed during the copy.
+            // If a new version became current meanwhile, the old files may have been deleted during the copy, so start
+            // again.
             if current()? == version {
                 return copy;
             }

@@ -4,8 +4,8 @@
 //!   node ◄─ frames ─► watchdog ◄─► supervisor (`fwatchdog -console`) ◄─ terminal or pipes, and events ─► program
 //! ```
 //!
-//! Each run has its own supervisor, which adopts any processes that the program leaves behind, and can block without
-//! delaying calls. The run ends when the node disconnects.
+//! Each run has its own supervisor process, which adopts any processes that the program leaves behind. As a separate
+//! process, the supervisor can block without delaying function calls. The run ends when the node disconnects.
 
 mod folder;
 mod link;
@@ -42,7 +42,7 @@ const PROTOCOL: &str = "bramble-run";
 /// How long a supervisor may take to clean up after the node has disconnected.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Starts console runs in source mode.
+/// Starts interactive console sessions (runs). Only used in source mode.
 #[derive(Clone)]
 pub(crate) struct Console {
     fprocess: Fprocess,
@@ -62,8 +62,8 @@ impl Console {
         })
     }
 
-    /// Starts a run if the request asks for one and comes from the node itself. The node tries again until `begin`
-    /// returns a guard, which is held for the whole run.
+    /// Starts a console run if the request asks for one and comes from the node itself. `begin` returns a guard that is
+    /// held for the whole run. If `begin` returns `None`, no run starts and the node retries.
     pub(crate) fn accept<G: 'static>(
         &self,
         request: &mut Request,
@@ -106,7 +106,7 @@ impl Console {
         if timeout(CLEANUP_TIMEOUT, exit_receiver).await.is_ok() {
             group.detach();
         }
-        // Remove the run's folder in case the supervisor was killed before it could.
+        // Remove the run's folder, in case the supervisor was killed before it could clean up.
         folder::remove(&folder::home(child.id()));
         Ok(())
     }

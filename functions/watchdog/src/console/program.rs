@@ -1,4 +1,4 @@
-//! Starts a console run's program, and kills it with all its descendants.
+//! Starts the program of a console run, and provides ways to kill that program and all its descendants.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -14,13 +14,14 @@ use rustix::termios::{self, InputModes, OptionalActions, Winsize};
 
 use super::link::{ERRORS, OUTPUT};
 
-/// Lowers a run's priority below that of calls to this replica. The node does the same for calls to other replicas.
+/// The nice value of a console program, which gives it less CPU priority than calls to this replica. The node ensures
+/// that calls to other replicas also take priority.
 const NICENESS: i32 = 15;
 
-/// Our ends of the program's standard streams.
+/// The supervisor's ends of the program's standard streams.
 pub(super) struct Streams {
     pub(super) input: File,
-    /// The output streams, each with its frame kind.
+    /// The program's output streams, each paired with the kind of frame that carries it to the node.
     pub(super) outputs: Vec<(u8, File)>,
     pub(super) terminal: Option<File>,
 }
@@ -44,7 +45,7 @@ impl Streams {
         let terminal = File::from(rustix::fs::open("/dev/ptmx", flags, Mode::empty())?);
         pty::unlockpt(&terminal)?;
         let child_terminal = rustix::fs::open(pty::ptsname(&terminal, Vec::new())?, flags, Mode::empty())?;
-        // Backspace must erase a whole character.
+        // Enable UTF-8 mode, so that Backspace erases a whole multi-byte character.
         let mut settings = termios::tcgetattr(&child_terminal)?;
         settings.input_modes |= InputModes::IUTF8;
         termios::tcsetattr(&child_terminal, OptionalActions::Now, &settings)?;
@@ -87,14 +88,15 @@ pub(crate) fn exec_program(mut arguments: impl Iterator<Item = String>) -> io::R
         process::ioctl_tiocsctty(io::stdin())?;
     }
     _ = process::nice(NICENESS);
-    // If the replica runs out of memory, the kernel should spare the watchdog and the supervisor.
+    // If the replica runs out of memory, the kernel should kill this program rather than the watchdog or the
+    // supervisor.
     _ = fs::write("/proc/self/oom_score_adj", "1000");
     Err(Command::new(arguments.next().unwrap_or_default())
         .args(arguments)
         .exec())
 }
 
-/// Signals a process's group, or only the process if it does not lead one.
+/// Sends a signal to the process group of `pid`, or to that process alone if it is not a group leader.
 pub(super) fn signal(pid: Pid, signal: Signal) {
     _ = process::kill_process_group(pid, signal).or_else(|_| process::kill_process(pid, signal));
 }

@@ -18,7 +18,7 @@ use super::folder::{self, WorkingFolder};
 use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use super::program::{self, Streams};
 
-/// The rate limits, in bytes per second. A program that writes faster is slowed down, and loses nothing.
+/// The output rate limits, in bytes per second. A program that writes faster is slowed down, and no output is lost.
 const TERMINAL_RATE: f64 = 128e3;
 const EVENT_RATE: f64 = 512e3;
 const PIPE_RATE: f64 = 4e6;
@@ -26,14 +26,14 @@ const PIPE_RATE: f64 = 4e6;
 /// The shortest pause between two frames of a stream, during which small writes are combined.
 const MIN_PAUSE: Duration = Duration::from_millis(4);
 
-/// The time that a stopped program gets to close its files and switch off its pins.
+/// How long a program has to close its files and switch off its GPIO pins after it is asked to stop.
 const STOP_GRACE: Duration = Duration::from_secs(1);
 
-/// The socket for events, and the number of the program's processes that may be connected to it at once.
+/// The name of the event socket, and how many of the program's processes may be connected to the socket at once.
 const SOCKET: &str = "events";
 const MAX_CONNECTIONS: usize = 8;
 
-/// The file with the assertions of a check.
+/// The name of the file that holds the assertions when a pupil's program is checked.
 const CHECK_FILE: &str = "check";
 
 struct Supervisor {
@@ -63,7 +63,8 @@ pub(crate) fn supervise(mut arguments: impl Iterator<Item = String>) -> io::Resu
 }
 
 impl Supervisor {
-    /// Runs the program and sends its changed files. Returns the version that it started with.
+    /// Runs the program and sends the files it changed to the node. Returns the source code version that the run
+    /// started from.
     fn run(
         self: &Arc<Self>,
         source: &Path,
@@ -86,8 +87,8 @@ impl Supervisor {
             .env("BRAMBLE_CONSOLE", format!("/proc/{}/cwd/{SOCKET}", process::id()))
             .env("BRAMBLE_CONSOLE_ARGS", arguments);
         if let Some(assertions) = check {
-            // The runtime removes this file before the program starts, whereas an environment variable would stay
-            // readable.
+            // Pass the assertions in a file, which the runtime deletes before the program starts. The program would be
+            // able to read an environment variable.
             fs::write(home.join(CHECK_FILE), assertions)?;
             command.env("BRAMBLE_CONSOLE_CHECK", home.join(CHECK_FILE));
         }
@@ -100,7 +101,7 @@ impl Supervisor {
         };
         set_child_subreaper(Some(getpid()))?;
         let pid = Pid::from_child(&command.spawn()?);
-        // This closes our copies of the program's streams.
+        // Dropping the command closes the supervisor's duplicates of the program's stdin, stdout and stderr.
         drop(command);
 
         let mut readers = Vec::new();
@@ -117,7 +118,7 @@ impl Supervisor {
         *self.has_exited.lock() = true;
         self.exit.notify_all();
         program::kill_descendants(pid);
-        // Connections that are already waiting are still accepted.
+        // Stop listening. Connections that are already in the backlog will still be accepted.
         listening.shutdown(std::net::Shutdown::Read)?;
         readers.into_iter().for_each(|reader| _ = reader.join());
         self.link.control("exit", code.to_string())?;
@@ -144,7 +145,7 @@ impl Supervisor {
     }
 
     fn send_paced(&self, kind: u8, payload: &[u8], rate: f64) {
-        // If the node has disconnected, `receive` stops the program.
+        // Ignore send errors, because `receive` stops the program if the node has disconnected.
         _ = self.link.send(kind, payload);
         self.exits_within(Duration::from_secs_f64(payload.len() as f64 / rate).max(MIN_PAUSE));
     }
@@ -160,7 +161,7 @@ impl Supervisor {
         let mut readers: Vec<JoinHandle<()>> = Vec::new();
         while let Ok((connection, _)) = listener.accept() {
             readers.retain(|reader| !reader.is_finished());
-            // Events for a program that does not read them are dropped.
+            // Set a write timeout, so that events are dropped if the program does not read them.
             if readers.len() < MAX_CONNECTIONS && connection.set_write_timeout(Some(MIN_PAUSE)).is_ok() {
                 let (connection, mut connections) = (Arc::new(connection), self.connections.lock());
                 connections.retain(|other| other.strong_count() > 0);
@@ -200,7 +201,7 @@ impl Supervisor {
         }
     }
 
-    /// Handles the node's frames until it asks for a stop or disconnects, and then stops the program.
+    /// Handles frames from the node until the node sends a stop command or disconnects, and then stops the program.
     fn receive(&self, pid: Pid, input: &mpsc::Sender<Option<Vec<u8>>>, terminal: Option<&File>) {
         while let Ok((kind, mut payload)) = self.link.receive() {
             match kind {

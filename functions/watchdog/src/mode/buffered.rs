@@ -1,8 +1,8 @@
-//! Buffers a response until its process exits, because the HTTP status depends on the exit status.
+//! Buffers a response until the function's process exits, because the HTTP status depends on the exit status.
 //!
-//! Small responses stay on the heap. Large ones go to an in-memory file, whose pages are returned to the system as they
-//! are sent, whereas freed heap memory may never be. All large responses share one limit, because running out of memory
-//! kills the whole replica.
+//! Small responses stay on the heap. Large responses go to an in-memory file, whose pages are returned to the system as
+//! they are sent. Freed heap memory, in contrast, may never be returned. All large responses share one memory limit,
+//! because running out of memory kills the whole replica.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use rustix::fs::{FallocateFlags, MemfdFlags};
 use rustix::process::Resource;
 
-/// The chunk size for sending. Sent data is freed once it reaches [`RELEASE_THRESHOLD`].
+/// The chunk size for sending. The memory of sent chunks is freed whenever they add up to [`RELEASE_THRESHOLD`] bytes.
 const CHUNK_SIZE: u64 = 64 * 1024;
 const RELEASE_THRESHOLD: u64 = 1024 * 1024;
 
@@ -26,7 +26,7 @@ pub(super) struct BufferBudget {
 /// An error while buffering a response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BufferError {
-    /// The budget is exhausted. Holds its limit in bytes.
+    /// The shared memory limit was reached. The value is that limit in bytes.
     #[error("the buffer is limited to {0} bytes")]
     Full(u64),
     #[error("cannot create an in-memory file")]
@@ -121,7 +121,8 @@ impl BufferedResponse {
         Ok(Some(chunk.into_inner().freeze()))
     }
 
-    /// Frees the memory of the data already sent. If hole punching fails, it is freed on drop instead.
+    /// Frees the memory of the data already sent, by punching a hole in the file. If that fails, the memory is freed on
+    /// drop instead.
     fn release_sent(&mut self) {
         let (offset, length) = (self.released, self.sent - self.released);
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
@@ -148,7 +149,7 @@ mod tests {
     const MIB: u64 = 1024 * 1024;
 
     #[test]
-    fn a_buffered_response_is_sent_unchanged() {
+    fn buffered_response_is_sent_unchanged() {
         let budget = BufferBudget::new(10 * MIB);
         let expected: Vec<u8> = (0..1_300_000_u32)
             .map(|index| index.to_le_bytes()[index as usize % 3])

@@ -31,7 +31,7 @@ const LAST_MODIFIED: Name = Name::new("last-modified");
 const LOCATION: Name = Name::new("location");
 const RANGE: Name = Name::new("range");
 
-/// The file that is served for its folder.
+/// The file that is served when a folder is requested.
 const INDEX: &str = "index.html";
 
 /// The start of the year 10000, which is too late for an HTTP date.
@@ -47,11 +47,11 @@ struct OpenFile {
 }
 
 pub(crate) struct Files {
-    /// The canonical path, so that a prefix check shows whether a file is inside it.
+    /// The canonical path of the served folder, so that a prefix check shows whether a file is inside the folder.
     root: PathBuf,
 }
 
-/// The target of a path.
+/// What a request path resolves to.
 enum Target {
     File(OpenFile),
     /// A folder requested without a trailing slash. It needs a redirect, or relative links on its page would break.

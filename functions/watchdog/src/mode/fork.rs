@@ -153,10 +153,10 @@ fn waits_for_continue(headers: &Headers, upload: &Upload) -> bool {
     !upload.is_end_stream() && expected.is_some_and(|value| value.eq_ignore_ascii_case(b"100-continue"))
 }
 
-/// Writes the body to the process, and notifies `started_sender` on the first chunk.
+/// Writes the request body to the process, and notifies `started_sender` on the first chunk.
 ///
-/// If the process exits early, this outlives the call and discards the rest of the body, because a client that is
-/// disconnected while sending may never read the response.
+/// If the process exits early, this task keeps running after the call to read and discard the rest of the body.
+/// Otherwise the client would be disconnected while sending, and might never read the response.
 async fn write_body(
     mut upload: Upload,
     stdin: pipe::Sender,

@@ -43,8 +43,9 @@ const PROXY_AUTHORIZATION: Name = Name::new("proxy-authorization");
 /// The header that lets a caller set a timeout shorter than `exec_timeout`.
 const X_TIMEOUT: Name = Name::new("x-timeout");
 
-/// How often and for how long a starting server is probed. After the timeout the function is marked as ready anyway
-/// (of-watchdog does so immediately), because it may not listen until it is called.
+/// How often and for how long the function's server is probed at startup. After the timeout, the function is marked as
+/// ready anyway, because the server might not listen until it is called. (`of-watchdog` marks the function as ready
+/// immediately.)
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -133,7 +134,7 @@ enum Failure {
 }
 
 impl Failure {
-    /// Converts the error of a request that `http1` sent, at least in part.
+    /// Converts an error that occurred after the `http1` client had sent some or all of a request.
     fn from_exchange(error: Error) -> Self {
         // Use the same messages as for a request that hyper sends.
         Self::NoResponse(match error {
@@ -145,7 +146,7 @@ impl Failure {
         })
     }
 
-    /// Converts the error of a request that hyper sent.
+    /// Converts an error from a request sent with hyper.
     fn from_hyper(error: &hyper::Error) -> Self {
         let cause = error.source().and_then(|cause| cause.downcast_ref());
         match cause {
@@ -203,7 +204,8 @@ impl Http {
         permit: &Permit,
     ) -> Response<Content> {
         let limit = time_limit(&request.head, self.exec_timeout);
-        // For an event stream, the limit only applies to the headers. The body may last as long as the connection.
+        // For an event stream, the time limit only applies to the response headers. The body may stream for as long as
+        // the connection is open.
         let body_limit = limit.filter(|_| !wants_stream(&request.head));
         let result = match limit {
             Some(limit) => timeout(limit, self.send(&mut request, permit))
@@ -236,8 +238,9 @@ impl Http {
 
     /// Sends the request over an idle or new connection, and waits for the response headers.
     ///
-    /// A server may close an idle connection just as it is reused, and there is no way to know whether it processed the
-    /// request. Only requests with a safe method and no body are therefore retried, and only once.
+    /// The server may close an idle connection just as the watchdog reuses it, and there is no way to know whether the
+    /// server processed the request. A request is therefore retried only if it has a safe method and no body, and at
+    /// most once.
     async fn send(&self, request: &mut Request, permit: &Permit) -> Result<Response<UpstreamBody>, Failure> {
         let is_upgrade = is_upgrade_request(&request.head.headers);
         keep_end_to_end(&mut request.head.headers, is_upgrade);
@@ -249,7 +252,8 @@ impl Http {
                     .to_bytes(),
             );
         }
-        // `http1` sends only paths, and `OPTIONS *` has none.
+        // Use hyper for upgrades and for `OPTIONS *`, because the `http1` client can only send requests that have a
+        // path.
         if is_upgrade || request.head.path() == "*" {
             return Box::pin(self.send_with_hyper(request, permit)).await;
         }
@@ -405,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn the_headers_of_an_upgrade_request_can_be_kept() {
+    fn upgrade_headers_are_forwarded_when_keep_upgrade_is_set() {
         let mut headers = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         assert!(is_upgrade_request(&headers));
 
@@ -416,12 +420,12 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_header_alone_is_not_an_upgrade_request() {
+    fn upgrade_header_without_connection_header_is_ignored() {
         assert!(!is_upgrade_request(&headers(&[("upgrade", "h2c")])));
     }
 
     #[test]
-    fn x_timeout_can_shorten_but_not_extend_the_limit() {
+    fn x_timeout_header_can_shorten_but_not_extend_the_time_limit() {
         let seconds = |seconds| Some(Duration::from_secs(seconds));
 
         let with_timeout = |text| head(&[("x-timeout", text)]);

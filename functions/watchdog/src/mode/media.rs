@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_extension_determines_the_type_case_insensitively() {
+    fn file_extension_selects_the_content_type_regardless_of_case() {
         for (name, expected) in [
             ("index.html", "text/html; charset=utf-8"),
             ("PHOTO.JPG", "image/jpeg"),

@@ -39,11 +39,12 @@ use crate::limit::Permit;
 use crate::request::Request;
 use crate::response::Content;
 
-/// Names the part of the platform that caused an error, so that callers know it is not the function's.
+/// A response header that names the platform component that caused an error, so that callers know the function is not
+/// at fault.
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
 const DURATION: Name = Name::new("x-duration-seconds");
 
-/// The mode in use.
+/// The implementation of the configured watchdog mode.
 pub(crate) enum Runner {
     Streaming(streaming::Streaming),
     Serializing(serializing::Serializing),
@@ -93,7 +94,8 @@ impl Runner {
         permit: &Permit,
         deadline: &Rc<Deadline>,
     ) -> Response<Content> {
-        // Box the futures of the expensive modes, so that this future stays small for the cheap ones.
+        // Box the futures of the expensive modes, so that they do not enlarge this function's future for the cheap
+        // modes.
         match self {
             Self::Streaming(mode) => Box::pin(mode.call(request, started)).await,
             Self::Serializing(mode) => Box::pin(mode.call(request, started)).await,

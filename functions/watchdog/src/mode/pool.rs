@@ -28,15 +28,15 @@ const HEAD_LIMIT: HeadLimit = HeadLimit {
 type Link = Connection<TcpStream, Upload>;
 
 /// How long an idle connection is kept. This is shorter than any known server's keep-alive time (2 s for gunicorn),
-/// because a request is lost if the server closes the connection as it is sent.
+/// because a request is lost if the server closes the connection while the request is being sent.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The maximum number of idle connections. It is high so that successive bursts of calls do not have to reconnect,
-/// which is cheap because idle connections expire after a second.
+/// The maximum number of idle connections. The limit is high, so that successive bursts of calls do not have to
+/// reconnect. Keeping this many costs little, because idle connections expire after a second.
 const MAX_IDLE: usize = 512;
 
-/// How long resolved addresses are cached. A starting server is probed every few milliseconds, and a burst opens many
-/// connections at once.
+/// How long resolved addresses are cached. Caching is needed because a server is probed every few milliseconds at
+/// startup, and a burst of calls opens many connections at once.
 const DNS_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The maximum wait for a DNS server. `resolv.conf` may set a shorter one.

@@ -1,6 +1,6 @@
 //! Parses the `Range` header (RFC 9110, section 14.2).
 
-/// A part of content with a known length.
+/// The requested part of a file whose length is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Range {
     /// The whole content. Also used for unsupported units and multiple ranges, because a full response is always valid.
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_is_limited_to_the_size_of_the_file() {
+    fn byte_range_is_clamped_to_the_file_size() {
         let part = |first, last| Range::Part { first, last };
         for (text, expected) in [
             ("bytes=0-0", part(0, 0)),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_file_is_only_served_whole() {
+    fn range_header_is_ignored_for_an_empty_file() {
         assert_eq!(Range::parse("bytes=0-", 0), Range::Whole);
     }
 }

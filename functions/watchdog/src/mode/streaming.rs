@@ -27,7 +27,8 @@ use crate::log::log;
 use crate::request::Request;
 use crate::response::Content;
 
-/// The maximum chunk size. A new buffer is allocated when less than an eighth of this is left.
+/// The maximum chunk size. A new buffer is allocated when the current buffer has room for less than an eighth of a
+/// chunk.
 const CHUNK_SIZE: usize = 16 * 1024;
 
 pub(crate) struct Streaming {

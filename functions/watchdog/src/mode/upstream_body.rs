@@ -20,10 +20,11 @@ use super::pool::Lease;
 pub(crate) enum UpstreamBody {
     /// The whole request has been sent.
     Direct(Lease),
-    /// The response started before the request was fully sent. A task sends the rest, because a caller may not read
-    /// until it has sent everything.
+    /// The response started before the request was fully sent. A background task sends the rest of the request, because
+    /// some callers do not read the response until they have sent everything.
     Early {
-        /// `None` marks the end of the body. If the channel closes without it, the response was interrupted.
+        /// The body's chunks, followed by `None`. If the channel closes before `None` arrives, the response was
+        /// interrupted.
         chunks: mpsc::Receiver<Option<Bytes>>,
         remaining: Option<u64>,
     },
@@ -57,8 +58,8 @@ impl UpstreamBody {
     }
 }
 
-/// Forwards the response while sending the rest of the request. Sending continues while the channel is full, and for up
-/// to `write_timeout` after the response ends.
+/// Forwards the response while sending the rest of the request. The request continues to be sent even while the
+/// `chunks` channel is full, and for up to `write_timeout` after the response ends.
 async fn send_and_receive(
     mut lease: Lease,
     chunks: mpsc::Sender<Option<Bytes>>,

@@ -14,7 +14,8 @@ use crate::scratch;
 /// Every folder that a function can write to.
 const WRITABLE: [&str; 3] = ["/tmp", "/dev/shm", "/dev/mqueue"];
 
-/// The time that the kernel gets to close the function's connections, and Docker to read its last output.
+/// How long to wait for the kernel to close the function's connections, and for Docker to read the function's last
+/// output.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The state of a container before a function's code runs.
@@ -31,7 +32,7 @@ impl Baseline {
         })
     }
 
-    /// Returns the container to this state.
+    /// Restores the container to this baseline state.
     pub(super) fn restore(&self) -> io::Result<()> {
         // This is `kill(-1)`, which reaches every other process in the container, however fast they fork.
         _ = kill_process_group(Pid::INIT, Signal::KILL);
@@ -64,7 +65,8 @@ impl Baseline {
     }
 }
 
-/// Returns the System V objects, and the settings of this process that others can change and children would inherit.
+/// Returns a text snapshot of the container's System V IPC objects and of this process's settings. It covers the
+/// settings that another process could change and that child processes would inherit.
 fn settings() -> io::Result<String> {
     let mut text = fs::read_to_string("/proc/self/limits")?;
     let status = fs::read_to_string("/proc/self/status")?;

@@ -4,8 +4,9 @@
 //! -sandbox ──► -occupied ──► -vacant ──► -occupied ──► …
 //! ```
 //!
-//! Each arrow is an `exec`, so no memory or open file survives it. The node assigns a function by opening the pipe
-//! `start`, writing the file `environment`, and closing the pipe. It ends the function by opening and closing `stop`.
+//! Each arrow is an `exec` of the watchdog with the next flag, so no memory or open file carries over. The node assigns
+//! a function by opening the pipe `start`, writing the file `environment`, and closing the pipe. The node stops the
+//! function by opening and closing the pipe `stop`.
 
 mod cleanup;
 
@@ -26,8 +27,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::cleanup::Baseline;
 use crate::log_sink;
 
-/// Waits for a function to be assigned, and then re-executes as its watchdog. Returns if the container is stopped
-/// first. A new container may already have a function.
+/// Waits for the node to assign a function, and then re-executes this program as that function's watchdog. Returns
+/// early if the container is stopped. A new container may already have a function assigned, in which case there is no
+/// wait.
 ///
 /// # Errors
 /// If the node closes the pipe without completing the assignment.
@@ -59,10 +61,12 @@ fn parse_variable(entry: &[u8]) -> Option<(&OsStr, &OsStr)> {
 }
 
 async fn wait_for_assignment(folder: &Path) -> io::Result<bool> {
-    // A container's first process ignores signals that it does not handle, which would delay a shutdown.
+    // Handle SIGTERM explicitly. As the container's first process, the watchdog would otherwise ignore the signal and
+    // delay shutdown.
     let mut terminate = signal(SignalKind::terminate())?;
     let start = open(folder, "start")?;
-    // Signal vacancy on a separate pipe, because the node cannot check `start` for a reader without ending the wait.
+    // Open a separate pipe to show that the sandbox is vacant. The node cannot test the `start` pipe for a reader,
+    // because opening and closing `start` would end this wait.
     let _vacant = open(folder, "vacant");
     tokio::select! {
         closed = until_closed(start) => closed.map(|()| true),
@@ -79,7 +83,7 @@ async fn until_closed(mut pipe: pipe::Receiver) -> io::Result<()> {
     pipe.read(&mut [0]).await.map(drop)
 }
 
-/// A sandbox that has a function.
+/// A sandbox to which a function has been assigned.
 pub(crate) struct Occupied {
     folder: PathBuf,
     /// The container's own variables, as `NAME=value`.
@@ -88,7 +92,8 @@ pub(crate) struct Occupied {
 }
 
 impl Occupied {
-    /// Prepares for a function, before any of its code runs. Returns `None` if the sandbox cannot be recycled.
+    /// Prepares the sandbox for a function, before any of the function's code runs. Returns `None` if the sandbox
+    /// cannot be recycled.
     pub(crate) fn enter() -> Option<Self> {
         let mut arguments = env::args_os().skip(2);
         let folder = PathBuf::from(arguments.next()?);
@@ -98,7 +103,8 @@ impl Occupied {
         // Only recycle as PID 1 of a container. Elsewhere, the clean-up would kill unrelated processes and delete their
         // files.
         getpid().is_init().then_some(())?;
-        // The function has the same user id, and must not be able to change this process's memory.
+        // The function runs with the same user id as the watchdog. Make the watchdog non-dumpable, so that the function
+        // cannot change its memory.
         set_dumpable_behavior(DumpableBehavior::NotDumpable).ok()?;
         Some(Self {
             folder,

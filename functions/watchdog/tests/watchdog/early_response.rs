@@ -1,5 +1,5 @@
-//! Tests http mode with a function that responds before reading the whole request, as it might with 413 or 401. The
-//! function is a server in this process, and the watchdog only forks `sleep`.
+//! Tests http mode with a function that responds before reading the whole request, as it might with 413 or 401. A
+//! server inside the test process acts as the function, so the watchdog just starts `sleep` as a placeholder.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -76,7 +76,7 @@ fn send_then_read(watchdog: &Watchdog) -> Response {
 }
 
 #[test]
-fn early_response_reaches_a_client_that_reads_after_sending() {
+fn client_receives_an_early_response_after_finishing_its_upload() {
     for close in [close_abruptly, close_gracefully] {
         let watchdog = watchdog(
             &start_rejecting_server(b"at most 1 MB, please".to_vec(), close),
@@ -188,7 +188,7 @@ fn timeout_returns_504_even_if_the_body_is_unread() {
 }
 
 #[test]
-fn function_closing_during_upload_returns_500() {
+fn status_is_500_if_the_function_disconnects_during_an_upload() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {

@@ -1,4 +1,5 @@
-//! Tests `mode=static` of the real binary (docs/reference/openfaas.md, "The watchdog"), and the behaviour of a plain file server.
+//! Tests that the real binary behaves like a standard file server with `mode=static` (docs/reference/openfaas.md, "The
+//! watchdog").
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -70,7 +71,7 @@ fn files_are_served_with_content_type_and_length() {
 }
 
 #[test]
-fn a_missing_file_or_one_outside_the_root_is_404() {
+fn missing_files_and_paths_outside_the_root_return_404() {
     let (watchdog, _folder) = site();
 
     for path in [
@@ -125,7 +126,7 @@ fn files_are_served_for_post_and_head() {
 }
 
 #[test]
-fn a_range_can_be_requested() {
+fn range_header_selects_part_of_a_file() {
     let (watchdog, _folder) = site();
 
     for (range, status, text, content_range) in [
@@ -150,7 +151,7 @@ fn a_range_can_be_requested() {
 }
 
 #[test]
-fn a_range_is_served_only_if_the_file_is_unchanged() {
+fn range_is_served_only_if_the_file_is_unchanged() {
     let (watchdog, _folder) = site();
 
     for (date, status) in [
@@ -165,7 +166,7 @@ fn a_range_is_served_only_if_the_file_is_unchanged() {
 }
 
 #[test]
-fn a_client_with_a_current_copy_gets_304() {
+fn conditional_request_for_an_unmodified_file_returns_304() {
     let (watchdog, _folder) = site();
     assert_eq!(
         watchdog.get("/digits.txt").header("last-modified"),

@@ -9,11 +9,11 @@ use crate::support::{Response, Upstream, Watchdog, respond};
 
 const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
 
-/// Starts a function that sends the raw response given in `X-Send`, where `|` ends a line. Without that header, it
-/// echoes the request line.
+/// Starts a function that sends the raw response given in the `X-Send` request header, where `|` stands for a line
+/// break. Without that header, the function echoes the request line.
 ///
-/// `X-Surplus` makes it also send [`FORGED`], either immediately (`now`) or after the connection's next request
-/// (`late`).
+/// With the `X-Surplus` header, the function also sends the extra response [`FORGED`], either immediately (`now`) or
+/// after the connection's next request (`late`).
 fn start_misbehaving_function() -> (Watchdog, Upstream) {
     let pending_surplus = Mutex::new(HashSet::new());
     let upstream = Upstream::start(move |request, stream| {
@@ -41,7 +41,7 @@ fn start_misbehaving_function() -> (Watchdog, Upstream) {
 }
 
 #[test]
-fn surplus_response_never_reaches_another_caller() {
+fn extra_response_from_a_function_never_reaches_another_caller() {
     let (watchdog, _upstream) = start_misbehaving_function();
     for (method, body, response, when) in [
         ("HEAD", "", "200 OK|Content-Length: 44||", "late"),
@@ -66,7 +66,7 @@ fn surplus_response_never_reaches_another_caller() {
 }
 
 #[test]
-fn python_base_http_connection_is_not_reused_after_a_body() {
+fn request_body_prevents_connection_reuse_with_python_basehttp() {
     for (server, body, is_reused) in [
         ("BaseHTTP/0.6", "password", false),
         ("BaseHTTP/0.6", "", true),
@@ -92,7 +92,8 @@ fn python_base_http_connection_is_not_reused_after_a_body() {
                 .text()
                 .to_owned()
         };
-        // An idle connection is kept only briefly, so a busy machine may need several pairs.
+        // Idle connections expire quickly, so on a busy machine it may take several attempts before two consecutive
+        // requests share a connection.
         assert_eq!((0..10).any(|_| peer() == peer()), is_reused, "{server} {body}");
     }
 }
@@ -104,7 +105,7 @@ fn responses_have_the_x_bramble_framed_header() {
 }
 
 #[test]
-fn a_transfer_coding_other_than_chunked_is_502() {
+fn unsupported_response_transfer_encoding_returns_502() {
     let (watchdog, _upstream) = start_misbehaving_function();
     let headers = [
         ("X-Send", "200 OK|Transfer-Encoding: gzip, chunked||2|hi|0||"),
@@ -119,7 +120,7 @@ fn a_transfer_coding_other_than_chunked_is_502() {
 }
 
 #[test]
-fn a_path_and_query_reach_the_function_exactly_as_sent() {
+fn path_and_query_reach_the_function_exactly_as_sent() {
     let target = r#"/<`a`>?q={"a":"%22<"}"#;
     let (watchdog, _upstream) = start_misbehaving_function();
     assert_eq!(watchdog.get(target).text(), format!("GET {target}"));
@@ -134,7 +135,7 @@ fn a_path_and_query_reach_the_function_exactly_as_sent() {
 }
 
 #[test]
-fn a_request_without_exactly_one_host_is_400() {
+fn missing_or_duplicate_host_header_returns_400() {
     let (watchdog, _upstream) = start_misbehaving_function();
     for (request, status) in [
         ("GET / HTTP/1.1||", 400),

@@ -1,5 +1,5 @@
-//! Tests `mode=http` of the real binary (docs/reference/openfaas.md, "The watchdog"). The function is a server in this process;
-//! the process that the watchdog forks is only `sleep`.
+//! Tests the real binary with `mode=http` (docs/reference/openfaas.md, "The watchdog"). A server inside the test
+//! process acts as the function, so the watchdog just starts `sleep` as a placeholder.
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
@@ -63,7 +63,7 @@ fn base_path_is_prepended_to_request_paths() {
 }
 
 #[test]
-fn large_body_round_trips_with_and_without_buffering() {
+fn large_body_is_echoed_intact_with_and_without_buffering() {
     for buffered in ["false", "true"] {
         let upstream = Upstream::start(|request, stream| respond(stream, "200 OK", "", &request.body));
         let watchdog = watchdog(&upstream, &[("http_buffer_req_body", buffered)]);
@@ -142,7 +142,7 @@ fn hop_by_hop_headers_are_not_forwarded() {
 }
 
 #[test]
-fn a_redirect_is_passed_on_and_not_followed() {
+fn redirect_is_returned_to_the_client_instead_of_followed() {
     let upstream =
         Upstream::start(|_, stream| respond(stream, "302 Found", "Location: http://elsewhere/\r\n", b""));
     let watchdog = watchdog(&upstream, &[]);
@@ -173,7 +173,7 @@ fn function_timeout_returns_504() {
 }
 
 #[test]
-fn x_timeout_can_shorten_but_not_extend_the_limit() {
+fn x_timeout_header_can_shorten_but_not_extend_the_time_limit() {
     let upstream = Upstream::start(|request, stream| match request.target() {
         "GET /hang" => wait_for_close(stream),
         _ => respond(stream, "200 OK", "", b"done"),
@@ -202,7 +202,7 @@ fn x_timeout_can_shorten_but_not_extend_the_limit() {
 }
 
 #[test]
-fn a_truncated_body_gives_the_same_message_with_and_without_buffering() {
+fn truncated_request_gets_the_same_error_with_and_without_buffering() {
     for buffered in ["false", "true"] {
         let watchdog = watchdog(
             &Upstream::start(echo_request),
@@ -353,7 +353,7 @@ fn websocket_is_tunnelled_and_counts_as_in_flight() {
 }
 
 #[test]
-fn declined_upgrade_and_options_asterisk_are_proxied() {
+fn declined_upgrades_and_server_wide_options_requests_are_proxied() {
     let watchdog = watchdog(&Upstream::start(echo_request), &[]);
     let upgrade = [("Connection", "Upgrade"), ("Upgrade", "websocket")];
 
@@ -368,7 +368,7 @@ fn declined_upgrade_and_options_asterisk_are_proxied() {
 }
 
 #[test]
-fn ready_path_is_requested_from_the_function() {
+fn readiness_probe_is_forwarded_to_the_configured_ready_path() {
     let upstream = Upstream::start(|request, stream| match request.target() {
         "GET /am-i" => respond(stream, "418 Teapot", "", b"not yet"),
         _ => respond(stream, "200 OK", "", b""),
@@ -381,7 +381,7 @@ fn ready_path_is_requested_from_the_function() {
 }
 
 #[test]
-fn the_watchdog_fails_when_its_function_exits() {
+fn watchdog_exits_with_an_error_when_the_function_exits() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, BLOCKING_SCRIPT);
     let variables = [
@@ -434,7 +434,7 @@ fn function_output_is_logged_with_the_stream_name() {
 }
 
 #[test]
-fn the_function_is_killed_with_the_watchdog() {
+fn function_is_killed_when_the_watchdog_exits() {
     let upstream = Upstream::start(echo_request);
     let mut watchdog = watchdog(&upstream, &[("bramble_exit_with_stdin", "true")]);
     let function = watchdog.children()[0].0;
@@ -490,7 +490,7 @@ fn headers_over_one_megabyte_return_431() {
     let mut stream = watchdog.connect();
     let long = "x".repeat(600_000);
     let head = format!("GET / HTTP/1.1\r\nHost: x\r\nX-Long-1: {long}\r\nX-Long-2: {long}\r\n\r\n");
-    // The watchdog may not read a refused request to the end.
+    // Ignore write errors, because the watchdog may reject the request before reading all of it.
     _ = stream.write_all(head.as_bytes());
 
     assert_eq!(Response::read(&mut stream).unwrap().status, 431);

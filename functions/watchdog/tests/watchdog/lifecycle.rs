@@ -125,7 +125,7 @@ fn invalid_settings_are_refused_with_a_message() {
 }
 
 #[test]
-fn sigterm_removes_the_lock_and_serves_for_healthcheck_interval() {
+fn watchdog_reports_unhealthy_but_keeps_serving_after_sigterm() {
     let watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "10m")]);
 
     watchdog.signal(Signal::TERM);
@@ -272,14 +272,15 @@ fn send_until_closed(mut stream: TcpStream, mut last_sent: Instant) {
         match is_last_response(&mut stream) {
             Some(false) => last_sent = sent,
             Some(true) => return,
-            // On a busy machine, the next request may arrive after that delay.
+            // On a busy machine, the next request may arrive after `CLOSE_DELAY`, when the connection has already been
+            // closed.
             None => return assert!(last_sent.elapsed() >= CLOSE_DELAY, "closed without notice"),
         }
     }
 }
 
 #[test]
-fn the_drain_ends_after_write_timeout() {
+fn shutdown_stops_waiting_for_requests_after_write_timeout() {
     let variables = [
         ("fprocess", "sleep 1000"),
         ("healthcheck_interval", "0"),
@@ -327,14 +328,14 @@ fn watchdog_listens_only_on_the_configured_address() {
 }
 
 #[test]
-fn the_watchdogs_own_settings_are_hidden_from_the_function() {
+fn watchdog_settings_are_hidden_from_the_function() {
     let watchdog = Watchdog::start(&[("fprocess", "env"), ("bramble_exit_with_stdin", "true")]);
 
     assert!(!watchdog.get("/").text().contains("bramble_exit_with_stdin"));
 }
 
-/// The watchdog inherits orphans as PID 1 of a container. This test simulates that with a PID namespace, and is skipped
-/// if it cannot create one.
+/// As PID 1 of a container, the watchdog inherits orphaned processes. This test simulates a container with a PID
+/// namespace, and is skipped if the namespace cannot be created.
 #[test]
 fn watchdog_reaps_orphans_as_pid_1() {
     let unshare = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];

@@ -1,4 +1,4 @@
-//! Tests the real binary.
+//! Integration tests that run the real `fwatchdog` binary.
 
 #![allow(clippy::unwrap_used, clippy::print_stderr, unreachable_pub, reason = "tests")]
 

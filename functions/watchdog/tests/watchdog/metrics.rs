@@ -19,7 +19,7 @@ fn start_with_metrics(variables: &[(&str, &str)]) -> (Watchdog, u16) {
 }
 
 #[test]
-fn requests_are_counted_by_code_and_method() {
+fn requests_are_counted_by_status_code_and_method() {
     let (watchdog, port) = start_with_metrics(&[("fprocess", "sh -c exit${IFS}3"), ("mode", "serializing")]);
     watchdog.get("/");
     watchdog.get("/");
@@ -79,7 +79,7 @@ fn in_flight_and_rejected_requests_are_counted() {
 }
 
 #[test]
-fn failed_streaming_call_is_counted_with_the_sent_status() {
+fn failed_streaming_call_is_counted_under_the_status_already_sent() {
     let (watchdog, port) = start_with_metrics(&[("fprocess", "false")]);
 
     assert_eq!(watchdog.get("/").status, 200);
@@ -92,7 +92,7 @@ fn failed_streaming_call_is_counted_with_the_sent_status() {
 }
 
 #[test]
-fn readiness_checks_of_the_function_are_not_counted() {
+fn readiness_probes_are_not_counted_as_requests() {
     let (watchdog, port) = start_with_metrics(&[("fprocess", "true"), ("ready_path", "/ready")]);
 
     assert_eq!(watchdog.get("/_/ready").status, 200);
@@ -111,7 +111,7 @@ fn metrics_and_function_are_served_on_separate_ports() {
 }
 
 #[test]
-fn a_port_in_use_is_reported_and_is_not_fatal() {
+fn metrics_port_conflict_is_logged_but_not_fatal() {
     let taken = TcpListener::bind("[::]:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let text = port.to_string();

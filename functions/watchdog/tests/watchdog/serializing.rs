@@ -31,7 +31,7 @@ fn body_is_piped_to_stdin_and_stdout_is_returned() {
 }
 
 #[test]
-fn large_binary_body_round_trips() {
+fn large_binary_body_is_echoed_intact() {
     let watchdog = serializing(&[("fprocess", "cat")]);
     let body = binary_body();
 
@@ -45,7 +45,7 @@ fn large_binary_body_round_trips() {
 }
 
 #[test]
-fn a_chunked_body_arrives_whole() {
+fn chunked_request_body_reaches_the_function_intact() {
     let watchdog = serializing(&[("fprocess", "cat")]);
     let mut stream = watchdog.connect();
     let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -59,7 +59,7 @@ fn a_chunked_body_arrives_whole() {
 }
 
 #[test]
-fn chunked_body_sets_http_transfer_encoding() {
+fn chunked_request_sets_the_http_transfer_encoding_variable() {
     let watchdog = serializing(&[("fprocess", "printenv Http_Transfer_Encoding")]);
     let mut stream = watchdog.connect();
     let head =
@@ -89,7 +89,7 @@ fn function_that_ignores_its_input_still_responds() {
 }
 
 #[test]
-fn large_output_before_reading_input_does_not_deadlock() {
+fn function_that_writes_before_reading_does_not_deadlock() {
     let watchdog = script("head -c 1000000 /dev/zero; cat | wc -c", &[]);
 
     let response = watchdog.post(&binary_body());
@@ -231,7 +231,7 @@ fn write_timeout_closes_the_connection() {
 }
 
 #[test]
-fn a_connection_serves_many_requests() {
+fn connection_can_be_reused_for_many_requests() {
     let watchdog = serializing(&[("fprocess", "cat")]);
     let mut stream = watchdog.connect();
     for number in 0..20 {
@@ -292,7 +292,7 @@ fn requests_run_concurrently() {
 }
 
 #[test]
-fn log_format_matches_of_watchdog() {
+fn log_format_matches_the_openfaas_watchdog() {
     // Empty values select the default time limits.
     let watchdog = serializing(&[
         ("fprocess", "cat"),
@@ -322,7 +322,7 @@ fn log_format_matches_of_watchdog() {
 }
 
 #[test]
-fn probes_are_not_logged() {
+fn health_probes_are_not_logged() {
     let watchdog = serializing(&[("fprocess", "cat")]);
 
     watchdog.request("GET", "/probed", &[("User-Agent", "kube-probe/bramble")], b"");
@@ -333,7 +333,7 @@ fn probes_are_not_logged() {
 }
 
 #[test]
-fn without_prefixes_the_functions_output_is_logged_unchanged() {
+fn output_is_logged_unchanged_when_prefix_logs_is_off() {
     let watchdog = script("printf 'as it is' >&2", &[("prefix_logs", "false")]);
 
     watchdog.post(b"x");
@@ -380,7 +380,7 @@ fn memory_is_released_after_large_responses() {
 }
 
 #[test]
-fn a_response_above_the_memory_limit_is_refused_with_a_message() {
+fn response_too_large_for_memory_fails_with_an_explanation() {
     // Half of the memory limit is available for responses.
     let variables = [("mode", "serializing"), ("fprocess", "yes")];
     let function = Watchdog::start_with_memory_limit(200_000, &variables);

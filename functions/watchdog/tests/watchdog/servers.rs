@@ -11,10 +11,10 @@ use tempfile::TempDir;
 
 use crate::support::{BLOCKING_SCRIPT, Response, Upstream, Watchdog, read_head, respond, send};
 
-/// Functions that open a connection served by `http1` and by hyper, respectively.
+/// Two ways to connect to the watchdog. The first connection is served by `http1`, and the second by hyper.
 const CONNECTORS: [fn(&Watchdog) -> TcpStream; 2] = [Watchdog::connect, connect_to_hyper];
 
-/// Opens a connection and sends an unusual request, so that hyper takes it over.
+/// Opens a connection and sends a request that `http1` does not support, so that hyper takes over the connection.
 fn connect_to_hyper(watchdog: &Watchdog) -> TcpStream {
     let mut stream = watchdog.connect();
     let request = "POST /_/health HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n";
@@ -106,7 +106,7 @@ fn incomplete_headers_close_the_connection_after_read_timeout() {
 }
 
 #[test]
-fn write_timeout_is_logged_before_the_failed_request() {
+fn write_timeout_message_precedes_the_request_line_in_the_log() {
     for connect in CONNECTORS {
         let watchdog = Watchdog::start(&[
             ("mode", "serializing"),

@@ -1,4 +1,4 @@
-//! Tests invalid variables, and variables that no other module covers.
+//! Tests invalid values of environment variables, and the variables that no other test module covers.
 
 use std::process::Command;
 
@@ -7,7 +7,8 @@ use crate::support::Watchdog;
 #[test]
 fn any_truthy_jwt_auth_value_prevents_startup() {
     for value in ["true", "True", "TRUE", " true ", "1", "t", "T", "yes", "Y", "on"] {
-        // Without `fprocess`, a watchdog that overlooks the variable also exits, but with another message.
+        // `fprocess` is not set, so the watchdog would also exit if it overlooked `jwt_auth`. Only the error message
+        // shows the difference.
         let mut command = Command::new(env!("CARGO_BIN_EXE_fwatchdog"));
         let output = command.env_clear().env("jwt_auth", value).output().unwrap();
         let error = String::from_utf8(output.stderr).unwrap();
@@ -61,14 +62,14 @@ fn valid_values_cause_no_warning() {
 }
 
 #[test]
-fn function_process_runs_instead_of_fprocess() {
+fn function_process_variable_overrides_fprocess() {
     let watchdog = Watchdog::start(&[("fprocess", "echo first"), ("function_process", "echo second")]);
 
     assert_eq!(watchdog.get("/").text(), "second\n");
 }
 
 #[test]
-fn log_rate_drops_excess_output_but_keeps_the_last_lines() {
+fn log_rate_limit_drops_excess_output_but_keeps_the_last_lines() {
     let watchdog = Watchdog::for_script("seq 30000 >&2; echo finished >&2", &[("bramble_log_rate", "200")]);
 
     watchdog.get("/");

@@ -97,7 +97,7 @@ fn timed_out_response_has_no_terminating_chunk() {
 
 #[test]
 fn proxied_response_times_out_even_if_the_client_does_not_read() {
-    // Allocate the body first, so that this does not count towards the timeout.
+    // Allocate the body in advance, so that the allocation does not count towards the timeout.
     let body = vec![b'x'; RESPONSE_SIZE];
     let upstream = Upstream::start(move |_, stream| support::respond(stream, "200 OK", "", &body));
     for (limit, headers) in [(SHORT_TIMEOUT, &[][..]), ("10m", &[("X-Timeout", SHORT_TIMEOUT)])] {
@@ -161,7 +161,7 @@ fn write_timeout_is_logged_and_counted_as_500() {
 }
 
 #[test]
-fn a_slow_reader_within_the_limit_gets_everything() {
+fn slow_client_gets_the_full_response_if_no_timeout_expires() {
     let (watchdog, port) = start_with_metrics(&[("fprocess", "head -c 20000000 /dev/zero")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");

@@ -1,5 +1,5 @@
-//! Tests http mode with a function that closes a pooled connection just as it is reused. The function is a server in
-//! this process, and the watchdog only forks `sleep`.
+//! Tests http mode with a function that closes a pooled connection just as the watchdog reuses it. A server inside the
+//! test process acts as the function, so the watchdog just starts `sleep` as a placeholder.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -56,12 +56,12 @@ fn start_closing_function(final_bytes: &'static [u8]) -> (Watchdog, Arc<RequestC
 }
 
 #[test]
-fn safe_request_is_retried_after_a_stale_connection() {
+fn request_with_a_safe_method_is_retried_if_the_connection_is_stale() {
     for method in ["GET", "HEAD", "OPTIONS", "TRACE"] {
         let (watchdog, counts) = start_closing_function(b"");
         let mut sent = 0;
         while counts.snapshot().1 < 2 {
-            // Connections are not reused after HEAD, so another request has to open one.
+            // Connections are not reused after a HEAD request, so send a GET first to put a connection in the pool.
             if method == "HEAD" {
                 watchdog.get("/");
                 sent += 1;
@@ -79,7 +79,7 @@ fn safe_request_is_retried_after_a_stale_connection() {
 }
 
 #[test]
-fn no_retry_for_unsafe_method_request_body_or_partial_response() {
+fn request_is_not_retried_if_repeating_it_is_unsafe() {
     for (method, body, final_bytes) in [
         ("POST", &b""[..], &b""[..]),
         ("POST", b"x", b""),
@@ -105,7 +105,7 @@ fn no_retry_for_unsafe_method_request_body_or_partial_response() {
 }
 
 #[test]
-fn a_function_that_never_responds_is_tried_at_most_twice() {
+fn request_that_gets_no_response_is_retried_at_most_once() {
     let (watchdog, counts) = start_closing_function(b"");
     while counts.snapshot().1 == 0 {
         assert_eq!(watchdog.get("/").status, 200);

@@ -73,7 +73,7 @@ fn request_body_is_streamed_to_the_function() {
 }
 
 #[test]
-fn large_binary_body_round_trips() {
+fn large_binary_body_is_echoed_intact() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let body = binary_body();
 
@@ -151,7 +151,7 @@ fn timeout_kills_the_function_and_its_children() {
 }
 
 #[test]
-fn missing_program_returns_500_with_its_name() {
+fn missing_program_causes_a_500_error_that_names_the_program() {
     for mode in ["streaming", "serializing"] {
         let watchdog = Watchdog::start(&[("fprocess", "no-such-program x"), ("mode", mode)]);
 
@@ -181,7 +181,7 @@ fn client_disconnect_kills_the_function_and_its_children() {
 }
 
 #[test]
-fn incomplete_body_kills_the_function() {
+fn function_is_killed_if_the_request_body_is_incomplete() {
     let watchdog = Watchdog::for_script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
         &[("read_timeout", SHORT_TIMEOUT)],
@@ -226,7 +226,7 @@ fn send_expect_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
 }
 
 #[test]
-fn a_caller_gets_100_continue_before_the_response_begins() {
+fn client_receives_100_continue_before_the_response() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let mut reader = send_expect_continue(&watchdog);
 
@@ -296,7 +296,7 @@ fn head_request_runs_the_function_to_completion() {
 }
 
 #[test]
-fn a_slow_reader_causes_backpressure_rather_than_buffering() {
+fn slow_client_causes_backpressure_rather_than_buffering() {
     let watchdog = Watchdog::start(&[("fprocess", "head -c 300000000 /dev/zero")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -317,7 +317,7 @@ fn a_slow_reader_causes_backpressure_rather_than_buffering() {
 }
 
 #[test]
-fn requests_above_max_inflight_are_rejected_while_a_response_streams() {
+fn streaming_response_counts_towards_max_inflight() {
     let watchdog = Watchdog::for_script("echo begun; sleep 1000", &[("max_inflight", "1")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -332,7 +332,7 @@ fn requests_above_max_inflight_are_rejected_while_a_response_streams() {
 }
 
 #[test]
-fn responses_stream_concurrently() {
+fn several_responses_are_streamed_concurrently() {
     // Each call waits until all ten are running.
     let text =
         "cat; echo >> $TMPDIR/there; until [ $(wc -l < $TMPDIR/there) = 10 ]; do sleep 0.05; done; echo end";
@@ -350,7 +350,7 @@ fn responses_stream_concurrently() {
 }
 
 #[test]
-fn a_connection_serves_many_requests() {
+fn connection_can_be_reused_for_many_requests() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let mut stream = watchdog.connect();
     for number in 0..20 {

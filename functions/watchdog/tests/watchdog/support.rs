@@ -20,7 +20,7 @@ pub const TIMEOUT: Duration = wait::LIMIT;
 /// A timeout that is short enough to wait for, but long enough for the function to start and write its first output.
 pub const SHORT_TIMEOUT: &str = "3s";
 
-/// A script that runs until [`Watchdog::release`].
+/// A script that blocks until the test calls [`Watchdog::release`].
 pub const BLOCKING_SCRIPT: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
 
 /// A running `fwatchdog` with its own temporary directory.
@@ -67,7 +67,8 @@ impl Watchdog {
             .env("port", "0")
             // Metrics are off unless a test sets a port, because all tests share one host.
             .env("bramble_metrics_port", "0")
-            // These are much longer than `TIMEOUT`, so only the limits that a test sets can end a call.
+            // These default timeouts are much longer than `TIMEOUT`, so a call only times out if a test sets a shorter
+            // limit.
             .envs(["read_timeout", "write_timeout", "exec_timeout"].map(|name| (name, "10m")))
             .envs(variables.iter().copied());
         let mut child = command
@@ -131,7 +132,7 @@ impl Watchdog {
         self.stdin = None;
     }
 
-    /// Lets the calls that run [`BLOCKING_SCRIPT`] finish.
+    /// Unblocks all calls that are running [`BLOCKING_SCRIPT`].
     pub fn release(&self) {
         fs::write(self.folder.path().join("go"), "").unwrap();
     }
@@ -366,7 +367,8 @@ impl Upstream {
                     let mut reader = BufReader::new(stream.try_clone().unwrap());
                     let mut is_first = true;
                     while let Some(received) = ReceivedRequest::read(&mut reader) {
-                        // Count a connection on its first request, which excludes the watchdog's startup probes.
+                        // Count a connection only when its first request arrives, so that the watchdog's startup probes
+                        // are not counted.
                         counter.fetch_add(usize::from(is_first), Ordering::SeqCst);
                         is_first = false;
                         handler(received, &mut stream);

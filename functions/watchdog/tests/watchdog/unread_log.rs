@@ -1,4 +1,4 @@
-//! Tests a log whose reader is late, slow or absent.
+//! Tests how the watchdog behaves when its log is read late, slowly or not at all.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -99,7 +99,7 @@ fn request_number(line: &str) -> Option<usize> {
 }
 
 #[test]
-fn an_unread_log_blocks_nothing_and_later_reports_the_dropped_lines() {
+fn full_log_drops_and_counts_lines_instead_of_blocking_requests() {
     let mut watchdog = UndrainedWatchdog::start_static();
     watchdog.log_lines(0..800);
     assert_eq!(watchdog.get("/_/health"), 200);
@@ -144,7 +144,7 @@ fn queued_log_lines_are_written_before_exit() {
 }
 
 #[test]
-fn shutdown_does_not_wait_for_an_absent_reader() {
+fn shutdown_completes_even_if_nothing_reads_the_log() {
     let mut watchdog = UndrainedWatchdog::start_static();
     watchdog.log_lines(0..400);
     watchdog.signal(Signal::INT);
@@ -155,7 +155,7 @@ fn shutdown_does_not_wait_for_an_absent_reader() {
 }
 
 #[test]
-fn a_late_reader_gets_all_of_a_functions_output() {
+fn function_output_is_not_lost_if_the_log_is_read_late() {
     let folder = TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "seq 100000 >&2");
     let mut watchdog = UndrainedWatchdog::start(folder, &[("fprocess", &fprocess), ("prefix_logs", "true")]);

@@ -22,7 +22,7 @@ pub(super) enum Kind {
     Numbers(Decimal),
 }
 
-/// A number that can be read in two ways.
+/// A number such as `1.234`, whose separator could mark either decimals or thousands.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Ambiguous {
     /// The index of the number's row.

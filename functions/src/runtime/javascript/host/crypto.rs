@@ -58,7 +58,8 @@ fn derive(name: String, password: Content, salt: Content, rounds: u32, length: u
     })
 }
 
-/// Encrypts or decrypts. The ciphertext ends with its tag. Also returns `None` if the tag is wrong.
+/// Encrypts or decrypts with AES-GCM. The authentication tag follows the ciphertext. Returns `None` if the key or nonce
+/// is invalid, or the tag does not match.
 fn aes_gcm(
     encrypts: bool,
     key: Content,

@@ -46,7 +46,7 @@ fn thrown<T>(ctx: &Ctx<'_>, work: impl FnOnce() -> io::Result<T>) -> Result<T, E
     })
 }
 
-/// `flag` is one of Node's flags, such as `w`, `a` or `wx`.
+/// Writes a file. `flag` is a Node.js file system flag, such as `w`, `a` or `wx`.
 fn write(path: &Path, content: &[u8], flag: &str, mode: u32) -> io::Result<()> {
     OpenOptions::new()
         .write(true)
@@ -67,7 +67,7 @@ fn access(paths: &Overlay, path: &str, mode: u32) -> io::Result<()> {
         }
     }
     if paths.relative(path).is_some() {
-        // The copy will be writable, although the original is not.
+        // Skip the write check. The original file is read-only, but writes go to a writable copy in the working folder.
         access.remove(Access::WRITE_OK);
     }
     Ok(rustix::fs::access(paths.for_reading(path), access)?)

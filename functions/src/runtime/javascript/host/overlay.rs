@@ -1,4 +1,5 @@
-//! Redirects a script's paths to a working folder, which is created when the script first changes something in its folder.
+//! Redirects a script's file paths to a working folder, which is a writable copy of the function's folder. The copy is
+//! created when the script first changes something in the function's folder.
 
 use std::cell::OnceCell;
 use std::io;
@@ -30,7 +31,8 @@ impl Overlay {
         Ok(self.for_reading(path))
     }
 
-    /// Resolves a path without revealing the working folder.
+    /// Canonicalises a path. A result inside the working folder is mapped back to the function's folder, so the script
+    /// never sees the copy's path.
     pub(super) fn canonicalize(&self, path: &str) -> io::Result<PathBuf> {
         let real = self.for_reading(path).canonicalize()?;
         let inner = self
@@ -43,7 +45,7 @@ impl Overlay {
         })
     }
 
-    /// Returns a path relative to the function's folder, if it is redirected.
+    /// Returns `path` relative to the function's folder, or `None` if the path is not redirected to the working folder.
     pub(super) fn relative(&self, path: &str) -> Option<PathBuf> {
         let original = self.original.as_ref().filter(|_| !path.is_empty())?;
         let mut absolute = PathBuf::new();

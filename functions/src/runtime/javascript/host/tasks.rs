@@ -16,7 +16,7 @@ use super::network::Fetched;
 /// The longest single wait. timers.js waits again if a timer is not due by then.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A task that has finished, as the argument of `settle` in node/pending.js.
+/// A finished timer or request. It is passed to `settle` in node/pending.js.
 pub(in crate::runtime::javascript) struct Finished {
     id: u32,
     /// The response to a request, or the reason for its failure. Timers have no outcome.

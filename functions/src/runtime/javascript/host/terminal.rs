@@ -30,7 +30,8 @@ pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> R
     let shared = tasks.clone();
     let await_input = move |id: u32| {
         shared.start(id, async {
-            // A regular file cannot be watched, but is always ready.
+            // Ignore the error if standard input is a regular file. Such a file cannot be polled, but is always
+            // readable.
             _ = input_is_ready().await;
             None
         });
@@ -48,8 +49,8 @@ pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> R
     host.set("terminal", terminal)
 }
 
-/// Waits until standard input is readable. Keeps it in blocking mode, because a terminal shares that mode with the
-/// output.
+/// Waits until standard input is readable. The input stays in blocking mode, because on a terminal, making it
+/// non-blocking would also affect standard output.
 async fn input_is_ready() -> io::Result<()> {
     let input = Receiver::from_owned_fd_unchecked(io::stdin().as_fd().try_clone_to_owned()?)?;
     input.readable().await
@@ -62,7 +63,7 @@ fn read() -> Content {
     Content(bytes)
 }
 
-/// Unlike in Node.js, Ctrl+C still interrupts the program.
+/// Turns the terminal's raw mode on or off. Unlike in Node.js, Ctrl+C still interrupts the program in raw mode.
 fn set_raw_mode(is_raw: bool) -> rustix::io::Result<()> {
     let mut settings = tcgetattr(io::stdin())?;
     settings

@@ -14,7 +14,7 @@ use crate::zone;
 const LOCALES: &str = include_str!("../intl/locales.jsonl");
 
 pub(super) fn add_to(host: &Object<'_>) -> Result<(), Error> {
-    // The engine silently uses UTC if it does not know the zone.
+    // Warn once about an unknown time zone, because the engine would silently use UTC.
     static WARNING: Once = Once::new();
     WARNING.call_once(|| _ = zone::local().inspect_err(|warning| eprintln!("Warning: {warning}")));
     let locale = |start: String| {

@@ -69,7 +69,7 @@ const MISTAKES: &[(&str, u32, &str, &str)] = &[
     ("module.export = () => 1", 1, "no-handler", "`module.exports`"),
     ("module.exports = () => input()", 1, "input-in-handler", "event.body"),
     ("module.exports = () => process.exit()", 1, "exit-in-handler", "`return`"),
-    // Errors that the code throws are never reinterpreted.
+    // The runtime never adds an explanation to an error that the user's code throws explicitly.
     ("throw new TypeError('not a function')", 1, "", "TypeError: not a function."),
     ("throw ReferenceError('a is not defined')", 1, "", "ReferenceError: a is not defined."),
     ("throw new SyntaxError('cannot parse')", 1, "", "SyntaxError: cannot parse."),
@@ -89,7 +89,7 @@ fn english() -> BTreeMap<String, String> {
 }
 
 #[test]
-fn typical_mistakes_are_explained_and_other_errors_are_unchanged() {
+fn only_typical_mistakes_get_an_explanation() {
     let function = UserFunction::javascript("");
     let english = english();
     let mut failures = Vec::new();

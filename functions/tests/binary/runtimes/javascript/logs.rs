@@ -1,10 +1,10 @@
-//! Tests that log lines are tagged with their call, so that the editor can filter them.
+//! Tests that each log line is tagged with the call that wrote it, so that the editor can filter the log.
 
 use std::thread;
 
 use super::{start, wait_for_log};
 
-/// Returns the lines of a run, without their prefix.
+/// Returns the log lines tagged with the id `run`, with the tag removed.
 fn lines_of<'a>(log: &'a str, run: &str) -> Vec<&'a str> {
     let tag = format!("[run {run}]");
     log.lines().filter_map(|line| line.strip_prefix(&tag)).collect()
@@ -78,7 +78,7 @@ fn failing_script_logs_its_output_and_error() {
 }
 
 #[test]
-fn an_error_in_a_timer_fails_only_the_call_that_set_it() {
+fn timer_error_fails_only_the_call_that_set_the_timer() {
     let handler = r#"
 module.exports = async ({ path }) => {
   if (path === "/fail") setTimeout(() => { throw new Error("mine"); }, 1);

@@ -15,7 +15,8 @@ const SETTINGS: (&str, &str) = (
     "exports.n = 1; exports.times = (x) => x * exports.n;",
 );
 
-/// The prelude of each case. `check` runs the workers first, so that computing the expected result cannot affect them.
+/// Code prepended to each test case. `check` calls `bramble.map` first, so that side effects of computing the expected
+/// result cannot affect the workers.
 const CHECK: &str = "const bramble = require('bramble'); \
     async function check(work, items = [1, 2, 3]) { \
       const found = await bramble.map(work, items, { chunkSize: 2 }); \
@@ -110,17 +111,17 @@ fn check_cases(mode: &str) {
 }
 
 #[test]
-fn exact_mode_matches_array_map_or_fails() {
+fn exact_mode_returns_the_same_as_array_map_or_an_error() {
     check_cases("exact");
 }
 
 #[test]
-fn without_exact_mode_values_are_converted_with_a_notice() {
+fn plain_mode_converts_values_and_prints_a_notice() {
     check_cases("plain");
 }
 
 #[test]
-fn random_jobs_match_array_map() {
+fn random_jobs_give_the_same_results_as_array_map() {
     assert_eq!(
         ReplicaPair::start("exact").run(include_str!("random_maps.js")),
         "40 jobs agree\n"
@@ -128,7 +129,7 @@ fn random_jobs_match_array_map() {
 }
 
 #[test]
-fn worker_accepts_tasks_in_the_0_7_format() {
+fn worker_accepts_the_task_format_of_version_0_7() {
     let main = json!({"$function": {"file": "handler.js", "line": 1, "text": "(x) => x * k", "hidden": []}});
     let task = json!({"main": main.to_string(), "files": {"handler.js": {"k": "3"}}});
     let chunk = json!({"task": task.to_string(), "items": [1, 2]});
@@ -139,7 +140,7 @@ fn worker_accepts_tasks_in_the_0_7_format() {
 }
 
 #[test]
-fn caller_runs_items_skipped_by_a_0_7_worker() {
+fn caller_computes_items_that_a_version_0_7_worker_skips() {
     let worker = Arc::new(UserFunction::javascript(""));
     let weak = Arc::downgrade(&worker);
     let address = coordinator(move |job, version, chunk| {

@@ -10,7 +10,7 @@ use std::fs;
 
 use super::UserFunction;
 
-/// Starts a function with these environment variables. Its log goes to a file.
+/// Starts a JavaScript function with the given environment variables, and sends the function's log to a file.
 fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> UserFunction {
     let logged = "logged functions runtime javascript";
     let variables = [variables, &[("fprocess", logged)]].concat();

@@ -22,7 +22,7 @@ fn post(function: &UserFunction, content_type: &str, body: &[u8]) -> String {
 }
 
 #[test]
-fn the_template_decides_how_a_body_is_parsed() {
+fn request_body_parsing_depends_on_the_template() {
     let handler = "module.exports = async (event) => [event.body]";
     let functions = [
         UserFunction::javascript(handler),
@@ -80,7 +80,7 @@ fn raw_body_is_passed_unchanged() {
 }
 
 #[test]
-fn a_handler_gets_the_fields_and_files_of_a_form() {
+fn handler_receives_form_fields_and_uploaded_files() {
     let function =
         UserFunction::javascript("module.exports = (event) => [event.form, Object.keys(event).length]");
     assert_eq!(
@@ -132,7 +132,7 @@ fn content_type_detection_depends_on_the_template() {
 }
 
 #[test]
-fn a_failure_keeps_the_status_that_the_handler_set() {
+fn error_response_keeps_the_status_set_by_the_handler() {
     let handler = "module.exports = async (event, context) => context.status(400).fail(new Error('no name'))";
     let response = UserFunction::javascript(handler).running.get("");
     assert_eq!(
@@ -144,7 +144,7 @@ fn a_failure_keeps_the_status_that_the_handler_set() {
 }
 
 #[test]
-fn classic_handlers_receive_the_body_and_others_the_event() {
+fn only_classic_handlers_receive_the_body_instead_of_an_event() {
     let functions = [UserFunction::javascript(""), with_template("node", "")];
     let cases = [
         (
@@ -248,7 +248,7 @@ fn byte_arrays_keep_legacy_behaviour_without_a_template() {
 }
 
 #[test]
-fn a_template_for_another_language_is_an_error() {
+fn template_for_another_language_is_rejected() {
     let response = with_template("python3", "console.log(1)").running.get("");
     assert!(response.status == 500 && response.text().contains("`handler_template` is `python3`"));
 }

@@ -15,7 +15,7 @@ use super::{UserFunction, outcome, save};
 use crate::programs::{Programs, Running};
 use crate::servers;
 
-/// Starts a runtime with environment variables. The function runs until the result is dropped.
+/// Starts a runtime with the given environment variables. The runtime stops when the returned values are dropped.
 fn start(runtime: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> (Running, TempDir, Programs) {
     let folder = TempDir::new().unwrap();
     save(&folder, 1, files);
@@ -79,7 +79,7 @@ fn snippets_give_the_same_results_as_on_node_js() {
 
 /// Debian 12's Node.js has older data for these locales, so the expected dates come from Node.js 20.
 #[test]
-fn locales_whose_date_format_has_changed_use_the_newer_one() {
+fn locale_date_formats_match_node_js_20() {
     let handler = r#"
 const date = new Date(2024, 6, 3, 11, 46, 40);
 module.exports = () => ["it", "nl", "en-CA"].map((locale) => date.toLocaleString(locale).replace(/\s/g, " "));
@@ -201,7 +201,7 @@ fn tz_variable_selects_the_time_zone() {
 }
 
 #[test]
-fn fetch_allows_url_credentials_get_bodies_and_repeated_reads() {
+fn fetch_is_lenient_about_url_credentials_and_body_use() {
     let function = UserFunction::javascript(&format!(
         "module.exports = async () => {{
           const response = await fetch('http://ada:p%40ss@127.0.0.1:{}/echo', {{ body: 'sent with GET' }});

@@ -45,7 +45,7 @@ fn check(program: &str, assertions: Option<&str>) -> (String, String) {
 }
 
 #[test]
-fn assertions_explain_failures_and_cannot_be_bypassed() {
+fn pupil_program_cannot_bypass_the_assertions_of_a_task() {
     for case in include_str!("checks.txt").split("\n== ").skip(1) {
         let (expected, rest) = case.split_once('\n').unwrap();
         let (program, assertions) = rest.split_once("\n--\n").unwrap();
@@ -55,7 +55,7 @@ fn assertions_explain_failures_and_cannot_be_bypassed() {
 }
 
 #[test]
-fn output_excludes_prompts_and_assertion_output() {
+fn checked_output_omits_prompts_and_text_printed_by_assertions() {
     let program = "def greet(): print('Hello,', name)\nname = input('Name? ')\ngreet()\nexit()";
     for assertions in [None, Some("greet()")] {
         assert_eq!(check(program, assertions).1, "Hello, Ada\n");

@@ -1,4 +1,5 @@
-//! Starts the runtime as the watchdog does for a console, and tests text, files and errors.
+//! Tests text input and output, files and errors in the live console, starting the Python runtime the way the watchdog
+//! does.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -12,7 +13,8 @@ use tempfile::TempDir;
 
 use super::{KIT, functions};
 
-/// A running program, with its files in `code` and both of its output streams in `output`.
+/// A running console program. Its temporary folder holds the source code in `code`, and stdout and stderr together in
+/// `output`.
 pub(super) struct Console {
     child: Child,
     listener: UnixListener,
@@ -133,7 +135,7 @@ exit(3)
 }
 
 #[test]
-fn a_terminal_hides_passwords_and_can_be_cleared() {
+fn terminal_supports_hidden_password_input_and_clearing() {
     let code = "
 import getpass, os, subprocess
 length = len(getpass.getpass())
@@ -157,7 +159,7 @@ print('Bye')
 }
 
 #[test]
-fn an_error_has_a_short_traceback_and_an_explanation() {
+fn exception_produces_a_short_traceback_and_an_explanation() {
     for (code, id, exception) in [
         ("import json\njson.loads('')", "empty-json", "JSONDecodeError"),
         ("\nif True", "missing-colon", "SyntaxError"),
@@ -187,7 +189,7 @@ fn an_error_has_a_short_traceback_and_an_explanation() {
 }
 
 #[test]
-fn an_interrupt_ends_a_program_quietly_and_closes_its_files() {
+fn interrupted_program_flushes_files_and_prints_no_traceback() {
     let mut console =
         Console::new("log = open('log', 'w')\nlog.write('kept')\nprint('on')\nwhile True:\n  pass");
     console.wait_for_output("on\n");
@@ -197,7 +199,7 @@ fn an_interrupt_ends_a_program_quietly_and_closes_its_files() {
 }
 
 #[test]
-fn a_program_that_only_defines_functions_gets_a_hint() {
+fn hint_is_printed_if_a_program_never_calls_its_functions() {
     let output = |code| Console::new(code).expect_exit(0);
     assert!(output("def handle(req):\n  return 1").contains("send the function a request"));
     assert!(output("def main():\n  print(1)").contains("`main` is defined but never called"));

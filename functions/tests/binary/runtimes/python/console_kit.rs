@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::console::Console;
 use super::functions;
 
-/// Reads the next picture and returns its final event and its content.
+/// Reads all events that make up the next picture. Returns the last of these events and the picture's data.
 fn next_picture(console: &mut Console) -> (Value, String) {
     let mut data = String::new();
     loop {
@@ -44,7 +44,7 @@ fn drawing_is_shown_before_each_prompt_and_at_exit() {
 }
 
 #[test]
-fn a_line_is_shown_while_it_is_being_drawn() {
+fn turtle_line_is_shown_before_it_is_finished() {
     wait_for_picture(
         &mut Console::new("import turtle\nturtle.forward(1e9)"),
         "<polyline",
@@ -52,7 +52,7 @@ fn a_line_is_shown_while_it_is_being_drawn() {
 }
 
 #[test]
-fn without_the_tracer_only_finished_frames_are_shown() {
+fn turtle_shows_only_finished_frames_when_tracer_is_off() {
     let code = "
 from turtle import *
 tracer(0)
@@ -69,7 +69,7 @@ for frame in range(10 ** 9):
 }
 
 #[test]
-fn keys_clicks_and_timers_run_their_callbacks() {
+fn turtle_runs_key_click_and_timer_callbacks() {
     let code = "
 from turtle import *
 def play():
@@ -110,7 +110,7 @@ print('over')
 }
 
 #[test]
-fn every_picture_is_shown_and_large_ones_are_reduced() {
+fn console_shows_each_picture_and_compresses_large_pictures() {
     let code = "
 import os, pygal
 from PIL import Image
@@ -133,7 +133,7 @@ Image.frombytes('RGB', (800, 800), os.urandom(800 * 800 * 3)).show()
 }
 
 #[test]
-fn a_simulated_button_switches_a_simulated_led() {
+fn simulated_button_controls_a_simulated_led() {
     // Hide any real GPIO devices on the test machine.
     let code = "
 import glob, signal
@@ -161,7 +161,7 @@ signal.pause()
 }
 
 #[test]
-fn real_pins_are_switched_off_even_if_the_program_ignores_the_interrupt() {
+fn interrupt_switches_off_gpio_pins_even_if_the_program_catches_it() {
     let code = "
 import atexit, gpiod, time
 atexit.register(lambda: print('held', list(gpiod.held)))

@@ -1,4 +1,5 @@
-//! Tests the requests, responses and logs of handlers. The differential test compares the templates with Flask.
+//! Tests the requests, responses and logs of Python handlers. The tests in `differential/` compare the
+//! `handler_template` modes with Flask.
 
 use super::{HTML, RUN_HEADER, Runtime, TEXT};
 
@@ -70,14 +71,14 @@ fn content_type_detection_depends_on_the_template() {
 }
 
 #[test]
-fn the_http_template_passes_a_new_context_to_each_call() {
+fn http_template_passes_a_new_context_to_each_call() {
     let mut function = with_template("python3-http", EVAL_HANDLER);
     function.post("setattr(context, 'user', 'ada')");
     assert_eq!(function.post("' '.join(vars(context))").body, "hostname");
 }
 
 #[test]
-fn queries_and_forms_are_parsed() {
+fn query_strings_and_form_bodies_are_parsed() {
     let mut function = Runtime::new(
         "def handle(event, context):\n  files = [(f.filename, f.read().decode()) for f in event.files.values()]\n  \
          return [event.query, event.form.to_dict(flat=False), files]",
@@ -127,7 +128,7 @@ def handle(req):
 }
 
 #[test]
-fn proxy_request_header_does_not_set_the_http_proxy() {
+fn caller_cannot_set_the_http_proxy_with_a_proxy_header() {
     let script = "import urllib.request\nprint(urllib.request.getproxies())";
     let classic = "import urllib.request\ndef handle(req):\n  print(urllib.request.getproxies())";
     let handler = "import urllib.request\ndef handle(req):\n  return f'{urllib.request.getproxies()}\\n'";
@@ -183,7 +184,7 @@ def handle(req):
 }
 
 #[test]
-fn an_idle_replica_imports_no_large_module() {
+fn runtime_imports_no_large_modules_at_startup() {
     let code = "import sys\nloaded = sorted({'os', 'typing', 'enum', 're', 'json'} & set(sys.modules))\n";
     for rest in ["def handle(req):\n  return repr(loaded)", "print(loaded, end='')"] {
         assert_eq!(Runtime::new(&format!("{code}{rest}")).post("").body, "[]");

@@ -7,7 +7,8 @@ use super::Runtime;
 const ENGLISH: &str = include_str!("../../../../src/runtime/python/_bramble/texts.py");
 const GERMAN: &str = include_str!("../../../../../web/texts/de/runtime/python.toml");
 
-/// Reads the lines of the form `"KEY"SEPARATOR"TEXT"`, and returns each key's placeholders.
+/// Parses lines that consist of a quoted key, `separator` and a quoted text. Returns the placeholder names in each
+/// key's text.
 fn placeholders(file: &str, separator: &str) -> BTreeMap<String, BTreeSet<String>> {
     let lines = file.lines().filter_map(|line| line.trim().split_once(separator));
     lines
@@ -62,7 +63,7 @@ fn beginners_mistakes_are_explained() {
 }
 
 #[test]
-fn an_unknown_template_is_reported() {
+fn unknown_handler_template_is_rejected() {
     let mut function = Runtime::with_files(&[("handler.py", "print(1)")], &[("handler_template", "node22")]);
     let response = function.post("");
     assert_eq!(response.status(), "500");

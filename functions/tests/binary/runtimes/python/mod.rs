@@ -37,7 +37,7 @@ fn functions() -> Command {
     PROGRAMS.with(Programs::functions)
 }
 
-/// A running interpreter, with its code in `code` and its log in `log`.
+/// A running Python interpreter. Its temporary folder holds the source code in `code` and the output in `log`.
 struct Runtime {
     child: Child,
     socket: UnixStream,

@@ -5,7 +5,7 @@ use std::fs;
 use super::{HTML, RUN_HEADER, Runtime, STOP, TEXT};
 
 #[test]
-fn a_script_reads_the_request_and_prints_the_response() {
+fn script_reads_the_request_and_prints_the_response() {
     let svg = "<svg xmlns=\"http://www.w3.org/2000/svg\"></svg>\n";
     for (code, input, content_type, output) in [
         ("print('Hello')", "", TEXT, "Hello\n"),
@@ -81,7 +81,7 @@ fn a_script_reads_the_request_and_prints_the_response() {
 }
 
 #[test]
-fn a_script_runs_exactly_once_for_each_call() {
+fn script_runs_exactly_once_per_call() {
     let code = "import os\nfile = open(os.environ['TMPDIR'] + '/runs', 'a')\nfile.write('x')\n";
     let mut function = Runtime::new(code);
     function.post("");
@@ -169,7 +169,7 @@ fn time_and_output_limits_stop_a_script_and_report_the_line() {
 }
 
 #[test]
-fn a_handler_can_be_assigned_imported_or_decorated() {
+fn assigned_imported_and_decorated_handlers_are_detected() {
     let app = "print('loaded')\ncalls = []\ndef handle(req):\n  calls.append(req)\n  return len(calls)\n";
     for code in [
         "from app import handle",
@@ -193,7 +193,7 @@ fn a_handler_can_be_assigned_imported_or_decorated() {
 }
 
 #[test]
-fn a_script_may_have_a_subroutine_called_handle() {
+fn script_function_named_handle_is_not_mistaken_for_a_handler() {
     for (code, output) in [
         (
             "def handle(command):\n  print('doing', command)\nhandle('north')\nprint('bye')",
@@ -207,7 +207,8 @@ fn a_script_may_have_a_subroutine_called_handle() {
             "def handle():\n  print(1)\nif __name__ == '__main__':\n  handle()",
             "1\n",
         ),
-        // The remaining cases are real handlers, which the file also calls as a quick test.
+        // In the remaining cases, `handle` is a real handler, even though the Python file also calls it as a quick
+        // test.
         ("def handle(name):\n  return name\nprint(handle('test'))", "a"),
         ("def handle(req):\n  print(req)\nhandle('test')", ""),
         (

@@ -100,7 +100,7 @@ fn each_call_writes_to_its_own_copy_of_the_files() {
 }
 
 #[test]
-fn nothing_is_copied_for_a_call_that_only_reads() {
+fn read_only_call_copies_no_files() {
     let mut function = start(
         "import sqlite3\nsqlite3.connect(':memory:')\nsqlite3.connect('file:a?mode=ro', uri=True)\n\
          open(os.environ['TMPDIR'] + '/note', 'w')\nsubprocess.run(['cat', 'a'])\nprint((here / 'data/b').read_text())",
@@ -110,12 +110,12 @@ fn nothing_is_copied_for_a_call_that_only_reads() {
 }
 
 #[test]
-fn workspace_is_private_and_removed_when_its_call_is_killed() {
+fn killing_a_call_removes_its_private_workspace() {
     let mut function = start(
         "open('new', 'x')\nif input() == 'kill':\n  os.kill(os.getpid(), 9)\nprint('written', file=sys.stderr)\n\
          import signal\nsignal.pause()",
     );
-    // No process can have this ID.
+    // Simulate a leftover workspace, using a pid that is too large to belong to any process.
     fs::create_dir_all(function.folder.path().join(".bramble/calls/99999999-1/files")).unwrap();
     let waiting = function.start_call("/", &[], "wait");
     wait::until("the file to be written", || function.log().contains("written"));

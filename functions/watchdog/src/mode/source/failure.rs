@@ -22,9 +22,9 @@ pub(super) enum Failure {
     NotStarted(io::Error),
     IncompleteRequest,
     RequestTooLarge,
-    /// The size in bytes.
+    /// The response body exceeds its limit. The value is the body's size in bytes.
     ResponseTooLarge(usize),
-    /// The size in bytes.
+    /// The response headers exceed their limit. The value is their size in bytes.
     HeadersTooLarge(usize),
     TimedOut(GoDuration, Option<Location>),
     CallerTimedOut,
@@ -37,7 +37,7 @@ pub(super) enum Failure {
     InvalidHeader(String),
 }
 
-/// An id, an English text with placeholders, and their values.
+/// A translatable message: its id, its English text with placeholders, and the placeholders' values.
 struct Message(&'static str, &'static str, Vec<(&'static str, String)>);
 
 impl Failure {
@@ -139,14 +139,14 @@ impl Failure {
         }
     }
 
-    /// Returns the response, in the form that an interpreter would send it.
+    /// Converts this failure to a response frame, as if an interpreter had sent it.
     pub(super) fn frame(&self) -> Frame {
         let mut head = format!("{}\ncontent-type: text/plain; charset=utf-8", self.status());
         if matches!(self, Self::NotReadyForItem | Self::VersionGone) {
             // This header signals to the job's coordinator that the item has not run.
             head.push_str("\nx-openfaas-internal: faas-middleware");
         }
-        // A header cannot contain control characters, but a file name can.
+        // Omit the location if the file name contains control characters, which are not allowed in a header.
         if let Some((file, line)) = self
             .location()
             .filter(|(file, _)| !file.contains(char::is_control))

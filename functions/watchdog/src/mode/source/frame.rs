@@ -82,7 +82,7 @@ impl Frame {
         let (kind, call, head_length, body_length) = (next(), next(), next() as usize, next() as usize);
         if kind > JOB {
             let mut text = bytes.to_vec();
-            // Ignore the reset that occurs if the interpreter exits with unread input.
+            // Ignore the "connection reset" error that occurs if the interpreter exits with unread input.
             _ = reader.take(MAX_HEAD_BYTES as u64).read_to_end(&mut text).await;
             return Ok(Self {
                 kind: CRASH,
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn frame_round_trips() {
+    async fn frame_is_unchanged_after_writing_and_reading() {
         let decoded = round_trip(response_frame(3)).await;
         assert!(decoded.is_response());
         assert_eq!(
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn pythons_crash_output_is_read_to_the_end() {
+    async fn python_crash_output_is_read_in_full() {
         let text = "Fatal Python error: Aborted\n\nThread 1 (most recent call first):\n";
         let crash = Frame::read(&mut text.as_bytes()).await.unwrap();
         assert!(crash.is_crash() && !crash.is_response());
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn a_crash_is_reported_even_if_the_interpreter_left_input_unread() {
+    async fn crash_is_reported_even_if_the_interpreter_had_unread_input() {
         let (mut watchdog, mut interpreter) = tokio::net::UnixStream::pair().unwrap();
         watchdog.write_all(b"never read").await.unwrap();
         let text = "Fatal Python error: Aborted";

@@ -39,7 +39,7 @@ struct PendingCall {
 
 /// A running interpreter. Dropping it kills the process and its children.
 pub(super) struct Interpreter {
-    /// Set once the interpreter starts reading frames, which takes Python a second on a small Pi.
+    /// Set once the interpreter starts reading frames. On a small Pi, Python needs a second to get that far.
     started: SetOnce<()>,
     /// Whether the interpreter can accept a call, because it is idle or has sent `FREE`.
     is_free: Cell<bool>,
@@ -55,17 +55,17 @@ pub(super) struct Interpreter {
     calls: RefCell<HashMap<u32, PendingCall>>,
     last_call: Cell<u32>,
     outbox: mpsc::UnboundedSender<Frame>,
-    /// Gets a permit whenever an interpreter becomes free.
+    /// The pool's semaphore, to which a permit is added whenever an interpreter becomes free.
     available: Rc<Semaphore>,
     /// `None` after the process exits, because its pid may then be reused.
     group: RefCell<Option<Group>>,
 }
 
 impl Interpreter {
-    /// Starts `fprocess` with the folder of the code as its last argument.
+    /// Starts `fprocess` with the source code folder as its last argument.
     ///
     /// # Errors
-    /// When its program cannot be started.
+    /// If the program cannot be started.
     pub(super) fn start(
         fprocess: &Fprocess,
         folder: &str,
@@ -141,8 +141,8 @@ impl Interpreter {
         self.calls.borrow().len()
     }
 
-    /// Returns a counter of received frames, which stops changing if the interpreter hangs. Returns `None` while it is
-    /// starting and loading the code.
+    /// Returns the number of frames received, which stops changing if the interpreter hangs. Returns `None` while the
+    /// interpreter is starting and loading the code.
     pub(super) fn frames_received(&self) -> Option<u32> {
         Some(self.frames_received.get()).filter(|heard| *heard != 0)
     }
@@ -164,8 +164,8 @@ impl Interpreter {
         }
     }
 
-    /// Starts a call, and returns its id and receivers for its response and job count. The response channel closes if
-    /// the process exits.
+    /// Starts a call. Returns the call's id, a receiver for the response, and a receiver for the number of jobs that
+    /// the call is running. The response channel closes if the process exits.
     pub(super) fn start_call(
         &self,
         kind: u32,
@@ -245,7 +245,8 @@ fn find_location(trace: &str, folder: &str) -> Option<Location> {
     Some((file.to_owned(), line.to_owned()))
 }
 
-/// Writes each queued frame in full, even if its caller stops waiting.
+/// Writes the queued frames to the interpreter. Each frame is written in full, even if the call that queued it has been
+/// cancelled.
 async fn write_frames(mut messages: mpsc::UnboundedReceiver<Frame>, socket: OwnedWriteHalf) {
     let mut writer = BufWriter::new(socket);
     while let Some(frame) = messages.recv().await {
@@ -296,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn crash_location_is_the_first_frame_in_user_code() {
+    fn crash_location_is_the_first_traceback_entry_in_user_code() {
         let trace = "Thread 0x1 (most recent call first):\n  File \"serve.py\", line 98 in receive\n\n\
              Thread 0x2 (most recent call first):\n  File \"/usr/lib/python3/json.py\", line 5 in dumps\n  \
              File \"/home/app/function/7/lib/dice.py\", line 31 in roll\n  File \"/home/app/function/7/handler.py\", line 2 in handle\n";

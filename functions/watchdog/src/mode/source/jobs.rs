@@ -1,4 +1,4 @@
-//! Recognises the items of jobs, and gives each job of `bramble.map` its own interpreters.
+//! Recognises requests that carry job items, and gives each `bramble.map` job its own interpreters.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,22 +17,25 @@ use super::failure::Failure;
 use super::pool::{Launcher, Pool};
 use crate::request::Head;
 
-/// The maximum number of jobs with interpreters. They share the replica's memory.
+/// The maximum number of jobs that may have their own interpreters at once. All interpreters share the replica's
+/// memory.
 const MAX_JOBS: usize = 4;
 
-/// How long an item waits for one of the [`MAX_JOBS`] slots before its coordinator has to retry.
+/// How long a job item waits for one of the [`MAX_JOBS`] permits. After that, the item is rejected and the job's
+/// coordinator has to retry.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often unused interpreters are stopped. Polling is needed because replicas are not notified when a job ends.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The number of job ids that are remembered, which exceeds the number of jobs that can run at once.
+/// How many recent job ids are remembered. This is more than the number of jobs that can run at once.
 const MAX_SEEN_JOBS: usize = 64;
 
-/// The id of an item's job. Gateways remove it from other calls.
+/// The request header with the id of the job that an item belongs to. Gateways remove this header from all other calls.
 pub(super) const JOB: Name = Name::new("x-bramble-job");
 
-/// Marks an item of `bramble.map`, and names the caller's version of the code.
+/// The request header that marks a `bramble.map` item. Its value is the code version of the program that started the
+/// job.
 pub(super) const TASK: Name = Name::new("x-bramble-task");
 
 /// A header that every gateway adds to client requests, even older gateways that do not strip [`TASK`].
@@ -80,7 +83,8 @@ impl Worker {
     }
 }
 
-/// The interpreters for items. Because they are separate, an item never waits for the call that sent it.
+/// The interpreters that run job items. They are separate from the interpreters for normal calls, so an item is never
+/// blocked by the call that started its job.
 pub(super) struct Workers {
     all: RefCell<Vec<Worker>>,
     seen: RefCell<VecDeque<String>>,
@@ -96,7 +100,7 @@ impl Workers {
         })
     }
 
-    /// Returns the interpreters of `job`, and a permit to hold while its item runs.
+    /// Returns the interpreter pool for `job`, and a permit to hold while the job item runs.
     pub(super) async fn admit(
         self: &Rc<Self>,
         launcher: &Rc<Launcher>,
@@ -113,8 +117,8 @@ impl Workers {
         if !launcher.folder.join(version).is_dir() {
             return Err(Failure::VersionGone);
         }
-        // A new job usually follows a finished one, so idle interpreters are stopped to free memory. A job seen before
-        // is alternating with others, so their interpreters are kept.
+        // A new job usually means that the previous job has finished, so stop idle interpreters to free memory. If this
+        // job has been seen before, several jobs are taking turns, so keep the other jobs' interpreters.
         let is_new = !seen.iter().any(|other| other == job);
         if is_new {
             seen.push_front(job.to_owned());
@@ -144,7 +148,7 @@ impl Workers {
         }
     }
 
-    /// Stops each interpreter as soon as it has no items.
+    /// Makes each interpreter exit as soon as it has finished its current job items.
     pub(super) fn retire(&self) {
         self.all.borrow_mut().clear();
     }

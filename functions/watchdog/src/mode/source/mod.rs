@@ -1,9 +1,9 @@
-//! `mode=source` runs the code in `function_path` in long-running interpreters, and picks up a new version on the next
-//! request.
+//! `mode=source` runs the code in `function_path` in long-running interpreters, and picks up a new version of the code
+//! on the next request.
 //!
 //! The file `current` in that folder names the subfolder with the active version. A new version gets a new interpreter,
-//! and the old one exits after its last call. A version in another language is ignored, because new replicas will soon
-//! take over.
+//! and the old interpreter exits after its last call. A version written in another language is ignored, because new
+//! replicas will soon replace this one.
 //!
 //! ```text
 //!   request ──► Source ──► Pool ──► Interpreter (a process, messages over its standard input) ──► response
@@ -54,14 +54,14 @@ use crate::scratch::{self, Scratch};
 /// The handler's file name in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
 
-/// The header that requests at least this version of the code, typically just after saving it. A job's item gets
-/// exactly this version.
+/// A request header with the minimum version of the code that may serve the call, typically sent just after saving that
+/// version. A job item must run on exactly the given version.
 const VERSION: Name = Name::new("x-function-version");
 
 /// The header that the editor sends to have a call's log lines tagged.
 const RUN: Name = Name::new("x-function-run");
 
-/// How long a caller waits for the version in [`VERSION`].
+/// How long a call waits for the code version requested in the [`VERSION`] header to arrive.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Source {
@@ -73,7 +73,8 @@ pub(crate) struct Source {
     scratch: Scratch,
     /// Whether the temporary files must be deleted at the next opportunity.
     needs_cleaning: Cell<bool>,
-    /// Cloned by each running call of any version, so the reference count shows whether any are in flight.
+    /// Every running call holds a clone, whichever code version it uses, so the reference count shows whether any calls
+    /// are in flight.
     running: Rc<()>,
 }
 
@@ -112,8 +113,9 @@ impl Source {
         }
     }
 
-    /// Switches to the newest version for a console run, or returns `None` if the requested version has not arrived.
-    /// The returned guard protects the run's temporary files and its version from deletion.
+    /// Switches to the newest code version before a console run. Returns `None` if the requested version has not
+    /// arrived yet. Otherwise returns a guard that prevents the run's temporary files and source code from being
+    /// deleted.
     pub(crate) fn begin_run(&self, run: &Head) -> Option<impl Sized + use<>> {
         let requested = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
         let pool = self
@@ -141,7 +143,7 @@ impl Source {
             .await
             .unwrap_or_else(|error| {
                 log!("Function failed: {error}");
-                // The interpreter logs the end of a call itself, unless it gave no response.
+                // The interpreter normally logs the end of a call. If it never responded, log that line here.
                 let has_responded = matches!(error, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
                 if let Some(line) = last_line.filter(|_| !has_responded) {
                     log_sink::write(Stream::Stderr, line.as_bytes());
@@ -181,7 +183,8 @@ impl Source {
             let result = pool
                 .exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client))
                 .await;
-            // The kernel kills an interpreter when the replica is out of memory, and temporary files count towards that.
+            // SIGKILL can mean that the replica ran out of memory. Temporary files count towards the memory limit, so
+            // schedule their deletion.
             if matches!(result, Err(Failure::Exited(ExitStatus::Killed(9), _)))
                 && pool.version == source.current.borrow().version
             {
@@ -234,8 +237,8 @@ impl Source {
         languages_differ(&self.launcher.folder.join(from), &self.launcher.folder.join(to))
     }
 
-    /// Switches to the version named in `current` and returns its pool. The file is read every time, because
-    /// modification times are unreliable on an offline Pi, which has no clock.
+    /// Switches to the version named in the file `current` and returns that version's interpreter pool. The file is
+    /// read every time, because modification times are unreliable on an offline Pi, which has no real-time clock.
     fn refresh(&self) -> io::Result<Rc<Pool>> {
         let version = fs::read_to_string(self.launcher.folder.join("current"))?;
         let (version, mut current) = (version.trim(), self.current.borrow_mut());
@@ -261,7 +264,7 @@ impl Source {
         }
         self.needs_cleaning.set(false);
         if is_new || is_full || self.scratch.is_used() {
-            // Loaded code may rely on files that it has written.
+            // Stop the interpreters too, because their code may rely on the temporary files that are being deleted.
             current.retire();
             self.workers.retire();
             self.scratch.clear();

@@ -1,7 +1,8 @@
 //! The interpreters that run one version of the code.
 //!
-//! One interpreter handles several calls concurrently. If it hangs, another is started for new calls. A call that times
-//! out reports the line that was running, and its interpreter is retired.
+//! One interpreter handles several calls concurrently. If it hangs, another is started for new calls. When a call times
+//! out, the error names the line that was running, and the interpreter is retired, which means that it gets no new
+//! calls.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -25,13 +26,13 @@ use crate::config::{Fprocess, LogFormat};
 use crate::duration::GoDuration;
 use crate::mode::http::START_TIMEOUT;
 
-/// How long all interpreters may be unresponsive while a call is waiting, before another one is started.
+/// If a call is waiting and all interpreters have been unresponsive for this long, another interpreter is started.
 const HANG_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The maximum number of interpreters, excluding retired ones.
+/// The maximum number of interpreters, not counting retired interpreters that are only finishing their last calls.
 const MAX_INTERPRETERS: usize = 4;
 
-/// How long an interpreter may take to report the location of a call that has timed out.
+/// How long an interpreter may take to report which line a timed-out call was running.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings for starting an interpreter, shared by all pools.
@@ -47,10 +48,11 @@ pub(super) struct Pool {
     launcher: Rc<Launcher>,
     pub(super) version: String,
     interpreters: RefCell<Vec<Rc<Interpreter>>>,
-    /// One permit per free interpreter. A permit can outlive its interpreter, so a call that finds none free waits
-    /// again.
+    /// One permit per free interpreter. A permit can be left over from an interpreter that has exited, so a call that
+    /// gets a permit but finds no free interpreter waits again.
     available: Rc<Semaphore>,
-    /// Cloned by each call that is waiting for an interpreter, so the reference count shows whether there are any.
+    /// Each call that is waiting for an interpreter holds a clone, so the reference count shows whether any calls are
+    /// waiting.
     waiters: Rc<()>,
     /// A shared lock on the handler file, which signals to the node that this version is in use.
     _lock: Option<File>,
@@ -70,7 +72,7 @@ impl Pool {
         })
     }
 
-    /// Stops each interpreter as soon as it has no calls.
+    /// Makes each interpreter exit as soon as it has finished its current calls.
     pub(super) fn retire(&self) {
         self.interpreters.borrow_mut().clear();
     }
@@ -185,7 +187,8 @@ impl Pool {
         }
     }
 
-    /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
+    /// Waits until an interpreter is likely to be free. Starts a new interpreter if there are none or all of them are
+    /// unresponsive.
     async fn wait(&self) -> io::Result<()> {
         // Reuse one `acquire` future across timeouts, so that the call keeps its place in the queue.
         let _waiter = self.waiters.clone();

@@ -1,7 +1,9 @@
-//! Decides when a call times out, and passes the limits for its jobs and nested calls to the node.
+//! Decides when a call times out, and passes the time limits for the call's jobs and nested calls to the node in
+//! headers.
 //!
-//! A call's timer pauses while it waits for jobs, for at most one job limit in total. A nested call also stops when its
-//! caller runs out of time. `cluster::helpers::deadline` is the node's side of these headers.
+//! A call's timer pauses while the call waits for jobs. These pauses may add up to at most the time limit of one job. A
+//! nested call also stops when its caller runs out of time. On the node, `cluster::helpers::deadline` handles the same
+//! headers.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -17,20 +19,23 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use crate::deadline::Deadline;
 use crate::request::Head;
 
-/// The milliseconds that the calling function has left. A client that sets it can only shorten its own call.
+/// The header with the calling function's remaining time, in milliseconds. A client that sets this header can only
+/// shorten its own call.
 const TIME_LEFT: Name = Name::new("x-bramble-time-left");
 
-/// The time limit for jobs in seconds, unless it is the default. The node removes it from clients' requests.
+/// The header with the time limit for jobs, in seconds. It is omitted if the default applies. The node removes this
+/// header from clients' requests.
 const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
 const DEFAULT_JOB_LIMIT: Duration = Duration::from_secs(600);
 
-/// The header that the helpers send back to the node.
+/// The header with the call's deadline, which runtime helpers such as `bramble.call` send back to the node.
 const DEADLINE: Name = Name::new("x-bramble-deadline");
 
 /// Present on every call that came through a node.
 const CALL_ID: Name = Name::new("x-call-id");
 
-/// Nested calls and jobs get this much extra time, so that their caller times out first and reports its own line.
+/// Nested calls and jobs get this much extra time, so that the calling function times out first and the error points to
+/// a line in the caller's code.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The client that waits for a call.
@@ -39,14 +44,14 @@ pub(super) struct Client {
     presence: oneshot::Sender<()>,
     connection: Rc<Deadline>,
     arrived: Instant,
-    /// The time that the calling function had left on arrival.
+    /// The time that the calling function had left when this request arrived.
     inherited: Option<Duration>,
     job_limit: Duration,
     has_node: bool,
 }
 
 impl Client {
-    /// Reads the limits from a request, and removes their headers.
+    /// Reads the time limits from a request's headers, and removes those headers.
     pub(super) fn new(head: &mut Head, presence: oneshot::Sender<()>, connection: Rc<Deadline>) -> Self {
         let number = |name| head.text(name)?.parse().ok();
         let client = Self {
@@ -70,7 +75,7 @@ impl Client {
         self.inherited_remaining() == Some(Duration::ZERO)
     }
 
-    /// Adds [`DEADLINE`] to the head of a call whose own timer expires after `remaining`.
+    /// Adds the [`DEADLINE`] header to a call's encoded headers. `remaining` is the time until the call's own timeout.
     pub(super) fn append_deadline(&self, head: &mut Vec<u8>, remaining: Duration) {
         let Some(now) = self.has_node.then(uptime_ms).flatten() else {
             return;
@@ -142,7 +147,8 @@ impl Client {
     }
 }
 
-/// Returns the time since this Pi started. Its node reads the same clock, and setting the date does not affect it.
+/// Returns the milliseconds since this Pi booted. The node reads the same clock, which is not affected by changes to
+/// the date.
 fn uptime_ms() -> Option<u64> {
     static FILE: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/uptime").ok());
     let mut text = [0; 32];
