@@ -1,5 +1,5 @@
-//! Benchmarks app moves and `bramble app cp` against `tar` piped through TLS, and a published port against nginx's
-//! stream proxy.
+//! Benchmarks apps. Moving an app and `bramble app cp` are compared with `tar` piped through TLS. A published port is
+//! compared with nginx's stream proxy.
 //!
 //! Run it as root with `make bench PART=apps`. To run one section (`ports`, `moves` or `copies`), add its name, as in
 //! `PART="apps copies"`.
@@ -27,7 +27,8 @@ use tests::{
 const ROUNDS: usize = 5;
 const VOLUME_MIB: u32 = 2048;
 
-/// A web server with one volume. The Mosquitto image has all of the host's programs.
+/// A Compose file for an nginx web server with one volume. It uses the Mosquitto image, because that image contains all
+/// of the host's programs.
 const COMPOSE: &str = r#"services:
   web:
     image: bramble/mosquitto:latest
@@ -52,7 +53,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// Returns the seconds that `tar` takes to make a durable copy of the volumes on the other host.
+/// Returns how many seconds `tar` takes to copy the app's volumes to the other host and flush them to disk.
 fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
     let (source, target) = (&bramble.lan.hosts[from], &bramble.lan.hosts[1 - from]);
     let (copy, folder) = (bramble.copies("web").remove(0).1, target.folder().join("tar"));
@@ -190,7 +191,7 @@ fn requests_per_second(bramble: &Bramble, url: &str, connections: u32) -> f64 {
     rate.unwrap().trim().parse().unwrap()
 }
 
-/// Starts nginx on port 3001 of both hosts. Like the nodes, the second forwards to the first through TLS.
+/// Starts nginx on port 3001 of both hosts. The second nginx forwards to the first through TLS, as Bramble nodes do.
 fn start_nginx(bramble: &Bramble, key: &str) {
     let hosts = &bramble.lan.hosts;
     let (id, format) = (

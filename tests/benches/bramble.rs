@@ -1,5 +1,5 @@
-//! Benchmarks a whole bramble, using release builds: the invocation path against nginx, queued calls against direct
-//! calls, node memory, the cost of open pages, and the first call to a frozen replica.
+//! Benchmarks a whole bramble, using release builds. It compares the gateway with nginx and queued calls with direct
+//! calls. It also measures node memory, the cost of open portal pages, and the first call to a frozen replica.
 //!
 //! Run it with `make bench`, or one section with `cargo bench -p tests --bench bramble waking`. Absolute figures depend
 //! on the machine. Each ratio compares measurements from the same run.
@@ -29,8 +29,8 @@ const CONNECTIONS: [u32; 3] = [1, 16, 64];
 const SECONDS: u64 = 1;
 const ROUNDS: usize = 11;
 
-/// The number of calls of each kind. `CLIENTS` of them are sent at once, which matches the queue's concurrency for
-/// `REPLICAS` replicas.
+/// The number of queued calls to send, and also the number of direct calls. `CLIENTS` calls are sent at once, to match
+/// the queue's concurrency for `REPLICAS` replicas.
 const CALLS: usize = 4_000;
 const CLIENTS: usize = 4 * REPLICAS;
 const REPLICAS: usize = 4;
@@ -38,7 +38,7 @@ const REPLICAS: usize = 4;
 /// The number of functions that are put to sleep and then called.
 const SLEEPING_FUNCTIONS: usize = 40;
 
-/// Covers the 30 s of idle time after which replicas are frozen, plus the time to freeze them all.
+/// How long to wait until all replicas are frozen: 30 s of idle time, plus the time that freezing takes.
 const FREEZE_DELAY: Duration = Duration::from_secs(45);
 
 /// The results of one wrk run, and the resource usage of the processes between wrk and the function.
@@ -148,7 +148,8 @@ fn median(mut runs: Vec<Run>) -> Run {
     runs.swap_remove(runs.len() / 2)
 }
 
-/// Deploys one replica, and returns its address, its URLs on its own node and on the other one, and the nodes' processes.
+/// Deploys one replica of `echo`. Returns the replica's address, the function's URLs on the replica's node and on the
+/// other node, and the nodes' pids.
 fn deploy_echo(demo: &Demo) -> (String, [String; 2], Vec<i32>) {
     // With more replicas, each node would serve some calls locally and forward others.
     let labels = json!({"com.openfaas.scale.max": "1"});
@@ -254,7 +255,7 @@ fn memory_at_rest() {
     print_memory(&demo);
 }
 
-/// Measures the cost of open pages to the leader while a class calls twenty functions.
+/// Measures the load that open portal pages put on the leader while a class calls twenty functions.
 fn open_pages() {
     let demo = Demo::start();
     for number in 0..20 {
@@ -283,7 +284,7 @@ fn open_pages() {
     }
 }
 
-/// Compares the first response time of frozen functions with the second.
+/// Compares the duration of the first call to a frozen function with that of the second call.
 fn waking() {
     let demo = Demo::start();
     let client = demo.client();
@@ -296,7 +297,7 @@ fn waking() {
             "labels": {"com.openfaas.scale.zero": "true"}, "requests": {"memory": "16Mi"},
         }));
     }
-    // The bramble reports a sleeping replica as ready, so the only option is to wait.
+    // Wait for a fixed time. Polling would not work, because the API reports a sleeping replica as ready.
     thread::sleep(FREEZE_DELAY);
     let measure_all = || {
         let time_call = |name: &String| {

@@ -1,4 +1,5 @@
-//! Fills a bramble with a school's classes, teaches a lesson in the last one, and reports memory and bytes written.
+//! Fills a bramble with a school's classes, simulates a lesson in the last class, and reports memory use and bytes
+//! written.
 //!
 //! `BRAMBLE_BENCH_CLASSES` and `BRAMBLE_BENCH_MINUTES` change the number of classes and the length of the lesson.
 
@@ -45,7 +46,7 @@ fn setting(name: &str, default: u64) -> u64 {
     env::var(name).map_or(default, |value| value.parse().unwrap())
 }
 
-/// Returns a program of random lines, one of which differs from each version to the next.
+/// Returns a program made of random lines. Consecutive versions differ in one line.
 fn program(seed: u64, version: usize) -> String {
     let line = |random: &mut fastrand::Rng| format!("v{:03} = {:24}\n", random.u8(..), random.u64(..));
     let mut random = fastrand::Rng::with_seed(seed);
@@ -112,7 +113,8 @@ impl Pupil {
         );
     }
 
-    /// Stores a term's work: every version of every function, a file of 2 KiB with each, and two drafts.
+    /// Stores a pupil's work for a whole school term: every version of every function, a 2 KiB file per function, and
+    /// two drafts.
     fn work_for_a_term(&self) {
         for number in 0..FUNCTIONS {
             let (name, seed) = (format!("f{number}"), fastrand::u64(..));
@@ -130,7 +132,7 @@ impl Pupil {
         }
     }
 
-    /// Types, runs and checks a program until `end`. Returns the duration of each save.
+    /// Simulates a pupil who types, runs and checks a program until `end`. Returns the duration of each save.
     fn attend_lesson(&self, end: Instant) -> Vec<Duration> {
         let (seed, mut saves) = (fastrand::u64(..), Vec::new());
         for version in (fastrand::usize(..DRAFTS_PER_RUN)..).take_while(|_| Instant::now() < end) {

@@ -1,4 +1,5 @@
-//! Measures console runs: their start against plain `python3`, their CPU use while they wait, and their effect on calls.
+//! Benchmarks programs run in the console: startup time compared with plain `python3`, CPU use while idle, and the
+//! effect on function calls.
 
 #![expect(
     clippy::print_stdout,
@@ -54,7 +55,8 @@ fn console_start(client: &Client) -> Duration {
     elapsed
 }
 
-/// Returns the CPU time of all threads of programs and supervisors, which are found by their working folders.
+/// Returns the total CPU time of all threads in console programs and their supervisors. These processes are identified
+/// by their working folders.
 fn cpu_time_of_runs() -> Duration {
     let processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
     let runs = processes.filter(|process| {

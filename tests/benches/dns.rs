@@ -30,7 +30,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 const NGINX_PORT: u16 = 5300;
 
-/// A DNS server with one record and no upstream server. The Mosquitto image contains all of the host's programs.
+/// A Compose file for a DNS server with one record and no upstream server. It uses the Mosquitto image, because that
+/// image contains all of the host's programs.
 const COMPOSE: &str = r#"services:
   dns:
     image: bramble/mosquitto:latest
@@ -72,7 +73,7 @@ fn round(bramble: &Bramble, server: (Ipv4Addr, u16)) -> (f64, usize) {
     })
 }
 
-/// Returns the median rate, and the total loss.
+/// Returns the median number of lookups per second, and the total number of lost lookups.
 fn summarise(mut rounds: Vec<(f64, usize)>) -> (f64, usize) {
     rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
     (
@@ -81,7 +82,7 @@ fn summarise(mut rounds: Vec<(f64, usize)>) -> (f64, usize) {
     )
 }
 
-/// Starts nginx on both hosts. Like the nodes, the second forwards to the first, but without encryption.
+/// Starts nginx on both hosts. The second nginx forwards to the first, as Bramble nodes do, but without encryption.
 fn start_nginx(bramble: &Bramble) {
     let hosts = &bramble.lan.hosts;
     let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";

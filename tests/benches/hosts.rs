@@ -27,8 +27,8 @@ fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
-/// Repeatedly kills the leader of four hosts with three controllers, and prints the time until a new write is
-/// acknowledged.
+/// Repeatedly kills the leader in a bramble of four hosts, three of them controllers. Prints how long it takes until a
+/// write succeeds again.
 fn measure_failovers() {
     let Some((mut lan, _)) = form_bramble(4) else {
         return;
@@ -37,12 +37,12 @@ fn measure_failovers() {
     let mut durations = Vec::new();
     for kill in 0..kills {
         let leader = lan.wait_for_controllers(3, TIMEOUT);
-        // The node that has just returned must catch up first.
+        // Give the node that has just restarted time to catch up.
         sleep(Duration::from_secs(3));
         let other = (leader + 1) % lan.hosts.len();
         lan.hosts[leader].unplug();
         let killed = Instant::now();
-        // The short timeout abandons requests that were forwarded to the dead leader.
+        // Use a short timeout, so that the client quickly gives up on requests that were forwarded to the dead leader.
         let client = lan.hosts[other].client().with_timeout(Duration::from_millis(250));
         for attempt in 0.. {
             let secret = format!(r#"{{"name": "kill-{kill}-{attempt}", "value": "x"}}"#);

@@ -1,7 +1,8 @@
-//! Measures how soon `bramble.local` opens again after each fault, and how many multicast packets an idle bramble sends.
+//! Measures how soon `bramble.local` is reachable again after each fault, and how many multicast packets an idle
+//! bramble sends.
 //!
-//! `make bench PART=names` runs it, as root. The arguments `recovery` and `idle` select one section. `BRAMBLE_RELEASED` may name
-//! the program of an earlier release, whose idle traffic is then measured at the same time.
+//! Run it as root with `make bench PART=names`. The arguments `recovery` and `idle` select one section. Set
+//! `BRAMBLE_RELEASED` to an earlier release's binary to measure its idle traffic at the same time.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints")]
 
@@ -14,10 +15,12 @@ use tests::hosts::{
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Long enough for queries to back off, and for the bramble to no longer count as newly formed.
+/// The wait before measuring. It is long enough for mDNS queries to back off, and for the bramble to no longer count as
+/// newly formed.
 const SETTLE_TIME: Duration = Duration::from_secs(180);
 
-/// A multiple of the 96 seconds after which nodes refresh each other's records.
+/// How long idle traffic is measured. This is a multiple of the 96-second interval at which nodes refresh each other's
+/// mDNS records.
 const IDLE: Duration = Duration::from_secs(192);
 
 fn recovery() {

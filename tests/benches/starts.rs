@@ -1,6 +1,6 @@
-//! Measures start times against a bare `docker run`, and the cost of a deployment.
+//! Compares function start times with a plain `docker run`, and measures the cost of a deployment.
 //!
-//! Run it with `make bench PART=starts`. It uses four nodes with three controllers on one Docker Engine.
+//! Run it with `make bench PART=starts`. It uses four nodes, three of them controllers, on one Docker Engine.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
@@ -17,12 +17,12 @@ use tests::{
 const ROUNDS: usize = 7;
 const DEPLOYMENTS: u32 = 50;
 
-/// Responds with a secret, which it reads while it is being loaded.
+/// A handler that reads a secret at load time and returns it on every call.
 const HANDLER: &str =
     "word = open('/var/openfaas/secrets/word').read()\ndef handle(event, context):\n    return word\n";
 
-/// Prints the overhead of a separate Docker network like a node's, where Docker sets up a name server for each
-/// container.
+/// Prints how much slower `docker run` is on a user-defined network, like those that nodes use. On such a network,
+/// Docker sets up a name server for each container.
 fn separate_network() {
     let network = docker(&["network", "create", &format!("bench-{}", std::process::id())]);
     let (separate, bare) = (0..ROUNDS)
@@ -36,8 +36,8 @@ fn print_row(name: &str, time: f64, bare: f64) {
     println!("{name:<46} {time:>7.0} ms {bare:>7.0} ms {:>7.2}", time / bare);
 }
 
-/// Returns a Python function. Unless `is_pooled`, it sets a user id that no sandbox matches, so it starts as if the
-/// pool were empty.
+/// Returns the deployment for a Python function. If `is_pooled` is false, the function requests a user id that no
+/// sandbox has, so it starts as if the sandbox pool were empty.
 fn function(namespace: &str, is_pooled: bool) -> Value {
     let mut function = python("timed", namespace, HANDLER);
     function["secrets"] = json!(["word"]);
@@ -84,7 +84,7 @@ impl Bench {
         );
     }
 
-    /// Waits until the timed replicas are gone and the pools are full.
+    /// Waits until the replicas from the previous measurement have stopped and the sandbox pools are full.
     fn settle(&self) {
         self.demo.wait("the replicas to stop", || {
             ["timed", "reused"]
@@ -118,7 +118,7 @@ impl Bench {
         print_row(&format!("{name}, from deployment"), median(new), bare);
     }
 
-    /// Deploys and calls the functions in `names`, each written as `name.namespace`, at once.
+    /// Deploys and calls all functions in `names` concurrently. Each name has the form `name.namespace`.
     fn burst(&self, row: &str, names: &[String], is_pooled: bool, before_removal: impl FnOnce(f64)) {
         fn split(name: &str) -> (&str, &str) {
             name.split_once('.').expect("the name has a namespace")
@@ -196,7 +196,7 @@ fn growth() {
         let before = all_ticks();
         for number in timed {
             deploy(number);
-            // Every node receives each change separately.
+            // Pause, so that the nodes receive each change separately rather than in batches.
             sleep(Duration::from_millis(50));
         }
         (all_ticks() - before) as f64 * 10.0 / f64::from(DEPLOYMENTS)
@@ -213,7 +213,7 @@ fn main() {
         client: demo.client(),
         demo,
     };
-    // New namespaces have a closed network.
+    // A new namespace's network setting defaults to `closed`.
     change(
         &bench.client,
         "POST",

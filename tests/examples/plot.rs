@@ -20,7 +20,8 @@ const TITLE: &str = "A call every 0.1 s that takes 1 s, on four nodes";
 const LOOP: Loop = Loop::Every(Duration::from_millis(100));
 const CALL_DURATION: Duration = Duration::from_secs(1);
 
-/// The times, in seconds, at which the load starts and stops and the plot ends. By the end, only one replica is left.
+/// The times in seconds at which the load starts, the load stops, and the plot ends. By the end of the plot, the
+/// function has scaled back to one replica.
 const LOAD_START: u64 = 5;
 const LOAD_END: u64 = 40;
 const PLOT_END: u64 = 90;

@@ -33,7 +33,8 @@ fn main() {
     for folder in [&pictures.join("pages"), &all] {
         fs::create_dir_all(folder).expect("the repository can be written");
     }
-    // The README's picture needs an idle computer, so there is an option to take only that one.
+    // The README's picture of the race must be taken on an idle computer, so the `race` argument skips all other
+    // pictures.
     let only_race = std::env::args().any(|argument| argument == "race");
     if !only_race {
         first_visit(&pictures.join("pages"));
@@ -72,7 +73,7 @@ fn main() {
                 thread::sleep(Duration::from_millis(200));
             }
         });
-        // The calls must also stop after a panic, or the scope would never end.
+        // Catch panics, so that the background calls are always stopped. Otherwise the thread scope would never end.
         let result = catch_unwind(AssertUnwindSafe(|| every_page(&demo, &browser, &pictures, &all)));
         done.store(true, Ordering::Relaxed);
         result.unwrap_or_else(|panic| resume_unwind(panic));
@@ -85,7 +86,8 @@ fn main() {
     );
 }
 
-/// Captures the pages of a new Pi, and prints the clicks, keys and time needed to get a first response.
+/// Takes screenshots of a new Pi's setup pages, and prints the clicks, keystrokes and time needed to get the first
+/// response from a function.
 fn first_visit(pictures: &Path) {
     let browser = Browser::start();
     browser.screen(Screen::LAPTOP);
@@ -133,7 +135,7 @@ fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
         for (dark, colours) in [(false, "light"), (true, "dark")] {
             for screen in Screen::SIZES {
                 browser.screen(Screen { dark, ..screen });
-                // Colours fade in.
+                // Wait for the colour transition to finish.
                 thread::sleep(Duration::from_millis(200));
                 browser.picture(&all.join(format!("{}-{}-{colours}.png", page.name, screen.width)));
             }

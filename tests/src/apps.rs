@@ -16,10 +16,10 @@ use crate::{
     hosts::{Host, Lan},
 };
 
-/// The time limit for any wait. Several engines share a busy disk.
+/// The time limit for any wait. It is long because several Docker Engines share one busy disk.
 const TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Returns the folder with the images and the wheel from `scripts/test-images`.
+/// Returns the folder with the container images and the Python wheel from `scripts/test-images`.
 pub fn test_images() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test-images");
     let output = Command::new(script)
@@ -46,7 +46,7 @@ impl Bramble {
         Self::start_with(count, |_| {})
     }
 
-    /// Calls `prepare` on each host before it is powered on.
+    /// Like [`Self::start`], but calls `prepare` on each host before powering it on.
     pub fn start_with(count: usize, prepare: impl Fn(&Host)) -> Option<Self> {
         let mut lan = Lan::create()?;
         lan.add(count, "");
@@ -135,7 +135,7 @@ impl Bramble {
             .expect("the app is on a known host")
     }
 
-    /// Requests a move, retrying until the bramble accepts it.
+    /// Requests that an app move to host `to`, retrying until the bramble accepts the request.
     pub fn begin_move(&self, name: &str, to: usize) {
         let (path, body) = (
             format!("/api/v1/apps/{name}/move"),
@@ -162,7 +162,7 @@ impl Bramble {
         (0..self.lan.hosts.len()).flat_map(on_host).collect()
     }
 
-    /// Runs a shell command in the container of an app with one service, and returns its output.
+    /// Runs a shell command in an app's container, and returns the output. The app must have exactly one container.
     pub fn exec(&self, name: &str, command: &str) -> String {
         let containers = self.containers(name);
         let [(host, id)] = &containers[..] else {
@@ -172,7 +172,7 @@ impl Bramble {
         output.unwrap_or_else(|error| panic!("{command}: {error}"))
     }
 
-    /// Returns the folders that hold volumes of an app, complete or not, with their hosts.
+    /// Returns the host index and folder of each copy of an app's volumes, including incomplete copies.
     pub fn copies(&self, name: &str) -> Vec<(usize, PathBuf)> {
         let children = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
         let prefix = format!("{name}-");
@@ -185,7 +185,7 @@ impl Bramble {
         self.lan.hosts.iter().enumerate().flat_map(on_host).collect()
     }
 
-    /// Waits until `check` succeeds. A timeout shows the state of the apps.
+    /// Waits until `check` succeeds. On a timeout, the failure message includes the state of the apps.
     #[track_caller]
     pub fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
         Wait::up_to(TIMEOUT).until_or_explain(what, check, || {

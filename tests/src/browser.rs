@@ -27,8 +27,9 @@ use wait::{Check, Wait};
 
 use crate::preload;
 
-/// Scrolls an element clear of the sticky bars, and makes it capture the pointer. The driver clicks some time after
-/// locating the element, so a banner or a live update could otherwise send the click elsewhere.
+/// A script that scrolls an element out from under the page's sticky bars, and makes the element capture the pointer.
+/// WebDriver clicks some time after locating the element, so the click could otherwise miss if a banner or a live
+/// update shifts the layout.
 const PREPARE_CLICK: &str = "
     const [element] = arguments;
     element.scrollIntoView({ block: 'center', inline: 'center' });
@@ -135,16 +136,18 @@ pub struct Browser {
     runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
-    /// The time limit for any step of a page.
+    /// The time limit for any wait on a page.
     pub timeout: Duration,
-    /// The library that Chromium preloads. Other browsers have none.
+    /// The `steady_network` library that Chromium loads through `LD_PRELOAD`. `None` for other browsers.
     steady_network: Option<TempPath>,
 }
 
-/// Debian's headless Chromium binary. With the wrapper script in `/usr/bin`, the driver would kill only the script.
+/// Debian's headless Chromium binary. The wrapper script in `/usr/bin` is bypassed, because chromedriver would kill
+/// only the script and leave the browser running.
 const PROGRAM: &str = "/usr/lib/chromium/chromium-headless-shell";
 
-/// Two drivers that start at once may choose the same port, in which case one exits.
+/// How many times to try starting chromedriver. Two instances that start at once may choose the same port, in which
+/// case one exits.
 const DRIVER_ATTEMPTS: u32 = 5;
 
 /// Starts chromedriver, and returns its process and port.
@@ -181,7 +184,7 @@ impl Browser {
             .expect("chromedriver finds a port");
 
         let args = [
-            // The driver needs this flag to find the pages.
+            // Without this flag, chromedriver cannot find the browser's pages.
             "--headless",
             "--no-sandbox",
             "--disable-gpu",
@@ -208,7 +211,7 @@ impl Browser {
         browser
     }
 
-    /// Connects to a running driver, which starts its browser.
+    /// Connects to a running WebDriver server, which then starts the browser.
     fn connect(mut driver: Child, port: u16, capabilities: &Value, steady_network: Option<TempPath>) -> Self {
         let capabilities = capabilities
             .as_object()
@@ -315,7 +318,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("another tab: {error}"));
     }
 
-    /// Returns the current address.
+    /// Returns the current page's URL.
     pub fn address(&self) -> String {
         let url = self
             .runtime
@@ -344,7 +347,7 @@ impl Browser {
     /// Like [`Self::wait`], with another time limit.
     pub fn wait_up_to(&self, timeout: Duration, description: &str, expression: &str) -> Value {
         let script = format!("return ({expression}) || null;");
-        // Scripts fail while the browser is between two pages.
+        // Retry on errors, because scripts fail while the browser is navigating to another page.
         let check = || match self.runtime.block_on(self.client.execute(&script, Vec::new())) {
             Ok(value) if !value.is_null() => Ok(value),
             status => Err(status),
@@ -352,7 +355,7 @@ impl Browser {
         Wait::up_to(timeout).until_or_explain(description, check, || self.diagnostics())
     }
 
-    /// Waits until `check` succeeds. A timeout describes the page.
+    /// Waits until `check` succeeds. On a timeout, the failure message describes the current page.
     fn until<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
         Wait::up_to(self.timeout).until_or_explain(what, check, || self.diagnostics())
     }
@@ -364,7 +367,7 @@ impl Browser {
             "at {}\n{}\nconsole: {:#?}",
             self.address(),
             page_text.as_str().unwrap_or_default(),
-            // Only Chromium's driver has a log.
+            // Only Chromium's WebDriver gives access to the console log.
             self.steady_network
                 .as_ref()
                 .map(|_| self.console())
@@ -389,7 +392,7 @@ impl Browser {
 
     /// Clicks a visible element once.
     pub fn click(&self, selector: &str) {
-        // The driver sends no click to an element that is covered or has been replaced.
+        // Retry, because WebDriver does not click an element that is covered or has been replaced.
         self.until(&format!("{selector} to be clickable"), || {
             let element = self.find(selector);
             let argument = serde_json::to_value(&element).expect("elements are values");
@@ -414,13 +417,14 @@ impl Browser {
         self.wait(text, &format!("{content}?.includes({})", json!(text)));
     }
 
-    /// Waits until the page has loaded, has rendered, and has the start of a response to every request.
+    /// Waits until the page has loaded and rendered, and each of its requests has started to receive a response.
     pub fn settle(&self) {
         let frames = "return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(done))));";
         let mut pending = BTreeMap::new();
         self.until("the page's requests", || {
             self.run(frames, Vec::new());
-            // The previous page's last requests are never reported as ended, and other frames belong to functions.
+            // Track only the current page's requests. Chromium never reports the end of the previous page's last
+            // requests, and embedded frames show content from functions.
             let page = self.cdp("Page.getFrameTree", json!({}))["frameTree"]["frame"]["loaderId"].take();
             pending.retain(|_, (loader, _)| *loader == page);
             let mut has_started_more = false;
@@ -560,7 +564,8 @@ impl Browser {
         sent.into_iter().map(|(_, request)| request).collect()
     }
 
-    /// Returns the accessibility problems that axe finds, which affect users with low vision or without a mouse.
+    /// Runs the axe accessibility checker, and returns the problems it finds for users with low vision or without a
+    /// mouse.
     pub fn accessibility_violations(&self) -> Vec<String> {
         if self.value("'axe' in window") == false {
             self.run(include_str!("../vendor/axe.min.js"), Vec::new());

@@ -1,6 +1,7 @@
 //! A demo on Docker in which the kernel limits each node's memory. Needs root.
 //!
-//! The limit covers the node's process and its containers. Docker and its shims serve all nodes, so they stay outside.
+//! The limit covers the node's process and its containers. The Docker daemon and its shim processes are not limited,
+//! because they serve all nodes.
 
 use std::{
     fs,
@@ -15,25 +16,28 @@ use crate::demo::{Demo, DemoBuilder};
 /// The memory hierarchy of cgroup v1.
 const V1: &str = "/sys/fs/cgroup/memory";
 
-/// A running demo, and the groups that limit it.
+/// A running demo, and the cgroups that limit its memory.
 #[derive(Debug)]
 pub struct CappedDemo {
-    /// The demo. Declared first, because it must stop before the groups can be removed.
+    /// The demo. Declared first so that it is dropped first, because the cgroups can only be removed after it has
+    /// stopped.
     pub demo: Demo,
-    /// One group for each node.
+    /// One cgroup for each node.
     pub groups: Vec<MemoryGroup>,
 }
 
 impl CappedDemo {
-    /// Starts a demo whose nodes have `limit` each. If `builder` caps the CPU, it must give one share for all nodes.
+    /// Starts a demo in which each node's memory is capped at `limit`. If `builder` also caps the CPU, it must specify
+    /// a single value that applies to every node.
     pub fn start(builder: DemoBuilder, limit: Memory) -> Self {
         let cores = builder.cpu.as_deref().filter(|shares| *shares != "off");
         let cpu: Cpu = cores.unwrap_or("4").parse().expect("it is a single share");
-        // An engine puts containers in its node's group only if that has a CPU cap.
+        // Set a CPU cap, because otherwise a node's containers are not placed in the node's cgroup.
         let demo = builder.engine("docker").cpu("0.1").start();
         let groups = demo.nodes().into_iter().map(|node| {
             let id = serde_json::from_value(node["id"].clone()).expect("nodes have ids");
-            // The demo itself refuses caps that add up to more than this computer's cores.
+            // Set the real CPU cap directly, because the demo rejects caps that add up to more cores than this computer
+            // has.
             CpuGroup::of(id)
                 .create(cpu)
                 .expect("the demo has created the group");
@@ -108,8 +112,8 @@ impl Drop for MemoryGroup {
     }
 }
 
-/// Returns how many processes on this computer were killed for lack of memory. With cgroup v1, a group's own count
-/// would omit its containers.
+/// Returns how many processes on this computer were killed for lack of memory. The system-wide count is used because a
+/// node's cgroup v1 counter would omit kills inside its containers.
 pub fn oom_kills() -> u64 {
     read_number(Path::new("/proc/vmstat"), "oom_kill ").expect("the kernel counts them")
 }

@@ -21,7 +21,7 @@ pub fn docker(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// Returns the deployment of a Python function.
+/// Returns the request body that deploys a Python function.
 pub fn python(name: &str, namespace: &str, code: &str) -> Value {
     json!({"service": name, "namespace": namespace, "source": {"runtime": "python", "files": {"handler.py": code}}})
 }
@@ -46,7 +46,8 @@ pub fn all_at_once(pupils: &[String], work: impl Fn(&str) + Sync) {
 }
 
 impl Demo {
-    /// Opens a lesson that `pupils` join. Returns its path in the API, and their namespaces.
+    /// Opens a lesson and lets the given number of pupils join it. Returns the lesson's API path and the pupils'
+    /// namespaces.
     pub fn open_lesson(&self, pupils: usize) -> (String, Vec<String>) {
         let text = |value: &Value| value.as_str().expect("the request succeeded").to_owned();
         let code = text(&self.client().post_json("/api/v1/lessons", &json!({})).json()["code"]);
@@ -64,7 +65,8 @@ impl Demo {
         )
     }
 
-    /// Returns the ids of each node's running containers whose names start with `bramble-PREFIX`.
+    /// Returns, for each node, the ids of the running containers whose names start with `bramble-` followed by
+    /// `prefix`.
     pub fn containers(&self, prefix: &str) -> Vec<Vec<String>> {
         let of_node = |node: &Value| {
             let label = format!(
@@ -83,7 +85,7 @@ impl Demo {
         self.nodes().iter().map(of_node).collect()
     }
 
-    /// Waits until every node has a container, and none has started or stopped for three seconds.
+    /// Waits until every node has a container, and no container has started or stopped for three seconds.
     pub fn wait_for_stable_containers(&self) {
         let (mut known, mut since) = (Vec::new(), Instant::now());
         let wait = Wait::up_to(3 * STEP_TIMEOUT).every(Duration::from_secs(5));

@@ -1,4 +1,4 @@
-//! A client for console runs.
+//! A test client for running programs in the interactive console.
 
 use api::streams::Kind;
 use bytes::BytesMut;
@@ -15,7 +15,7 @@ use crate::{
     http_client::{Client, runtime},
 };
 
-/// One run on a terminal.
+/// One interactive run of a program, attached to a terminal.
 #[derive(Debug)]
 pub struct Console {
     /// The run's path in the API.
@@ -54,12 +54,12 @@ impl Console {
         }
     }
 
-    /// Drops the connection. The next read opens another.
+    /// Closes the connection that streams the output. The next read reconnects.
     pub fn disconnect(&mut self) {
         self.stream = None;
     }
 
-    /// Types text.
+    /// Sends `text` to the program as keyboard input.
     pub fn type_in(&mut self, text: &str) {
         self.sequence += 1;
         let path = format!("{}/input?sequence={}", self.path, self.sequence);
@@ -77,7 +77,7 @@ impl Console {
         assert!(self.output.contains(text), "no {text:?} in {self:?}");
     }
 
-    /// Reads to the end, and returns the result.
+    /// Reads output until the program exits, and returns the run's result.
     pub fn finish(&mut self) -> Value {
         self.read_until(|_| false);
         self.exit

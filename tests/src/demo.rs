@@ -20,7 +20,7 @@ use wait::{Check, Wait};
 
 pub use crate::http_client::{Client, TestResponse};
 
-/// The time limit for any step of a bramble.
+/// The time limit for any single wait on a bramble in a test.
 pub const STEP_TIMEOUT: Duration = wait::LIMIT;
 
 /// Returns the engine for this test run: `process` if `BRAMBLE_TEST_WITHOUT_DOCKER` is set, and otherwise `docker`.
@@ -150,8 +150,8 @@ impl DemoBuilder {
         self
     }
 
-    /// Starts the demo, and waits until all plugged-in nodes are up or it reports that too many are unplugged to elect
-    /// a leader.
+    /// Starts the demo, and waits until all plugged-in nodes are up. Returns earlier if the demo reports that too many
+    /// nodes are unplugged to elect a leader.
     pub fn start(self) -> Demo {
         let temporary = self
             .data
@@ -221,7 +221,7 @@ fn read_lines(
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
             stored.lock().push(line.clone());
-            // The receiver is dropped once the demo is ready.
+            // Ignore send errors, because the receiver is dropped once the demo is ready.
             _ = sender.send(line);
         }
     });
@@ -391,7 +391,7 @@ impl Drop for Demo {
     }
 }
 
-/// Waits until `check` succeeds. It polls at short intervals, so that it also sees brief states.
+/// Waits until `check` succeeds, polling often enough to observe short-lived states.
 #[track_caller]
 pub fn wait_for<C: Check>(what: &str, check: impl FnMut() -> C) -> C::Value {
     Wait::up_to(STEP_TIMEOUT)

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use crate::demo::wait_for;
 
-/// The options of a card's Docker Engine.
+/// The Docker Engine options used in the SD card image.
 const CARD_OPTIONS: &str = include_str!("../../appliance/docker.json");
 
-/// A running Docker Engine with the same options as a card's.
+/// A running Docker Engine with the same options as in the SD card image.
 #[derive(Debug)]
 pub struct DockerEngine {
     command: Command,
@@ -65,7 +65,7 @@ impl DockerEngine {
         _ = self.child.wait();
     }
 
-    /// Makes the next start use this value for one option, instead of the card's.
+    /// Overrides one of the SD card image's Docker options, with effect from the next start of dockerd.
     pub fn set_option(&self, name: &str, value: Value) {
         let mut options: Value = serde_json::from_str(CARD_OPTIONS).expect("the card's options are JSON");
         options[name] = value;
@@ -74,8 +74,8 @@ impl DockerEngine {
 
     /// Restarts dockerd after [`stop`](Self::stop), and waits until it responds.
     pub fn start_again(&mut self) {
-        // Killing dockerd also kills containerd. With the stale pid file, the next dockerd would wait for that process
-        // until it is reaped.
+        // Killing dockerd also kills containerd. Remove containerd's stale pid file, or the next dockerd would wait
+        // until the dead process is reaped.
         _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
         self.child = self.command.spawn().expect("dockerd restarts");
         self.wait();
@@ -118,7 +118,7 @@ impl DockerEngine {
 
 impl Drop for DockerEngine {
     fn drop(&mut self) {
-        // Containers would outlive their engine.
+        // Remove the containers, because they would keep running after dockerd exits.
         if let Ok(ids) = self.docker(&["ps", "-aq"]) {
             let ids: Vec<&str> = ids.split_whitespace().collect();
             if !ids.is_empty() {

@@ -88,7 +88,7 @@ impl StreamingResponse {
         std::iter::from_fn(|| self.line()).collect()
     }
 
-    /// Returns the number of bytes received so far, in whole lines. Unread lines are skipped.
+    /// Returns the total size in bytes of the complete lines received so far. This consumes any unread lines.
     pub fn received(&self) -> usize {
         let mut read = self.read.borrow_mut();
         read.extend(self.lines.try_iter());

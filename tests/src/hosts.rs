@@ -56,7 +56,7 @@ pub struct Lan {
     pub hosts: Vec<Host>,
     laptop: Laptop,
     switch: Machine,
-    /// The last bytes of the unused addresses, in no particular order.
+    /// The last octet of each IP address that is still unused, in no particular order.
     leases: Vec<u8>,
     folder: tempfile::TempDir,
 }
@@ -87,7 +87,7 @@ impl Lan {
             laptop,
             switch,
             leases,
-            // Socket paths are limited to 108 bytes.
+            // Use a short folder path, because Unix socket paths are limited to 108 bytes.
             folder: tempfile::Builder::new()
                 .prefix("bramble-hosts-")
                 .tempdir_in("/tmp")
@@ -149,12 +149,13 @@ impl Lan {
         }
     }
 
-    /// Starts a resolver on the laptop, whose host name is `name`. [`Self::resolve`] cannot be used while it runs.
+    /// Starts an mDNS resolver on the laptop, with `name` as the laptop's host name. [`Self::resolve`] cannot be used
+    /// while the resolver runs.
     pub fn resolver(&self, software: Software, name: &str) -> Resolver {
         Resolver::start(&self.laptop.machine, software, name)
     }
 
-    /// Starts a receiver of notifications on the laptop.
+    /// Starts a server on the laptop that receives notifications.
     pub fn inbox(&self) -> Inbox {
         let listener = self
             .laptop
@@ -163,7 +164,7 @@ impl Lan {
         Inbox::start(listener.expect("there is a free port"))
     }
 
-    /// Returns a URL at which the test program reaches whatever `resolver` finds for `bramble.local`.
+    /// Returns the URL of a proxy that forwards to whichever address `resolver` currently returns for `bramble.local`.
     pub fn url_by_name(&self, resolver: &Arc<Resolver>) -> String {
         format!(
             "http://{}",
@@ -171,7 +172,7 @@ impl Lan {
         )
     }
 
-    /// Returns the number of multicast packets that the hosts send in this time.
+    /// Waits for `time`, and returns the number of multicast packets that the hosts sent meanwhile.
     pub fn multicast_while_idle(&self, time: Duration) -> u64 {
         let laptop = &self.laptop.machine;
         let rule = "-t raw -A PREROUTING -i eth0 -m addrtype --dst-type MULTICAST";
@@ -196,14 +197,14 @@ impl Lan {
         self.switch.run(&format!("ip link set port{host} {state}"));
     }
 
-    /// Makes the switch drop all traffic of a host's port while the link stays up, as spanning tree does, or forward it
-    /// again.
+    /// Blocks or unblocks a host's switch port. A blocked port drops all traffic while the link stays up, as with the
+    /// Spanning Tree Protocol.
     pub fn block_port(&self, host: usize, is_blocked: bool) {
         let master = if is_blocked { "nomaster" } else { "master lan" };
         self.switch.run(&format!("ip link set port{host} {master}"));
     }
 
-    /// Isolates a host from the other hosts, or reconnects it. The laptop can always reach it.
+    /// Isolates a host from the other hosts, or reconnects it. The laptop can reach the host in both cases.
     pub fn cut_off(&self, host: usize, is_cut: bool) {
         let change = if is_cut { "-A" } else { "-D" };
         self.hosts[host].run(&format!(
@@ -249,7 +250,7 @@ impl Lan {
         nodes
     }
 
-    /// Returns the number of bytes that each host's node writes to its card in that time.
+    /// Waits for `time`, and returns the number of bytes that each node wrote to its card meanwhile.
     pub fn written_while_idle(&self, time: Duration) -> Vec<u64> {
         let written = || self.hosts.iter().map(Host::written_bytes);
         let before: Vec<u64> = written().collect();
@@ -283,7 +284,8 @@ impl Lan {
         lines.concat()
     }
 
-    /// Returns `host`'s node list, if exactly the running hosts are up and there is one leader.
+    /// Returns the node list reported by `host`, but only if it shows one leader and the nodes marked as up are exactly
+    /// the running hosts.
     fn complete_node_list(&self, host: &Host) -> Option<Vec<Value>> {
         let nodes = host.nodes();
         let up: BTreeSet<_> = nodes

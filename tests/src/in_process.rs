@@ -80,7 +80,7 @@ struct Node {
     frozen: bool,
     /// A program version that crashes at start-up on this node.
     broken_version: Option<Version>,
-    /// The firmware, if the card has two system slots.
+    /// The simulated boot firmware, if the card has two system slots (A and B).
     firmware: Option<Firmware>,
     log: Log,
     logger: Dispatch,
@@ -224,7 +224,7 @@ impl Nodes {
         }
     }
 
-    /// Starts a receiver of notifications, which runs in step with the nodes.
+    /// Starts a server that receives notifications. It runs on the same simulated clock as the nodes.
     pub fn inbox(&self) -> Inbox {
         let (inbox, server) = Inbox::new(std::net::TcpListener::bind("127.0.0.1:0").unwrap());
         self.outside.spawn(server);
@@ -319,7 +319,7 @@ impl Nodes {
         self.with_session(node, &response)
     }
 
-    /// Returns a client for the session that a response started.
+    /// Returns a client that sends the session cookie set by `response`.
     pub fn with_session(&self, node: usize, response: &TestResponse) -> Client {
         let cookie = response.header("set-cookie").split(';').next();
         self.visitor(node)

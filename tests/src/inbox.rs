@@ -30,7 +30,7 @@ struct Received {
 }
 
 impl Inbox {
-    /// Returns an inbox, and the server for the caller to run.
+    /// Returns an inbox, and a future that the caller must spawn to run the inbox's server.
     pub fn new(listener: TcpListener) -> (Self, impl Future<Output = ()> + Send) {
         let inbox = Self {
             url: format!("http://{}/{SECRET}", listener.local_addr().unwrap()),
@@ -71,7 +71,7 @@ impl Inbox {
         let mut body = vec![0; length.unwrap_or(0)];
         stream.read_exact(&mut body).await?;
         let status = self.accept(&head, &body);
-        // Like many servers, this one quotes the path in its response.
+        // Echo the secret request path in the response, as many real servers do.
         let response = format!("HTTP/1.1 {status} {SECRET}\r\nconnection: close\r\n\r\n{SECRET}");
         stream.write_all(response.as_bytes()).await
     }
@@ -99,8 +99,8 @@ impl Inbox {
         self.received.lock().heartbeats
     }
 
-    /// Returns each message as its status and its problems' ids, such as `resolved node-lost:pi-1`. It omits problems
-    /// with the machine that runs the tests.
+    /// Summarises each notification as its status and problem ids, such as `resolved node-lost:pi-1`. Hardware problems
+    /// of the computer that runs the tests are omitted.
     pub fn messages(&self) -> Vec<String> {
         const HARDWARE: [&str; 6] = ["memory", "card-", "heat", "power", "network-", "root-"];
         let summarise = |message: &Value| {

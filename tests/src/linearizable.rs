@@ -1,5 +1,6 @@
-//! Clients for the key-value store, and a check that their history is linearizable: each request must appear to take
-//! effect at one instant between its start and its response. Porcupine searches for such an order.
+//! Clients for the key-value store, and a check that their requests are linearizable. This means that each request
+//! appears to take effect at one instant between its start and its response. The Porcupine checker searches for an
+//! order of requests that satisfies this.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -19,7 +20,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Limits the search for a valid order, which can take very long if none exists.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Written values are distinct multiples of this, so that a later value shows which one it derives from.
+/// Each `Put` writes a different multiple of this number, so that a value can be traced back to its `Put` even after
+/// increments.
 const VALUE_SPACING: i64 = 1000;
 
 /// A request and its result.
@@ -72,8 +74,8 @@ impl Requests {
     /// requests.
     pub async fn run_client(self, client: Client, seed: u64, pause: Duration, stop: CancellationToken) {
         let mut random = Rng::with_seed(seed);
-        // After a failure, send only reads until one succeeds, because each unacknowledged write multiplies the orders
-        // to search.
+        // After a failure, send only reads until one succeeds, because each unacknowledged write multiplies the number
+        // of orderings that the checker must search.
         let mut is_served = false;
         while !stop.is_cancelled() {
             let key = random.usize(..KEYS);
@@ -182,7 +184,8 @@ fn number(response: &TestResponse) -> i64 {
     response.text().parse().expect("only numbers are written")
 }
 
-/// Omits writes that got no response and were never read, because they fit at the end of any order.
+/// Removes writes that got no response and whose value was never read. They cannot affect the verdict, because they can
+/// always be ordered last.
 fn without_unseen(requests: &[Operation<Register>]) -> Vec<Operation<Register>> {
     let seen = requests.iter().filter_map(|request| match request.op {
         Request::Get(value) | Request::Add(Some(value)) => Some(value / VALUE_SPACING),

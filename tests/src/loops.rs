@@ -1,4 +1,4 @@
-//! The loops that a class runs in a shell to see replicas appear on other Pis.
+//! Simulates the `curl` loops that pupils run in a shell to make a function scale out to other Pis.
 
 use std::{
     sync::Arc,
@@ -19,10 +19,10 @@ use crate::{
     http_client::runtime,
 };
 
-/// The function that loops call. It runs for the requested time.
+/// The function that the request loops call. Each call lasts as long as the request specifies.
 const FUNCTION: &str = "sleep";
 
-/// Returns the deployment of the function that loops call.
+/// Returns the request body that deploys the function used by the request loops.
 pub fn function(labels: &Value) -> Value {
     json!({"service": FUNCTION, "image": "bramble/sleep:latest", "labels": labels})
 }

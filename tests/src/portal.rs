@@ -1,4 +1,4 @@
-//! The portal's pages, and a demo that gives each of them something to show.
+//! Lists the portal's pages, and fills a demo with data so that every page has content.
 
 use serde_json::json;
 
@@ -73,7 +73,7 @@ pub const PAGES: &[Page] = &[
     page("sign-in", "/ui/sign-in", "!!document.querySelector('[name=password]')"),
 ];
 
-/// Deploys a running, a sleeping and an unplaceable function, and starts a lesson with a class.
+/// Deploys three functions (one running, one sleeping and one that no node can run), and starts a lesson with a class.
 pub fn populate(demo: &Demo) {
     for (name, replicas) in FUNCTIONS {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
@@ -96,8 +96,8 @@ pub const PUPILS: [&str; 30] = [
     "Yasmin", "Zoë", "Софія", "Oliver",
 ];
 
-/// Starts a lesson with [`PUPILS`], and returns its code. Most pupils have run one or two functions, four have a mistake in
-/// theirs, and three have not started.
+/// Starts a lesson with [`PUPILS`], and returns its join code. Most pupils have run one or two functions, four have a
+/// mistake in their code, and three have not started.
 pub fn fill_class(demo: &Demo) -> String {
     let client = demo.client();
     let lesson = client

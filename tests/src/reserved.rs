@@ -7,8 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// A loopback address that is reserved while this value exists: it is bound, but not listening. The program
-/// under test binds it too, and listens.
+/// A loopback address that stays reserved until this value is dropped. The reserving socket is bound but does not
+/// listen, so the program under test can still bind the address and listen on it.
 #[derive(Debug)]
 pub struct Reserved {
     /// The address for the program to listen on.

@@ -1,5 +1,5 @@
-//! An attacker that impersonates a bramble. It speaks the real protocol and claims the join key that is on the cards, but
-//! does not have it.
+//! A simulated attacker that impersonates a bramble. It speaks the real protocol and claims to know the nodes' join
+//! key, but does not actually know the key.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -35,7 +35,8 @@ pub struct Rogue {
 }
 
 impl Rogue {
-    /// Poses as the leader of a bramble with the join key `key`, ranked above the `real` one.
+    /// Poses as the leader of a bramble with the join key `key`. The rogue bramble's id is chosen so that nodes try it
+    /// before the `real` bramble.
     pub async fn listen(bind_address: SocketAddr, real: BrambleId, key: &str) -> Self {
         let id = |authority: &Authority| BrambleId::from_authority(authority.certificate());
         // If two brambles have both been used, nodes try the one with the lower id first.

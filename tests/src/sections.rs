@@ -1,6 +1,6 @@
 //! Selects the sections of a benchmark.
 
-/// Runs the sections that the command line names, or all of them.
+/// Runs the benchmark sections named on the command line, or all sections if none is named.
 pub fn run(sections: &[(&str, fn())]) {
     let wanted: Vec<String> = std::env::args()
         .skip(1)

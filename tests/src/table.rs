@@ -54,7 +54,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Creates `count` Pis, all with the settings `card`.
+    /// Creates `count` Pis, each with `card` as its `bramble.toml`.
     pub fn new(count: usize, card: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let pis = (0..count).map(|number| {
@@ -90,7 +90,7 @@ impl Table {
         table
     }
 
-    /// Makes the Pis of both groups each other's peers, from their next start.
+    /// Configures all Pis in both groups as each other's peers. This takes effect when each Pi next starts.
     pub fn connect(&self, other: &Self) {
         let all = self.pis.iter().chain(&other.pis);
         let peers: Vec<_> = all.clone().map(|pi| pi.node_port.to_string()).collect();
@@ -134,8 +134,8 @@ impl Pi {
             .open(self.folder.join("log"))
             .unwrap();
         let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4, "serial": self.serial});
-        // Ignore SIGXFSZ, so that exceeding the file size limit fails the write, as on a full card, instead of killing
-        // the node.
+        // Ignore SIGXFSZ, which would kill the node when it exceeds the file size limit. The write then fails with an
+        // error, as on a full card.
         let child = Command::new("sh")
             .args(["-c", r#"trap "" XFSZ; exec "$0" "$@""#])
             .arg(&self.program)
@@ -328,7 +328,7 @@ pub(crate) fn damage_log(raft: &Path) {
 impl Drop for Pi {
     fn drop(&mut self) {
         if self.child.is_some() {
-            // A stalled node would never exit.
+            // Resume the node first, because a paused node would never exit.
             self.stall(false);
         }
         if let Some(mut child) = self.child.take() {

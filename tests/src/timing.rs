@@ -1,4 +1,4 @@
-//! Times work for benchmarks, including the `docker run` that starts are compared with.
+//! Timing helpers for benchmarks, including the `docker run` baseline for function start times.
 
 use std::time::Instant;
 

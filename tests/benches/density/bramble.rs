@@ -1,4 +1,4 @@
-//! The bramble that a section runs on.
+//! Starts the bramble on which one section of the density benchmark runs.
 
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, thread};
 
@@ -17,7 +17,7 @@ use crate::{
     table,
 };
 
-/// 1 GiB, minus the maximum that `scripts/boot-test` allows an idle node to use.
+/// Each node's memory limit: 1 GiB, minus the most memory that `scripts/boot-test` allows an idle node to use.
 const NODE_MEMORY: Memory = Memory::from_mib(1024 - 160);
 
 const PARALLEL_DEPLOYMENTS: usize = 16;
@@ -33,7 +33,8 @@ pub(crate) struct Bramble {
 }
 
 impl Bramble {
-    /// Starts a bramble with the given number of namespaces. Each has a secret and, by default, a closed network.
+    /// Starts a bramble with the given number of namespaces. Each namespace has one secret and the default `closed`
+    /// network setting.
     pub(crate) fn start(builder: DemoBuilder, namespaces: usize) -> Self {
         let capped = CappedDemo::start(builder.controllers(3), NODE_MEMORY);
         let (demo, admin) = (&capped.demo, capped.demo.client());
@@ -81,7 +82,7 @@ impl Bramble {
             .collect()
     }
 
-    /// Deploys functions that have no replicas yet, and may sleep.
+    /// Deploys `functions` with zero replicas and with scale-to-zero enabled.
     pub(crate) fn deploy_asleep(&self, functions: &[Function]) {
         let deploy = |function: &Function| {
             let labels = json!({"com.openfaas.scale.min": "0", "com.openfaas.scale.zero": "true"});
@@ -99,15 +100,16 @@ impl Bramble {
         });
     }
 
-    /// Waits for the pools to fill, and returns the duration of a bare `docker run` in milliseconds.
+    /// Waits for the sandbox pools to fill, and then returns the duration of a plain `docker run` in milliseconds.
     pub(crate) fn docker_run_at_rest(&self) -> f64 {
         self.demo().wait_for_stable_containers();
         median((0..5).map(|_| bare_docker_run()).collect())
     }
 
-    /// Runs `work`, and then prints how the nodes coped with it.
+    /// Runs `work`, and then prints signs of overload on the nodes, such as leader elections and out-of-memory kills.
     pub(crate) fn watch(&self, work: impl FnOnce()) {
-        // Read the logs, because replica starts push older entries out of the event list.
+        // Count incidents in the logs rather than the event list, where the many events for starting replicas push out
+        // older entries.
         let count_incidents = || ["became the leader", " as down"].map(|text| self.times_logged(text));
         let (before, pids, kills) = (count_incidents(), self.pids(), oom_kills());
         work();

@@ -1,4 +1,4 @@
-//! Thirty new functions with default settings, deployed and called at once outside a lesson.
+//! Measures deploying and calling thirty new functions at once, with default settings and no lesson in progress.
 
 use std::{thread, time::Instant};
 

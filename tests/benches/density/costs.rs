@@ -1,4 +1,4 @@
-//! Counts what calls cost besides time: new containers, and writes to the disk.
+//! Measures the costs of calls other than time: containers created and bytes written to disk.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use tests::process_usage::written;
 
 use crate::bramble::Bramble;
 
-/// The totals at one moment.
+/// A snapshot of the total containers created and bytes written.
 pub(crate) struct Costs {
     containers: usize,
     pub(crate) node_bytes: u64,
@@ -18,7 +18,7 @@ pub(crate) struct Costs {
 }
 
 impl Costs {
-    /// Describes the increase since `before`, divided among `calls`.
+    /// Formats the increase in each total since `before`, as an average per call.
     pub(crate) fn per_call(&self, before: &Self, calls: usize) -> String {
         let kib = |after: u64, before| after.saturating_sub(before) as f64 / 1024.0 / calls as f64;
         format!(
@@ -32,7 +32,8 @@ impl Costs {
 
 pub(crate) struct Meter<'a> {
     bramble: &'a Bramble,
-    /// A `docker events` process. Docker stores too few events to count them afterwards.
+    /// A `docker events` process that records events as they happen. Docker keeps too short a history for them to be
+    /// counted afterwards.
     follower: Child,
     events: NamedTempFile,
 }

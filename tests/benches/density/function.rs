@@ -1,4 +1,5 @@
-//! The Python functions under test. A response proves which code, which secret and which request it came from.
+//! The Python functions under test. Each response identifies the code, the secret and the request that produced it, so
+//! that mix-ups are detected.
 
 use serde_json::{Value, json};
 use tests::classroom::python;
@@ -13,7 +14,7 @@ pub(crate) fn namespace(number: usize) -> String {
     format!("lab-{number}")
 }
 
-/// Returns the value of the secret `word`.
+/// Returns the value of the secret named `word` in `namespace`.
 pub(crate) fn secret(namespace: &str) -> String {
     format!("secret-of-{namespace}")
 }

@@ -19,7 +19,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// A finished call.
 pub(crate) struct Call {
-    /// The latency from the scheduled start, which includes any delay in sending.
+    /// The latency, measured from the call's scheduled start so that any delay in sending is included.
     pub(crate) milliseconds: f64,
     response: Option<TestResponse>,
     pub(crate) is_correct: bool,
@@ -61,7 +61,8 @@ pub(crate) fn at_random(functions: &[Function]) -> impl Iterator<Item = &Functio
     iter::repeat_with(move || &functions[random.usize(..functions.len())])
 }
 
-/// Calls `functions` through each gateway in turn, and returns the calls in the order in which they were due.
+/// Calls `functions` at a fixed rate, using the gateways in turn. Returns the results in the order in which the calls
+/// were scheduled.
 pub(crate) fn run<'a>(
     gateways: &[Client],
     functions: impl Iterator<Item = &'a Function>,
@@ -82,7 +83,8 @@ pub(crate) fn run<'a>(
         .collect()
 }
 
-/// Returns a percentile in milliseconds. A failure counts as the whole time limit, so refusing calls gains nothing.
+/// Returns a latency percentile in milliseconds. A failed call counts as taking the whole time limit, so that rejecting
+/// calls cannot improve the result.
 pub(crate) fn percentile(calls: &[Call], percent: usize) -> f64 {
     let time = |call: &Call| {
         if call.is_correct {

@@ -1,13 +1,14 @@
-//! Measures a bramble that has more functions than fit: four nodes of 1 GB, with three controllers, on one Docker Engine.
+//! Benchmarks a bramble that has more functions than fit in memory. It has four 1 GB nodes, three of them controllers,
+//! on one Docker Engine.
 //!
 //! Run it as root with `make bench PART=density`, or some sections with `make bench PART="density steady burst"`.
 //!
 //! | Variable | Meaning |
 //! | --- | --- |
 //! | `BRAMBLE_BENCH_PROGRAM` | The `bramble` program to measure, instead of this build's |
-//! | `BRAMBLE_BENCH_SECONDS` | The duration of each load, and of the idle period |
-//! | `BRAMBLE_BENCH_NAMESPACES` | A single layout with this many namespaces, instead of both 1 and 30 |
-//! | `BRAMBLE_RELEASED` | The program that `regression` compares with |
+//! | `BRAMBLE_BENCH_SECONDS` | The duration of each load phase, and of the idle period |
+//! | `BRAMBLE_BENCH_NAMESPACES` | The number of namespaces; by default, both 1 and 30 are measured |
+//! | `BRAMBLE_RELEASED` | The program that the `regression` section compares with |
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
@@ -36,7 +37,7 @@ const SECTIONS: [(&str, fn()); 7] = [
 ];
 
 fn main() {
-    // Every waiting call has a connection.
+    // Raise the open file limit, because every pending call needs its own connection.
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).expect("a soft limit can be raised");

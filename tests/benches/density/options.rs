@@ -1,4 +1,4 @@
-//! The environment variables that adjust a run.
+//! The environment variables that configure the density benchmark.
 
 use std::{env, path::PathBuf, str::FromStr};
 
@@ -9,12 +9,12 @@ fn variable<T: FromStr>(name: &str) -> Option<T> {
     Some(value.unwrap_or_else(|_| panic!("{name} is invalid")))
 }
 
-/// Returns a demo of the program under test.
+/// Returns a builder for a demo that runs the `bramble` program under test.
 pub(crate) fn measured() -> DemoBuilder {
     Demo::builder().program(&variable("BRAMBLE_BENCH_PROGRAM").unwrap_or_else(program))
 }
 
-/// Returns a demo of the release to compare with.
+/// Returns a builder for a demo that runs the earlier release in `BRAMBLE_RELEASED`, if that variable is set.
 pub(crate) fn released() -> Option<DemoBuilder> {
     Some(Demo::builder().program(&variable::<PathBuf>("BRAMBLE_RELEASED")?))
 }

@@ -1,4 +1,5 @@
-//! One namespace requests far more starts than the nodes can handle, while other functions are called normally.
+//! Measures an overload in which one namespace causes far more cold starts than the nodes can handle, while other
+//! functions are called at a normal rate.
 
 use std::{iter, thread};
 

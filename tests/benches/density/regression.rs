@@ -1,6 +1,6 @@
-//! Compares a lightly used bramble with one of an earlier release.
+//! Compares this build with an earlier release under light load.
 //!
-//! They run one after the other, because their built-in images have the same names.
+//! The two brambles run one after the other, because their built-in images have the same names.
 
 use std::{iter, thread::sleep, time::Duration};
 
@@ -11,7 +11,7 @@ use tests::{
 
 use crate::{bramble::Bramble, costs::Meter, function::Function, load, options, table};
 
-/// The number of cold starts. They are a second apart, so that the pool can refill.
+/// The number of cold starts to measure. They are a second apart, so that the sandbox pool can refill.
 const STARTS: u16 = 9;
 
 pub(crate) fn run() {

@@ -1,4 +1,4 @@
-//! Steady demand for more sleeping functions than fit.
+//! Measures a steady rate of calls to more sleeping functions than fit in memory at once.
 
 use std::{fs, thread, time::Duration};
 
@@ -20,7 +20,7 @@ pub(crate) fn thousand() {
     }
 }
 
-/// Runs the load with slow disk syncs for the nodes. Docker's syncs are unaffected.
+/// Runs the benchmark with the nodes' disk syncs slowed down. Docker's syncs are unaffected.
 pub(crate) fn slow() {
     let library = preload::library("slow_syncs");
     for namespaces in options::layouts() {
@@ -87,7 +87,7 @@ impl Run {
             table::ratio("Median", load::percentile(&calls, 50), docker_run, 0.25);
             table::ratio("99th percentile", load::percentile(&calls, 99), docker_run, 2.0);
             load::print_failures("Calls that failed", &calls);
-            // The first third is mostly cold starts. The last third includes the effect of any backlog.
+            // The first third of the calls are mostly cold starts. The last third show the effect of any backlog.
             let third = calls.len() / 3;
             for (name, calls, before, after) in [
                 ("First third", &calls[..third], &start, &thirds[0]),

@@ -21,7 +21,7 @@ pub(crate) fn verdict(is_met: bool) -> &'static str {
     if is_met { "met" } else { "MISSED" }
 }
 
-/// Prints a time that should be at most `aim` times `docker_run`.
+/// Prints a duration and its ratio to the duration of `docker run`. The target is a ratio of at most `aim`.
 pub(crate) fn ratio(name: &str, milliseconds: f64, docker_run: f64, aim: f64) {
     let ratio = milliseconds / docker_run;
     let verdict = verdict(ratio <= aim);

@@ -1,4 +1,5 @@
-//! Runs the primes worksheet: thirty times at once, and for the first time on one Pi and on four.
+//! Benchmarks the program from the course's primes worksheet. It measures thirty concurrent runs, and a function's
+//! first run on one Pi and on four Pis.
 
 use std::{
     thread::{self, sleep},
@@ -23,7 +24,8 @@ use crate::{
 const MODEL_ANSWER: &str = include_str!("../../../web/course/en/04-faster-together/teacher/answer.py");
 const EXPECTED: &str = "There are 41538 primes below 500000.";
 
-/// Replaces the worksheet's handler with one that does the same work without a job, and returns its CPU time.
+/// A replacement for the worksheet's handler, which does the same work without starting a job and returns the CPU time
+/// it used.
 const STOPWATCH: &str = "
 import time
 
@@ -59,7 +61,7 @@ impl Bench {
         format!("/function/{name}.{namespace}")
     }
 
-    /// Starts the runs at a fixed rate, and compares the time until the last response with the shortest possible.
+    /// Starts thirty runs at a fixed rate, and compares the time until the last response with the theoretical minimum.
     fn thirty_runs(&self, layout: &str, namespaces: &[String]) {
         table::heading(&format!(
             "Thirty runs of the primes worksheet {layout}, started within six seconds"
@@ -78,12 +80,12 @@ impl Bench {
             .map(|index| self.deploy(&format!("primes-{index}"), &namespaces[index], MODEL_ANSWER))
             .collect();
         self.bramble.demo().wait_for_stable_containers();
-        // A core is slower while the others are busy too.
+        // Measure the CPU time on all cores at once, because each core is slower while the others are busy.
         let cpu_time = |path: &str| self.client.get(path).text().parse().expect("it returns a number");
         let cpu_times = [(); ROUNDS].map(|()| staggered(&stopwatches, Duration::ZERO, cpu_time));
         let seconds_per_run = median(cpu_times.concat()) / cores as f64;
         let interval = ARRIVAL_PERIOD.div_f64(RUNS as f64);
-        // A fast computer has to wait for the last run to arrive.
+        // However fast the computer is, it cannot finish until the last run has been started and computed.
         let needed =
             (seconds_per_run * RUNS as f64).max((ARRIVAL_PERIOD - interval).as_secs_f64() + seconds_per_run);
 
@@ -106,7 +108,8 @@ impl Bench {
         table::row("Cost per run", meter.read().per_call(&before, RUNS));
     }
 
-    /// Returns the seconds that a new function's first run takes on this many nodes, including the start of its workers.
+    /// Returns the duration in seconds of a new function's first run on `nodes` nodes, including the time to start its
+    /// workers.
     fn first_run(&self, name: &str, nodes: usize) -> f64 {
         let path = self.deploy(name, &namespace(0), MODEL_ANSWER);
         self.bramble.demo().wait_for_stable_containers();
@@ -144,7 +147,7 @@ fn is_correct(client: &Client, path: &str) -> bool {
     response.is_some_and(|response| response.status == 200 && response.text() == EXPECTED)
 }
 
-/// Starts `call` for one path per `interval`, without waiting for earlier calls.
+/// Runs `call` for each path, starting the calls `interval` apart without waiting for earlier calls to finish.
 fn staggered<T: Send>(paths: &[String], interval: Duration, call: impl Fn(&str) -> T + Sync) -> Vec<T> {
     let (started, call) = (Instant::now(), &call);
     thread::scope(|scope| {

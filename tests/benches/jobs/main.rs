@@ -1,4 +1,5 @@
-//! Measures jobs: the speed-up on equal and unequal nodes, the overhead per item against Dask, and memory.
+//! Benchmarks jobs: the speed-up on nodes of equal and of different speeds, the overhead per item compared with Dask,
+//! and memory use.
 //!
 //! Run it as root with `make bench PART=jobs`, or one section with `make bench PART="jobs overhead"`.
 
@@ -33,8 +34,8 @@ const CORES: usize = 4;
 const CPU_BOUND_ITEMS: u32 = 200;
 const ROUNDS: usize = 3;
 
-/// Computes for 40 ms of CPU time. A fixed amount of work would exaggerate the speed-up on computers that run more
-/// slowly while they are mostly idle.
+/// Python code that computes until it has used 40 ms of CPU time. A fixed amount of work would exaggerate the speed-up,
+/// because some computers run more slowly while they are mostly idle.
 const WORK: &str = "
 import time
 
@@ -101,7 +102,7 @@ impl Run {
     }
 }
 
-/// Deploys a function and starts its workers, on the node `only` or on all nodes.
+/// Deploys a function and starts its workers on all nodes, or on a single node if `only` names one.
 fn prepare(demo: &Demo, name: &str, code: &str, only: Option<&str>) {
     let workers = CORES * only.map_or(demo.node_names().len(), |_| 1);
     let mut function = python(name, "openfaas-fn", code);

@@ -1,7 +1,7 @@
 //! A simulated SD card: an in-memory file system that tracks which data would survive a power cut.
 //!
 //! Any unsynced sector may be lost. Directory changes are ordered, as in the ext4 journal, so syncing any folder
-//! persists all of them.
+//! persists all directory changes so far.
 
 use std::{
     collections::BTreeMap,
@@ -92,7 +92,7 @@ impl Card {
         matches!(self.state.lock().power, Power::Off(_))
     }
 
-    /// Decides which data survives. All later writes are lost.
+    /// Simulates a power cut, choosing at random which unsynced data survives. All later writes are lost.
     pub(crate) fn cut_power(&self) {
         if self.has_lost_power() {
             return;
@@ -173,7 +173,8 @@ fn names(folder: &Path) -> Names {
     all
 }
 
-/// Returns the synced data with none, some or all of the sectors that were written since.
+/// Simulates a torn write. Returns the synced data, overwritten with none, some or all of the sectors written since the
+/// last sync.
 fn tear(mut synced: Vec<u8>, written: &[u8], random: &mut Rng) -> Vec<u8> {
     let halves = random.u8(0..=2);
     for (number, sector) in written.chunks(SECTOR).enumerate() {

@@ -1,4 +1,4 @@
-//! The faults that are injected into a history.
+//! The faults that are injected during a simulation run (a history).
 
 use std::{net::IpAddr, time::Duration};
 
@@ -18,7 +18,7 @@ pub(crate) enum Kind {
     PowerCut,
     /// A power cut in the middle of the next sync.
     TornWrite,
-    /// A power cut on all nodes, each during a sync or soon after.
+    /// A power cut on all nodes. Each node loses power during a disk sync or soon afterwards.
     Blackout,
     Partition,
     InboundBlocked,
@@ -50,7 +50,7 @@ const KINDS: [Kind; 13] = {
     ]
 };
 
-/// Picks a random subset of fault kinds. A history with fewer kinds tests each more thoroughly.
+/// Picks a random subset of fault kinds. A simulation run with fewer kinds tests each kind more thoroughly.
 pub(crate) fn random_kinds(random: &mut Rng) -> Vec<Kind> {
     let count = random.usize(3..=KINDS.len());
     random.choose_multiple(KINDS, count)
@@ -64,7 +64,7 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    /// Creates a fault with a random duration, which may fall on either side of the election, node and controller
+    /// Creates a fault with a random duration, which may be shorter or longer than the election, node and controller
     /// timeouts.
     pub(crate) fn new(kind: Kind, node: usize, now: Duration, random: &mut Rng) -> Self {
         let max_millis = match kind {

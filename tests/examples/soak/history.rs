@@ -1,4 +1,5 @@
-//! One history: a bramble is founded, users work for a minute while faults occur, and then it must recover automatically.
+//! A history is one simulation run. The nodes form a bramble, simulated users work for a minute while faults occur, and
+//! then the bramble must recover automatically.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +26,7 @@ const STEP: Duration = Duration::from_millis(10);
 /// The duration of the fault phase.
 const FAULT_PHASE: Duration = Duration::from_secs(60);
 
-/// How long a bramble may take to recover. A queued call waits for up to two minutes.
+/// How long a bramble may take to recover. This allows for queued calls, which can be delayed by up to two minutes.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(240);
 
 pub(crate) struct History {
@@ -70,7 +71,7 @@ impl History {
         }
     }
 
-    /// Runs the history and returns a summary.
+    /// Runs the simulation and returns a summary.
     ///
     /// # Panics
     /// If an invariant is violated.
@@ -118,7 +119,8 @@ impl History {
         self.pis[node].unplug();
         self.pis[node].card.flash();
         self.pis[node].power_on(self.now);
-        // Wait for the node to join. If a fault hid its peers, it would found a second bramble with a separate log.
+        // Wait for the node to join before injecting faults. If a fault hid its peers, the node would create a second
+        // bramble with a separate Raft log.
         let certificate = self.pis[node].card.folder.join("identity/authority.pem");
         self.wait(|_| {
             certificate

@@ -1,5 +1,5 @@
-//! The nodes' merged log, and the invariants that are checked on it: one leader in each term, and the same state on
-//! all controllers that have applied the same entries.
+//! Merges the nodes' log output and checks two invariants on it: each Raft term has only one leader, and controllers
+//! that have applied the same entries have the same state.
 
 use std::{
     collections::BTreeMap,
@@ -25,11 +25,11 @@ pub(crate) struct Journal(Arc<Mutex<JournalState>>);
 #[derive(Default)]
 pub(crate) struct JournalState {
     pub(crate) now: Duration,
-    /// The node whose turn it is.
+    /// The index of the node that the simulator is currently running.
     pub(crate) node: usize,
     /// The leader of each term.
     pub(crate) leaders: BTreeMap<u64, usize>,
-    /// The last entry that each node has applied.
+    /// The index of the last Raft log entry that each node has applied.
     pub(crate) applied: BTreeMap<usize, u64>,
     /// Maps an entry's index to its term, the resulting state checksum, and the node that applied it first.
     states: BTreeMap<u64, ((u64, u64), usize)>,

@@ -43,7 +43,7 @@ use history::History;
 use system::Simulator;
 
 struct Options {
-    /// The seed of the first history.
+    /// The random seed of the first simulation run (history).
     seed: u64,
     histories: u64,
     /// The number of nodes. By default, the seed selects three to six.

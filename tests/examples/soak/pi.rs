@@ -67,7 +67,7 @@ fn address(number: u8) -> Ipv4Addr {
 }
 
 impl Pi {
-    /// Creates Pi `number` of `count`, powered off.
+    /// Creates a powered-off Pi with index `number`, for a bramble of `count` Pis.
     pub(crate) fn new(number: u8, count: u8, switch: Switch, random: Rng) -> Self {
         let root = PathBuf::from(format!("/run/pi{number}"));
         fs::create_dir_all(root.join("proc")).unwrap();
@@ -113,7 +113,7 @@ impl Pi {
         self.engine = SharedFakeEngine::default();
     }
 
-    /// Kills the program. Its replicas keep running, and the kernel keeps the written data.
+    /// Kills the node program. Its replicas keep running, and unsynced writes survive because the kernel is still up.
     pub(crate) fn crash(&mut self, until: Duration) {
         (self.program, self.next_start) = (None, until);
     }

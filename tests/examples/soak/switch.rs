@@ -1,7 +1,7 @@
 //! The simulated network, which proxies every connection between nodes.
 //!
 //! As with TCP, bytes arrive in order or not at all, but there is no ordering between connections. Data sent during a
-//! partition arrives when the partition heals, however old it is by then.
+//! partition arrives when the partition heals, no matter how long that takes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,6 +1,6 @@
-//! Intercepts the nodes' system calls, together with `preload/simulated.c`.
+//! Works with `preload/simulated.c` to intercept the nodes' system calls.
 //!
-//! Each history runs as a process in separate Linux namespaces, so its addresses and paths are the same in every run.
+//! Each simulation runs as a process in its own Linux namespaces, so addresses and paths are the same every time.
 
 use std::{
     env,
@@ -62,7 +62,7 @@ pub(crate) fn seed() -> Option<u64> {
     env::var(SEED).ok()?.parse().ok()
 }
 
-/// Sets the simulated clocks, and the node that is running, if any.
+/// Sets the simulated clocks, and records which node is about to run, if any.
 pub(crate) fn begin_turn(monotonic: Duration, wall: Duration, node: Option<Ipv4Addr>) {
     static TURN: LazyLock<File> = LazyLock::new(|| File::options().write(true).open("/run/turn").unwrap());
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap().to_ne_bytes();
@@ -71,7 +71,8 @@ pub(crate) fn begin_turn(monotonic: Duration, wall: Duration, node: Option<Ipv4A
         .unwrap();
 }
 
-/// Replaces every sync of a file or folder with the callback `sync`, which returns whether it succeeded.
+/// Replaces every `fsync` of a file or folder with a call to `sync`. The callback returns whether the `fsync` should
+/// succeed.
 pub(crate) fn on_sync(sync: impl Fn(&Path) -> bool + Send + 'static) {
     let listener = UnixListener::bind("/run/syncs").unwrap();
     thread::spawn(move || {

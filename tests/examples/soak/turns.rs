@@ -14,7 +14,8 @@ use tokio::{
 };
 
 pub(crate) struct Turns {
-    /// Keeps the only blocking thread parked. Must be dropped before the runtime, which waits for that thread.
+    /// The runtime's only blocking thread stays parked until this sender is dropped. It must be dropped before the
+    /// runtime, because the runtime waits for that thread.
     hold: mpsc::Sender<()>,
     runtime: Runtime,
     idle: Arc<Notify>,

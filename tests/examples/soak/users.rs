@@ -21,14 +21,15 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// The address that serves all replicas.
+/// The address of the single fake server that stands in for all replicas.
 pub(crate) const REPLICA_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
 
 /// The first function uses the key-value store. The others are redeployed repeatedly, with at most as many replicas as
 /// there are nodes.
 const FUNCTIONS: [&str; 4] = ["store", "red", "green", "blue"];
 
-/// Each replica's resource request. Five fit on a node, so all of them fit only while most nodes are up.
+/// The memory that each replica requests. Five replicas fit on a node, so there is room for all replicas only while
+/// most nodes are up.
 pub(crate) const REQUEST_MIB: u32 = 160;
 
 /// A handle to the simulated users. Clones share their state.
@@ -103,8 +104,8 @@ impl Users {
         }
     }
 
-    /// Sends requests until `stop` is cancelled. `ballast` adds large writes, which force snapshots to be written and
-    /// sent.
+    /// Sends requests until `stop` is cancelled. If `ballast` is set, it also makes large writes, which force the nodes
+    /// to write and send Raft snapshots.
     pub(crate) async fn work(self, ballast: bool) {
         let mut users = JoinSet::new();
         for node in self.nodes.iter().take(6) {

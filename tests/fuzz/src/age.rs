@@ -1,6 +1,7 @@
-//! Fuzzes age decryption. The input is read as an age file, and is also encrypted so that it reaches the chunk reader
-//! and the tar reader. Content must survive a round trip at any read size. A modified file must be rejected, and may
-//! yield only a prefix of its content.
+//! Fuzzes decryption of the `age` file format. The input is first read as an `age` file. It is then encrypted and read
+//! again, so that it also reaches the chunk reader and the tar reader. Content must survive a round trip at any read
+//! size. A modified file must be rejected, and any data returned before the error must be a prefix of the original
+//! content.
 
 use api::backup::{AGE_MAGIC, Header};
 use controller::fuzz::{decrypt_age, encrypt_age, read_archive};

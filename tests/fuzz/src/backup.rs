@@ -1,6 +1,6 @@
-//! Fuzzes the backup reader. The input is encrypted first, so that it reaches the JSON reader and the state. A parsed
-//! backup must survive a round trip, restoring must be idempotent, and the restored state must survive a snapshot. A
-//! damaged file must be rejected.
+//! Fuzzes the backup reader. The input is encrypted first, so that it passes decryption and reaches the JSON parser and
+//! the state machine. A parsed backup must survive a round trip, restoring must be idempotent, and the restored state
+//! must survive a snapshot. A damaged file must be rejected.
 
 use api::{
     Revision, Timestamp,
@@ -17,7 +17,7 @@ use crate::input::split;
 
 pub(crate) fn run(input: &[u8]) {
     let (content, mut choices) = split(input);
-    // The first line also serves as a header, with a valid checksum.
+    // Also use the input's first line as a backup header, and give it a valid checksum.
     let header = content.split(|byte| *byte == b'\n').next().unwrap();
     let magic = format!("{MAGIC}{:08x}\n", crc32fast::hash(header));
     let forged = [magic.as_bytes(), content].concat();

@@ -1,5 +1,5 @@
-//! The Dockerfile rewriter keeps instructions on their lines, leaves nothing that only BuildKit understands, and changes nothing in
-//! its own output. An error names a line that exists.
+//! Fuzzes the Dockerfile rewriter. It must keep each instruction on its original line, remove all BuildKit-only syntax,
+//! and leave an already rewritten file unchanged. Any error must refer to a line that exists.
 
 use controller::fuzz::rewrite_dockerfile;
 
@@ -19,7 +19,7 @@ pub(crate) fn run(input: &[u8]) {
             return;
         }
     };
-    // Instructions are added for up to eight platform arguments, and for working directories.
+    // The rewriter may add up to eight lines for platform arguments, and a helper stage for working directories.
     let has_helper_stage = rewritten.contains("AS bramble-workdir");
     let added = rewritten.lines().count().checked_sub(lines);
     assert!(
@@ -39,9 +39,10 @@ pub(crate) fn run(input: &[u8]) {
         }
     }
 
-    // The builder must see the instructions and images that the controller has checked.
+    // Rewriting again must give the same result, so that the builder sees exactly the instructions and images that the
+    // controller checked.
     let (again, images_again) = rewrite_dockerfile(&rewritten).expect("its own output is refused");
-    // A second helper stage would renumber the others again.
+    // Skip files with a helper stage, because a second pass would add another and renumber the build stages again.
     if !has_helper_stage {
         assert_eq!(images_again, images);
         assert_eq!(instructions(&again), instructions(&rewritten));

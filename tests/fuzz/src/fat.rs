@@ -1,8 +1,9 @@
-//! The input damages a FAT32 partition. Reading it yields errors or consistent results. A file that was written can be read back, and
-//! writing or removing one file leaves the others as they were.
+//! Fuzzes the FAT32 code by damaging a partition as the input directs. Reading the partition must give errors or
+//! consistent results. A written file must be readable, and writing or removing one file must leave the others
+//! unchanged.
 //!
-//! The first byte selects the operation. Each following group of five changes a sector in use: an entry of the cluster table,
-//! the first cluster of a file, or any byte.
+//! The first input byte selects the operation. Each following group of five bytes changes one value in a used sector:
+//! an entry of the cluster table, the first cluster of a file, or any byte.
 
 use std::{fs::File, io::Write as _, os::unix::fs::FileExt as _, sync::LazyLock};
 
@@ -33,7 +34,7 @@ fn empty_card() -> File {
     card
 }
 
-/// The sectors of an intact partition that are not all zeros, with their offsets.
+/// The offset and content of each non-zero sector in an intact partition.
 static SECTORS: LazyLock<Vec<(u64, [u8; SECTOR])>> = LazyLock::new(|| {
     let card = empty_card();
     let options = FormatVolumeOptions::new()
@@ -70,7 +71,7 @@ pub(crate) fn run(input: &[u8]) {
             choices.byte(),
         );
         let sector = &mut sectors[sector].1;
-        // Random bytes would rarely link one cluster in use to another.
+        // Use a low cluster number, because a fully random number would rarely point to a cluster that is in use.
         let cluster = u32::from(byte % 16).to_le_bytes();
         match choices.below(4) {
             0 => sector[offset % 16 * 4..][..4].copy_from_slice(&cluster),

@@ -1,5 +1,5 @@
-//! `http1`'s client must read a response as hyper does, however it is split, and may reuse a connection only if it has read exactly
-//! one response from it.
+//! Fuzzes the `http1` client. It must parse a response the same way as hyper, no matter how the bytes are split into
+//! chunks. It may reuse a connection only after reading exactly one response from that connection.
 
 use std::future::poll_fn;
 
@@ -44,14 +44,14 @@ pub(crate) fn run(input: &[u8]) {
     match (&actual, read_with_hyper(bytes, &method)) {
         (Ok((actual, _)), Ok(expected)) => assert_eq!(*actual, expected),
         (Ok((actual, _)), Err(error)) => panic!("only hyper refuses {actual:?}: {error:?}"),
-        // Upgrades never take this path.
+        // The `http1` client is never used for protocol upgrades.
         (Err(_), Ok(expected)) if expected.status == StatusCode::SWITCHING_PROTOCOLS => {}
-        // hyper passes on a body with a transfer coding that it has not decoded.
+        // hyper accepts an unsupported transfer coding and returns the body undecoded.
         (Err(Error::UnsupportedEncoding), Ok(_)) => {}
         // hyper allows a bare line feed in trailers, and any number of zeros before the size of a chunk.
         (Err(Error::Invalid("an invalid trailer")), Ok(_)) if has_bare_line_feed(bytes) => {}
         (Err(Error::Invalid("a chunk without a size")), Ok(_)) if has_long_number(bytes) => {}
-        // hyper ignores an invalid length where it does not need one.
+        // hyper ignores an invalid `Content-Length` if it does not need the length to read the body.
         (Err(Error::Invalid("an invalid Content-Length")), Ok(_)) => {}
         (Err(error), Ok(expected)) => panic!("only hyper accepts {expected:?}: {error}"),
         (Err(_), Err(_)) => {}
@@ -82,7 +82,7 @@ fn has_long_number(bytes: &[u8]) -> bool {
 #[derive(Debug, PartialEq)]
 struct Received {
     status: StatusCode,
-    /// Excludes the headers that frame the body.
+    /// The response headers, excluding `Content-Length` and `Transfer-Encoding`.
     headers: Vec<(String, Bytes)>,
     body: Bytes,
 }

@@ -1,6 +1,7 @@
-//! `http1`'s server, which hands unusual requests over to hyper, must behave like hyper alone, however the input is split: the same
-//! requests reach the service, the same responses reach the client, and the connection ends or stays open alike. The one exception
-//! is a target that hyper refuses: it is escaped, and must be restored exactly.
+//! Fuzzes the `http1` server, which hands unusual requests over to hyper. It must behave like a pure hyper server, no
+//! matter how the input is split into chunks. The service must get the same requests, the client must get the same
+//! responses, and the connection must close in the same cases. The one exception is a request target that hyper
+//! rejects. `http1` escapes such a target, and the original must be restored exactly.
 
 use std::{
     cell::{Cell, RefCell},
@@ -32,7 +33,7 @@ pub(crate) fn run(input: &[u8]) {
     if bytes.windows(5).any(|bytes| bytes == b"PRI *") {
         return;
     }
-    // hyper may not look at an invalid head before its empty line has arrived.
+    // Append an empty line, because hyper may not notice invalid headers until the header block is complete.
     let bytes = &[bytes, b"\r\n\r\n"].concat();
     let (actual, wire) = (Recorder::default(), Wire::from_client(bytes, cuts.clone()));
     let ended = until_idle(async {

@@ -1,9 +1,9 @@
-//! The input format of most targets: content for the parser, a `%%` line, and then bytes that drive the target's
-//! choices.
+//! The input format of most fuzz targets: content for the parser, a `%%` line, and then bytes that the target uses in
+//! place of random numbers.
 
 const SEPARATOR: &[u8] = b"\n%%\n";
 
-/// Splits an input into its content and its choices.
+/// Splits a fuzz input into the content for the parser and the bytes for `Choices`.
 pub(crate) fn split(input: &[u8]) -> (&[u8], Choices<'_>) {
     match input
         .windows(SEPARATOR.len())
@@ -14,7 +14,7 @@ pub(crate) fn split(input: &[u8]) -> (&[u8], Choices<'_>) {
     }
 }
 
-/// Bytes that are read as decisions. When they run out, every choice is 0.
+/// Input bytes that a fuzz target uses in place of random numbers. Once the bytes run out, every choice is 0.
 #[derive(Clone, Debug)]
 pub(crate) struct Choices<'a>(pub(crate) &'a [u8]);
 

@@ -1,9 +1,10 @@
-//! Fuzzes both sides of the join protocol, with and without a valid proof around the input. A request must count as
-//! proved only with a proof, a certificate may be issued only for the joiner's key, and a joiner may accept only its
-//! host and that host's authority.
+//! Fuzzes both sides of the join protocol, sending the input with and without a valid proof of the join key. A request
+//! must count as authenticated only if it has a proof. A certificate may be issued only for the joining node's key. The
+//! joining node may accept only the host it contacted and that host's certificate authority.
 //!
-//! Keys differ between runs, so the input uses placeholders: `$JOINER`, `$HOST`, `$BRAMBLE`, and in Base64
-//! `$AUTHORITY`, `$CERTIFICATE` and `$REQUEST`. The choices damage the last three.
+//! Keys differ between runs, so the input uses the placeholders `$JOINER`, `$HOST` and `$BRAMBLE`. It also uses
+//! `$AUTHORITY`, `$CERTIFICATE` and `$REQUEST`, which stand for Base64 values that the input's choice bytes can
+//! corrupt.
 
 use std::sync::{Arc, LazyLock};
 

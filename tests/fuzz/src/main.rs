@@ -6,7 +6,7 @@ use std::{alloc::System, env, sync::LazyLock};
 
 use cap::Cap;
 
-/// A target that needs more memory than this fails. libFuzzer's own limit on allocations needs a sanitizer.
+/// Fails a fuzz target that allocates more than 64 MiB. libFuzzer's own allocation limit only works with a sanitizer.
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, 64 << 20);
 

@@ -1,7 +1,9 @@
-//! Recovery of the Raft log yields what was written. After damage it yields an error or a prefix, and a torn last write is never an
-//! error. A recovered log has no gaps, accepts writes, and opens again unchanged.
+//! Fuzzes recovery of the Raft log. An intact log must return everything that was written. A damaged log must return an
+//! error or a prefix of the entries, and a torn final write must never cause an error. A recovered log must have no
+//! gaps, accept writes, and be unchanged when reopened.
 //!
-//! Each line of the input is a batch, and gets a valid checksum. It is either JSON, or letters that stand for valid records.
+//! Each input line becomes one batch of records with a valid checksum. A line is either JSON, or letters that stand for
+//! valid records.
 
 use std::sync::Arc;
 
@@ -92,7 +94,7 @@ fn recover(files: &[Vec<u8>]) -> Result<Contents, StoreError> {
         file.write_at(0, &[bytes, &[0; 160][..]].concat()).unwrap();
     }
     let (mut log, contents) = open(&disk)?;
-    // On a full disk the log does not grow, which keeps the files short.
+    // Mark the disk as full, so that the log cannot extend its files and they stay short.
     disk.set_full(true);
     let vote = vote(99);
     log.write(vec![Record::Vote(from_value(vote.clone()).unwrap())])

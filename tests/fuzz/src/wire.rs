@@ -38,8 +38,8 @@ struct State {
 }
 
 impl Wire {
-    /// Simulates a client that sends `bytes` and then waits. Each choice is the length of one chunk, and the rest
-    /// arrives at once.
+    /// Simulates a client that sends `bytes` and then waits. Each value in `cuts` sets the length of one chunk. When
+    /// `cuts` runs out, the remaining bytes arrive as a single chunk.
     pub(crate) fn from_client(bytes: &[u8], mut cuts: Choices<'_>) -> Self {
         let (wire, mut rest) = (Self::default(), Bytes::copy_from_slice(bytes));
         while !rest.is_empty() {

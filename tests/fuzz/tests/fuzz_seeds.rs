@@ -1,4 +1,4 @@
-//! Runs the `age` target without libFuzzer: on its seeds, and on reproducible mutations of them.
+//! Runs the `age` fuzz target without libFuzzer, on its seed inputs and on reproducible mutations of them.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -18,11 +18,11 @@ fn seeds() -> Vec<Vec<u8>> {
     files.iter().map(|file| fs::read(file).unwrap()).collect()
 }
 
-/// Mutates a seed in a few places, and appends new choices.
+/// Mutates a seed input in a few places, and appends new bytes for the fuzz target's random choices.
 fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
     let mut input = seed.to_vec();
     for _ in 0..random.usize(..4) {
-        // Most of a tar archive is padding.
+        // Prefer a non-zero byte, because most of a tar archive is zero padding.
         let mut offsets = (0..32).map(|_| random.usize(..input.len()));
         let offset = offsets.find(|offset| input[*offset] != 0).unwrap_or(0);
         let end = input.len().min(offset + random.usize(1..600));
@@ -40,7 +40,7 @@ fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn age_seeds_pass_and_exercise_the_volume_reader() {
+fn age_fuzz_target_passes_on_its_seed_inputs() {
     for seed in seeds() {
         fuzz::target("age").unwrap()(&seed);
     }
@@ -52,7 +52,7 @@ fn age_seeds_pass_and_exercise_the_volume_reader() {
 }
 
 #[test]
-fn mutations_of_the_age_seeds_pass() {
+fn age_fuzz_target_passes_on_mutated_seed_inputs() {
     let rounds: u64 = env::var("FUZZ_ROUNDS").map_or(1000, |rounds| rounds.parse().unwrap());
     let (seeds, target) = (seeds(), fuzz::target("age").unwrap());
     for round in 0..rounds {

@@ -1,5 +1,5 @@
-//! Firefox and WebKit. Their drivers offer only standard WebDriver, so the methods of [`Browser`] that emulate a screen or a
-//! language, or that read the console or the requests, do not work with them.
+//! Starts Firefox and WebKit. Their drivers support only standard WebDriver commands, so [`Browser`] cannot emulate a
+//! screen or a language in these browsers, or read their console and network logs.
 
 use std::{
     net::TcpStream,

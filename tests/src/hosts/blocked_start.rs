@@ -1,4 +1,5 @@
-//! A first start behind a switch that blocks traffic, shared by the short test and the full-length one.
+//! A scenario in which new hosts start while their switch blocks all traffic. Both the short test and the full-length
+//! test use it.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +13,8 @@ use super::{Host, Lan};
 
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
-/// The time limit for each step, on a busy machine. A host that misses its bramble being dissolved waits three minutes.
+/// The time limit for each step, allowing for a busy machine. If a host does not learn that its bramble has been
+/// dissolved, it waits three minutes.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Hosts that are switched on together while the switch blocks all their ports.
@@ -20,11 +22,13 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 pub struct BlockedStart {
     /// The number of hosts.
     pub hosts: usize,
-    /// The minimum length of the block. It always lasts until every host has founded a bramble.
+    /// The minimum time for which the ports are blocked. They always stay blocked until every host has founded its own
+    /// bramble.
     pub block: Duration,
-    /// Whether the first port opens early, and a user stores a secret there before the others open.
+    /// Whether the first host's port is unblocked early, so that a user stores a secret on that host before the other
+    /// hosts are reachable.
     pub early_user: bool,
-    /// Whether the hosts have only link-local addresses until they have merged, as with a slow DHCP server.
+    /// Whether the hosts have only link-local addresses until their brambles have merged, as with a slow DHCP server.
     pub late_leases: bool,
     /// Whether all hosts lose power as soon as the first bramble has dissolved.
     pub power_cut: bool,
@@ -55,7 +59,7 @@ impl BlockedStart {
                 let response = lan.hosts[0]
                     .client()
                     .try_send("POST", "/system/secrets", secret.clone())?;
-                // A request that timed out may have succeeded.
+                // Accept 409, because an earlier attempt that timed out may have succeeded.
                 matches!(response.status.as_u16(), 200..=202 | 409).then_some(())
             });
         }

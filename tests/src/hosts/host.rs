@@ -1,4 +1,5 @@
-//! A test host: a machine with a network link, a leased address and a card.
+//! A test host: a simulated machine with a network link, an IP address as if leased by DHCP, and a folder as its SD
+//! card.
 
 use std::{
     fs,
@@ -22,7 +23,7 @@ use crate::{
     docker::DockerEngine,
 };
 
-/// The response timeout. A host that is cut off never responds.
+/// The response timeout, which is needed because a host that is cut off from the network never responds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A machine that runs one node.
@@ -77,7 +78,8 @@ impl Host {
         &self.folder
     }
 
-    /// Returns the folder in which the node looks for devices. It is used only if it exists at power-on.
+    /// Returns the fake root folder in which the node looks for devices. The node uses this folder only if it exists at
+    /// power-on.
     pub fn root(&self) -> PathBuf {
         self.folder.join("root")
     }
@@ -108,7 +110,8 @@ impl Host {
             .arg(self.folder.join("bramble.toml"))
             .arg("--sign")
             .arg(self.folder.join("sign"))
-            // A virtual board offers no devices.
+            // Omit `--virtual-board` if the test has created fake devices, because a node with a virtual board offers
+            // no devices.
             .args((!self.root().join("dev").exists()).then(|| format!("--virtual-board={board}")))
             .args(extra_args)
             .args(
@@ -310,7 +313,8 @@ impl Drop for Host {
             tail.into_iter().rev().for_each(|line| eprintln!("{line}"));
         }
         if self.docker.is_some() {
-            // Stop the node first, or it would restart whatever is removed. Removing containers requires their engine.
+            // Stop the node first, or it would restart the containers as they are removed. Unplug the host last,
+            // because removing containers requires a running Docker Engine.
             if let Some(mut node) = self.node.take() {
                 _ = node.kill();
                 _ = node.wait();

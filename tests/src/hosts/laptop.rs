@@ -1,5 +1,5 @@
-//! A user's computer on the same network. It resolves names by multicast and forwards connections so that the test
-//! program, which is in another network, can reach each host's HTTP port.
+//! A simulated user's laptop on the hosts' network. It resolves names by multicast DNS. It also proxies connections to
+//! each host's HTTP port, because the test program runs in a different network namespace.
 
 use std::{
     collections::BTreeSet,
@@ -33,13 +33,13 @@ const HTTP_PORT: u16 = 8080;
 /// A host's address, which may change.
 pub(super) type Lease = Arc<Mutex<Ipv4Addr>>;
 
-/// How long a connection retries until the name resolves to a running host, like a user who reloads the page.
+/// How long the proxy keeps retrying if the name does not resolve to a running host, like a user who reloads the page.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the laptop forwards connections to.
 #[derive(Clone)]
 pub(super) enum Destination {
-    /// A host, at whichever address it has.
+    /// A specific host, at its current address.
     Host(Lease),
     /// `bramble.local`, which this resolver looks up for each connection.
     Name(Weak<Resolver>),
@@ -141,7 +141,8 @@ impl Laptop {
         query.questions.push(question);
         let query = query.build_bytes_vec().expect("the query can be encoded");
         self.machine.inside(|| {
-            // A process that another thread is starting may briefly hold a copy of the previous socket.
+            // Retry, because the port may still be in use. If another thread is spawning a process, that process
+            // briefly holds a duplicate of the previous socket.
             let socket = wait::until("the mDNS port", || {
                 UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).ok()
             });

@@ -1,7 +1,7 @@
 //! A simulated machine with its own network, host name and mounts.
 //!
-//! An idle process holds the namespaces. It exits with the test program, even after a crash, which removes the
-//! machine's interfaces.
+//! An idle process keeps the Linux namespaces alive. That process exits whenever the test program exits or crashes, and
+//! the kernel then removes the machine's interfaces.
 
 use std::{
     fs::{self, File},
@@ -18,7 +18,7 @@ use rustix::{
     thread::{LinkNameSpaceType, move_into_link_name_space},
 };
 
-/// The host name of every machine. Nodes must cope with the duplicates.
+/// The host name of every machine. Nodes must work even though they all have the same host name.
 pub const HOSTNAME: &str = "raspberrypi";
 
 /// How long killed processes may take to exit.
@@ -34,7 +34,7 @@ pub(super) struct Machine {
 impl Machine {
     /// Creates the namespaces, or returns the reason why that is not possible.
     pub(super) fn start() -> Result<Self, String> {
-        // The interfaces in /sys are those of the namespace that mounted it.
+        // Mount /sys again, because it lists the interfaces of the network namespace that mounted it.
         let script = format!(
             "mount -t sysfs sysfs /sys && hostname {HOSTNAME} && ip link set lo up && echo ready && exec cat"
         );
@@ -130,7 +130,7 @@ impl Machine {
         }
     }
 
-    /// Returns all processes in the network namespace, except its holder.
+    /// Returns all processes in the network namespace, except the idle process that keeps the namespace alive.
     fn processes(&self) -> Vec<Pid> {
         let inode = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
         let namespace = self.network.metadata().map(inode).ok();

@@ -1,5 +1,5 @@
-//! Network layouts and faults, after each of which a laptop must open `bramble.local` again. The tests and the benchmark share
-//! them.
+//! Scenarios that combine a network layout with a fault. After each fault, a laptop must be able to reach
+//! `bramble.local` again. Both the tests and the benchmark use these scenarios.
 
 use std::{
     net::IpAddr,
@@ -11,7 +11,8 @@ use wait::Wait;
 
 use super::{Host, Lan, PASSWORD, Resolver, Software};
 
-/// The resolvers that each scenario runs with, one at a time, because they would refresh each other's caches.
+/// The mDNS resolvers to test each scenario with. They run one at a time, because otherwise they would refresh each
+/// other's caches.
 pub const CLIENTS: [Software; 4] = [
     Software::Avahi,
     Software::AvahiOverIpv4,
@@ -23,7 +24,8 @@ const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine
 const NAME: &str = "bramble.local";
 const FOUNDING: Wait = Wait::up_to(Duration::from_secs(180));
 
-/// This is half of the 120 seconds for which a client would keep a stale address from version 0.7.
+/// The time limit for recovery. It is half of the 120 seconds for which a client would cache a stale address announced
+/// by Bramble 0.7.
 const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every(Duration::from_millis(50));
 
 /// A network layout, and a fault to inject into it.
@@ -38,14 +40,15 @@ pub struct Scenario {
     fault: fn(&mut Lan, usize, IpAddr),
 }
 
-/// Unlike a killed process, an unplugged Pi does not refuse connections.
+/// Cuts the host's network before killing it, so that connections hang as they would with an unplugged Pi. Killing
+/// alone would make the host refuse them.
 fn unplug(lan: &mut Lan, host: usize) {
     lan.block_port(host, true);
     lan.hosts[host].run("ip link set wlan0 down 2>/dev/null || true");
     lan.hosts[host].unplug();
 }
 
-/// Three Pis on one switch.
+/// Three Pis share one switch, and the leader is unplugged.
 pub const UNPLUGGED: Scenario = Scenario {
     title: "leader unplugged",
     pis: 3,
@@ -63,7 +66,7 @@ pub const SHUT_DOWN: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// One Pi is left, without a majority.
+/// Two of three Pis are unplugged, so the remaining Pi has no quorum.
 pub const TWO_OF_THREE: Scenario = Scenario {
     title: "two of three unplugged",
     fault: |lan, host, _| {
@@ -74,14 +77,15 @@ pub const TWO_OF_THREE: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The only voter is lost.
+/// In a bramble of two Pis, the leader is unplugged. It was the only Raft voter.
 pub const ONE_OF_TWO: Scenario = Scenario {
     title: "leader of two unplugged",
     pis: 2,
     ..UNPLUGGED
 };
 
-/// Each Pi also has a link-local address, as on a card with a fixed one. The laptop has no route to those.
+/// Each Pi also has a link-local address, as it does when configured with a fixed IP address. The laptop has no route
+/// to the link-local addresses.
 pub const FIXED_ADDRESSES: Scenario = Scenario {
     title: "fixed and link-local addresses",
     layout: |lan| {
@@ -93,7 +97,7 @@ pub const FIXED_ADDRESSES: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The last Pi has no lease, so it reaches the others only over IPv6.
+/// The last Pi has no DHCP lease, so it reaches the others only over IPv6.
 pub const NO_LEASE: Scenario = Scenario {
     title: "one Pi without a lease",
     layout: |lan| {
@@ -103,15 +107,15 @@ pub const NO_LEASE: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The Pis' addresses are on bridges.
+/// Each Pi's IP address is assigned to a bridge interface instead of `eth0`.
 pub const BRIDGES: Scenario = Scenario {
     title: "addresses on bridges",
     layout: |lan| lan.hosts.iter_mut().for_each(|host| host.bridge_uplink("br0")),
     ..UNPLUGGED
 };
 
-/// The Pis have Ethernet and Wi-Fi in one subnet, and the connection that the laptop used is lost. Its address is
-/// removed too, as with systemd-networkd.
+/// The Pis have Ethernet and Wi-Fi in one subnet, and the interface that the laptop was using goes down. That
+/// interface's address is removed too, as systemd-networkd would do.
 pub const CABLE_PULLED: Scenario = Scenario {
     title: "one of two connections lost",
     layout: |lan| (0..3).for_each(|host| lan.add_wifi(host)),
@@ -126,7 +130,7 @@ pub const CABLE_PULLED: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The leader gets a new lease.
+/// The leader gets a new IP address.
 pub const NEW_ADDRESS: Scenario = Scenario {
     title: "address changed",
     fault: |lan, host, _| {
@@ -161,7 +165,8 @@ pub const ALL: [Scenario; 10] = [
 ];
 
 impl Scenario {
-    /// Returns the time from the fault until the name works again, or `None` if network namespaces are not available.
+    /// Runs the scenario, and returns the time from the fault until `bramble.local` is reachable again. Returns `None`
+    /// if network namespaces are not available.
     pub fn run(&self, client: Software) -> Option<Duration> {
         let mut lan = Lan::create()?;
         lan.add(self.pis, CARD);
@@ -214,7 +219,8 @@ fn nodes(resolver: &Resolver) -> Vec<Value> {
     serde_json::from_str(&list.unwrap_or_default()).unwrap_or_default()
 }
 
-/// Waits for twelve successful visits in a row. Returns the time of the first, and the address of the last.
+/// Waits until twelve requests in a row reach the bramble by name. Returns the time of the first of these requests, and
+/// the address that responded to the last.
 fn wait_until_reachable(resolver: &Resolver) -> (Instant, IpAddr) {
     RECOVERY.until("the name to open twelve times in a row", || {
         let mut address = resolver.visit(NAME)?;

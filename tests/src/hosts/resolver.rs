@@ -25,7 +25,8 @@ pub enum Software {
     Resolved,
 }
 
-/// Gives the daemon its own files. Its user is root, because changing users would let it outlive the test.
+/// A script that gives the resolver daemon a private `/run` and `/etc`. It also maps the daemon's user to root, because
+/// after switching users the daemon would no longer be killed when the test exits.
 const SETUP_SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /run
 mkdir -p /run/etc/upper /run/etc/work /run/systemd/netif/links
@@ -149,7 +150,7 @@ impl Resolver {
             .ok()
     }
 
-    /// Opens a bramble by its name. Returns the address that responded.
+    /// Sends an HTTP request to a bramble by host name. Returns the IP address that responded.
     pub fn visit(&self, name: &str) -> Option<IpAddr> {
         let url = format!("http://{name}:8080/healthz");
         let options = [

@@ -1,4 +1,4 @@
-//! Physical actions on the nodes (plugs, cards and cables), and ways to observe them.
+//! Simulates physical actions on the nodes (power plugs, SD cards and cables), and inspects the nodes' state.
 
 use std::{fs, path::PathBuf};
 
@@ -15,7 +15,8 @@ impl Nodes {
         self.nodes[node].power_on();
     }
 
-    /// Makes the nodes of all groups each other's peers, from their next start.
+    /// Configures every node with all other nodes as peers, across groups. This takes effect when each node next
+    /// starts.
     pub fn connect(&mut self) {
         let peers: Vec<_> = self.nodes.iter().map(|node| node.node_port.to_string()).collect();
         for node in &mut self.nodes {
@@ -50,7 +51,7 @@ impl Nodes {
         self.nodes[node].running.is_some()
     }
 
-    /// Pauses a node's program with its connections open, or resumes it.
+    /// Pauses or resumes a node's program. Its connections stay open while it is paused.
     pub fn freeze(&mut self, node: usize, frozen: bool) {
         self.nodes[node].frozen = frozen;
     }
@@ -129,7 +130,7 @@ impl Nodes {
         fs::read_to_string(self.nodes[node].screen()).unwrap_or_default()
     }
 
-    /// Replaces the images of a node's engine without notifying the node.
+    /// Replaces the list of images in a node's fake container engine, without notifying the node.
     pub fn set_images(&self, node: usize, images: Vec<HeldImage>) {
         self.nodes[node].engine.lock().images = images;
     }
@@ -157,7 +158,7 @@ impl Nodes {
         stopped.count()
     }
 
-    /// Returns the folder with a node's simulated machine files, if the test provides any.
+    /// Returns the folder in which a test can put simulated system files for a node, such as `/proc/meminfo`.
     pub fn machine(&self, node: usize) -> PathBuf {
         self.nodes[node].machine()
     }

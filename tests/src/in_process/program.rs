@@ -117,7 +117,8 @@ impl Node {
         self.folder.with_extension("screen")
     }
 
-    /// Returns the folder for simulated machine files, which exists only if the test provides any.
+    /// Returns the folder for simulated system files such as `/proc/meminfo`. The folder exists only if the test
+    /// provides such files.
     pub(super) fn machine(&self) -> PathBuf {
         self.folder.with_extension("machine")
     }
@@ -127,7 +128,7 @@ impl Node {
         let first = first_program(&self.folder);
         let stored = VersionStore::new(&self.folder, first.key.clone()).on_machine(&self.machine());
         while let Some(chosen) = stored.choose(Version::current()) {
-            // A broken version would crash, which triggers another selection.
+            // Skip the broken version. On a real Pi it would crash, and a version would then be selected again.
             if self.broken_version != Some(chosen.version) {
                 return Program {
                     version: chosen.version,

@@ -34,8 +34,8 @@ const ERROR: &str = "handler.py, line 3: there is nothing called `marker-error`.
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
-/// Responds to every request with `handler`: to invocations after `latency_ms`, and to probes immediately. The first
-/// request for `/busy` gets 503, and a body that contains `raise` gets a runtime error.
+/// Acts as a replica that responds with the text "hello". Invocations are delayed by `latency_ms`, but health probes
+/// are not. The first request for `/busy` gets 503, and a request whose body contains `raise` gets a runtime error.
 pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>, received: Received) {
     let handler = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");

@@ -1,4 +1,5 @@
-//! Cards with two system slots. The real installer runs on ordinary files, and the firmware is imitated.
+//! Simulates SD cards with two system slots (A and B) for operating system updates. The real installer works on regular
+//! files, and the boot firmware is simulated.
 
 use std::fs;
 
@@ -8,24 +9,24 @@ use update::system::{Exchange, Installer};
 
 use super::{Node, Nodes};
 
-/// How a Pi's firmware responds to a request to try the other slot.
+/// How a Pi's firmware handles `tryboot`, the request to boot the inactive system slot once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Firmware {
-    /// Boots the other slot once.
+    /// Boots the inactive system slot once.
     ObeysTryboot,
-    /// Boots the default slot.
+    /// Ignores the request and boots the default system slot.
     IgnoresTryboot,
 }
 
 impl Nodes {
-    /// Gives a node a card with two slots and the system 0.7.0. Call this before its first start.
+    /// Gives a node an SD card with two system slots and system version 0.7.0. Call this before the node first starts.
     pub fn give_slots(&mut self, node: usize, firmware: Firmware) {
         self.set_available_memory(node, 900);
         flash_card(&self.machine(node), "0.7.0");
         self.nodes[node].firmware = Some(firmware);
     }
 
-    /// Returns whether a node's system is on trial.
+    /// Returns whether a node is running an updated operating system that is still in its trial period.
     pub fn is_on_trial(&self, node: usize) -> bool {
         self.nodes[node].installer().is_on_trial()
     }
@@ -44,7 +45,7 @@ impl Node {
         }
     }
 
-    /// Imitates `bramble-system.path`.
+    /// Runs the installer if a request is pending, as the systemd unit `bramble-system.path` does on a Pi.
     pub(super) fn run_installer(&self) {
         if self.firmware.is_some() && Exchange::of(&self.machine()).is_pending() {
             self.installer().serve().unwrap();

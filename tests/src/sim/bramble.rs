@@ -18,7 +18,7 @@ use super::{
     world::{Event, MAX_DELAY_MS, NodeNumber, World},
 };
 
-/// The interval at which an agent checks its state without being woken, in milliseconds.
+/// How often an agent checks its state if no event wakes it, in milliseconds.
 const AGENT_TICK_MS: u64 = 250;
 
 /// The tick interval of the real controller.
@@ -27,8 +27,8 @@ const CONTROLLER_TICK_MS: u64 = 250;
 /// The time limit for settling after the last fault. It allows for the maximum back-off of one minute.
 const SETTLE_TIMEOUT_MS: u64 = 180_000 + QUIET_MS;
 
-/// The time without changes after which the bramble counts as settled. It covers the busy phase's last message, plus
-/// the autoscaler's window: 6 s from the functions' labels, and 5 s to measure a rate.
+/// The time without changes after which the bramble counts as settled. It allows for the last delayed message of the
+/// busy phase, the 6 s autoscaling window set in the functions' labels, and 5 s to measure a call rate.
 const QUIET_MS: u64 = 12_000 + MAX_DELAY_MS;
 
 /// How long a settled bramble is observed to check that it writes nothing.
@@ -498,7 +498,7 @@ impl Bramble {
             }
             _ => self.kill_replica(number),
         }
-        // Larger brambles break more often.
+        // Schedule faults more often in larger brambles.
         let max_pause = 15_000 / u64::from(self.scenario.nodes).max(1);
         let pause = self.world.within(100..max_pause.max(200));
         self.world.after(pause, Event::Fault);
@@ -521,7 +521,8 @@ impl Bramble {
         }
     }
 
-    /// Cuts a node's power. Sometimes its card restarts in a Pi with a different amount of memory.
+    /// Cuts a node's power. Sometimes the node returns with a different amount of memory, as if its SD card had been
+    /// moved to another Pi.
     fn cut_power(&mut self, number: NodeNumber) {
         if !self.nodes[number].powered {
             return;

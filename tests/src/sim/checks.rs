@@ -36,7 +36,8 @@ pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> R
     Ok(())
 }
 
-/// Checks that a command placed only current versions, and only on eligible nodes with enough capacity.
+/// Checks that a command placed replicas only for current function versions, and only on eligible nodes with enough
+/// capacity.
 pub(super) fn placements_valid(before: &State, after: &State, command: &Command) -> Result<(), String> {
     let Action::Placement(PlacementAction::Assign { place, .. }) = &command.action else {
         return Ok(());
@@ -210,8 +211,9 @@ pub(super) fn settled(process: &Process, nodes: &[Node]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that invocations were counted once, despite restarts. A total must not exceed the true count. It must be at
-/// least the sum of the running agents' counts, and at least the highest total that any of them received.
+/// Checks that each invocation was counted once, despite restarts. The leader's total for a function must not exceed
+/// the true count. It must be at least the sum of the running agents' counts, and at least the highest total that the
+/// leader has sent to any of those agents.
 pub(super) fn counted_once(
     process: &Process,
     nodes: &[Node],

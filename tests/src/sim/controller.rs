@@ -1,8 +1,8 @@
-//! The simulated controller: a single voter with the real log, on a disk that can lose power.
+//! The simulated controller: a single Raft voter that uses the real log code, on a disk that can lose power.
 //!
 //! Proposals are written in batches, and applied once their batch is durable. Other events happen in the meantime, so
-//! plans can become stale. Like the real reconciler, this one proposes one action at a time, and plans again once all
-//! are applied.
+//! plans can become stale. Like the real reconciler, the simulated one proposes one action at a time, and makes a new
+//! plan once all actions are applied.
 
 mod queue;
 
@@ -84,7 +84,7 @@ struct Proposal {
     command: Command,
 }
 
-/// A sync request that is held open until there are new orders.
+/// A sync request that is held open until the leader has new orders for the node.
 #[derive(Debug)]
 struct LongPoll {
     request_id: RequestId,
@@ -135,7 +135,7 @@ impl Controller {
         if commands.len() == self.acknowledged.len() && state != self.last_state {
             return Err("replaying the log gives another state".to_owned());
         }
-        // Unacknowledged writes may have survived, in which case they apply from now on.
+        // Unacknowledged commands may have survived the crash. Treat them as acknowledged from now on.
         self.acknowledged = commands;
         self.process = Some(Process {
             wal,
@@ -237,7 +237,7 @@ impl Controller {
         responses
     }
 
-    /// Runs the reconciler when it is woken: continues its plan or creates the next one.
+    /// Runs one step of the reconciler, which either continues its current plan or creates a new one.
     pub(super) fn reconcile(&mut self, now: u64) {
         let Some(process) = &mut self.process else { return };
         if !process.state.is_founded() || process.applied < process.awaited {
@@ -324,7 +324,7 @@ pub(super) fn moment(now: u64) -> Moment {
     Moment::new(Duration::from_millis(now))
 }
 
-/// Returns the current time in the form that the lights use.
+/// Returns the current time in the form that the status light logic expects.
 fn lights(now: u64) -> lights::Now {
     lights::Now {
         wall: Timestamp::from_millis(START_MS + now),

@@ -1,9 +1,10 @@
-//! Simulates identical cards that are powered on together, with late links, lost announcements and join requests,
-//! network partitions, and forged candidates.
+//! Simulates how Pis with identical SD cards form a bramble when they are powered on together. Here, a *card* is one
+//! such Pi. The faults are network links that come up late, lost announcements and join requests, network partitions,
+//! and forged candidates.
 //!
 //! The real [`Bootstrap`](cluster::nodes::bootstrap::Bootstrap) and [`meet`](cluster::nodes::bootstrap::meet) make the
-//! decisions. In the end, every card must belong to one bramble. Unless the network was split or blocked, a card that
-//! has discovered another must never found a second bramble.
+//! decisions. In the end, all cards must belong to the same bramble. Unless the network was split or blocked, a card
+//! that has discovered another card must never create a second bramble.
 //!
 //! The join protocol is tested in `transport`, and real multicast in `agent`.
 
@@ -17,13 +18,13 @@ use world::World;
 pub struct Founding {
     /// The seed that determines the whole run.
     pub seed: u64,
-    /// The number of cards.
+    /// The number of Pis, which all have identical SD cards.
     pub cards: usize,
     /// Whether the cards have a join key.
     pub keyed: bool,
-    /// The latest start of a card, in milliseconds.
+    /// All Pis boot within this many milliseconds.
     pub booted_within_ms: u64,
-    /// The latest moment at which a link comes up, in milliseconds after its card's start.
+    /// Each Pi's network link comes up within this many milliseconds of booting.
     pub link_within_ms: u64,
     /// The share of announcements and join requests that get lost.
     pub loss: f64,
@@ -31,13 +32,13 @@ pub struct Founding {
     pub splits: u32,
     /// Whether a user modifies one of the brambles before the network heals.
     pub used: bool,
-    /// The range of times for which the switch blocks each port after its link comes up, in milliseconds.
+    /// The minimum and maximum time for which the switch blocks a port after its link comes up, in milliseconds.
     pub blocked_ms: (u64, u64),
-    /// Whether a user sets the password on the first bramble whose port opens.
+    /// Whether a user sets the admin password on the first bramble whose switch port is unblocked.
     pub first_visit: bool,
-    /// Whether the last card is switched on only after the others have been running for ten minutes.
+    /// Whether the last Pi is switched on only after the others have been running for ten minutes.
     pub newcomer: bool,
-    /// Whether an attacker announces a forged candidate with a low id every second.
+    /// Whether an attacker announces a fake node with a low id every second, as a candidate for founding the bramble.
     pub rogue: bool,
     /// An injected bug that the simulation must detect.
     pub bug: Option<FoundingBug>,
@@ -69,13 +70,14 @@ impl Founding {
 pub enum FoundingBug {
     /// The link is treated as up while it is still down.
     LinkIsIgnored,
-    /// A founder does not wait for the votes of the others.
+    /// A node founds a bramble without waiting for the other nodes' votes.
     NoWaitForVotes,
     /// Brambles dissolve even if a user has modified them.
     UserChangesAreIgnored,
-    /// Leaders rely on the usual mDNS back-off to find each other.
+    /// Leaders do not actively search for other brambles, and rely on the normal, increasingly rare mDNS queries
+    /// instead.
     NoSearch,
-    /// A young bramble ranks as high as an established one.
+    /// When two brambles meet, an established bramble is not preferred over a newly founded one.
     AgeIsIgnored,
 }
 
@@ -84,9 +86,9 @@ pub enum FoundingBug {
 pub struct Founded {
     /// The number of brambles founded, including those that later dissolved.
     pub brambles: usize,
-    /// The time from the first link coming up to the first founding, in milliseconds.
+    /// The time from the first network link coming up until the first bramble is founded, in milliseconds.
     pub first_founded_ms: u64,
-    /// The time from the network becoming fully connected until all cards are in one bramble, in milliseconds.
+    /// The time from the network becoming fully connected until all Pis are in one bramble, in milliseconds.
     pub complete_after_ms: u64,
 }
 

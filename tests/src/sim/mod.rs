@@ -76,7 +76,7 @@ impl Scenario {
 pub enum Bug {
     /// The disk reports syncs as successful without performing them.
     SkippedSync,
-    /// Plans are applied even if their preconditions no longer hold.
+    /// Replica placement plans are applied even if their preconditions no longer hold.
     StaleAssign,
     /// A queued call is recorded as done when it starts.
     SettledEarly,
@@ -105,13 +105,13 @@ impl fmt::Display for Violation {
 pub struct Summary {
     /// Commands that were applied.
     pub commands: u64,
-    /// Plans that were refused as stale.
+    /// The number of replica placement plans that were rejected as outdated.
     pub stale: u64,
     /// The peak number of unused sandboxes on one node.
     pub sandboxes: u64,
-    /// Crashes of the controller.
+    /// The number of controller crashes.
     pub controller_crashes: u64,
-    /// Crashes of agents, and nodes that lost power.
+    /// The number of agent crashes and node power cuts.
     pub node_crashes: u64,
     /// Messages that were lost.
     pub lost_messages: u64,

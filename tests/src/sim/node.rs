@@ -32,7 +32,7 @@ const BOARDS: [(&str, u32, &[&str]); 5] = [
 /// How long an invocation waits for a replica before it gives up, in milliseconds.
 const INVOCATION_TIMEOUT_MS: u64 = 10_000;
 
-/// A function's name and creation time, which distinguishes it from earlier functions of the same name.
+/// A function's name and creation time. The time distinguishes the function from earlier functions of the same name.
 pub(super) type FunctionKey = (FunctionName, Option<Timestamp>);
 
 /// One Pi.
@@ -51,7 +51,8 @@ pub(super) struct Node {
     /// The number of unused sandboxes, which outlive the agent like other containers.
     pub(super) sandboxes: u64,
     pub(super) agent: Option<Agent>,
-    /// The newest generation of orders that the node has accepted, across agent restarts.
+    /// The generation of the newest orders that this node has accepted from the leader. It is kept across agent
+    /// restarts.
     newest: Generation,
 }
 
@@ -66,9 +67,9 @@ pub(super) struct Agent {
     pub(super) pending_request: Option<(u64, u64)>,
     /// Invocations that ended, by function.
     pub(super) ended: BTreeMap<FunctionKey, u64>,
-    /// The totals that the leader last reported.
+    /// The invocation totals that the leader last reported.
     leader_totals: Totals,
-    /// The highest total that the leader has reported for each function.
+    /// The highest invocation total that the leader has reported for each function.
     pub(super) max_totals: BTreeMap<FunctionKey, u64>,
     /// The arrival times of invocations that are waiting for a replica.
     waiting: BTreeMap<FunctionKey, Vec<u64>>,
@@ -144,7 +145,7 @@ impl Node {
         }
     }
 
-    /// Observes the engine, probes the running replicas, and returns the next steps.
+    /// Reads the container engine's state, probes the running replicas, and returns the engine operations to run next.
     pub(super) fn poll(&mut self, now: u64, probe_succeeds: &mut dyn FnMut() -> bool) -> Vec<Step> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();
@@ -166,7 +167,7 @@ impl Node {
         agent.replicas.steps(time)
     }
 
-    /// Completes a step. It can take effect even if the agent that started it has exited.
+    /// Completes a container engine operation, which can take effect even if the agent that started it has exited.
     pub(super) fn finish_step(&mut self, now: u64, boot: u64, step: &Step, fails: bool) {
         if !fails {
             self.engine.run(step);
@@ -188,7 +189,7 @@ impl Node {
     /// Returns the next sync request, unless one is in flight.
     pub(super) fn request(&mut self, now: u64) -> Option<(u64, Box<SyncRequest>)> {
         let agent = self.agent.as_mut()?;
-        // A long poll lasts one second, so a request counts as lost after three.
+        // A long poll lasts one second, so a request counts as lost after three seconds.
         if agent
             .pending_request
             .is_some_and(|(_, since)| now < since + 3_000)
@@ -218,7 +219,7 @@ impl Node {
         Some((agent.requests, Box::new(request)))
     }
 
-    /// Applies the orders, unless they belong to an earlier request.
+    /// Applies the leader's orders, unless they are a late response to an earlier sync request.
     pub(super) fn apply_orders(&mut self, now: u64, number: u64, orders: Orders) -> Result<(), String> {
         let Some(agent) = &mut self.agent else {
             return Ok(());
@@ -279,8 +280,8 @@ impl Node {
             .collect()
     }
 
-    /// Completes the waiting invocations that have a ready replica or have timed out. Returns their number for each
-    /// function.
+    /// Completes the waiting invocations that now have a ready replica or have timed out. Returns how many were
+    /// completed for each function.
     pub(super) fn serve_waiting(&mut self, now: u64) -> Vec<(FunctionKey, u64)> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::replicas::plan::Step;
 use api::leader::sync::{SyncRequest, SyncResponse};
 
-/// The maximum duration of a message's delivery or an engine step.
+/// The maximum time to deliver a message or complete a container engine operation.
 pub(super) const MAX_DELAY_MS: u64 = 8_000;
 
 /// An index into the list of nodes.
@@ -18,7 +18,7 @@ pub(super) enum Event {
     AgentStarts(NodeNumber),
     /// An agent's timer fires. `boot` identifies the agent's process.
     AgentTick { node: NodeNumber, boot: u64 },
-    /// An agent's step finishes.
+    /// A container engine operation started by an agent finishes.
     StepEnds {
         node: NodeNumber,
         boot: u64,
@@ -50,7 +50,7 @@ pub(super) enum Event {
     UserActs,
     /// A user invokes a function.
     Invocation,
-    /// The number of clients that call a function in a loop changes.
+    /// A change in how many clients are calling a function in a loop.
     LoadChanges,
     /// A user queues calls.
     CallsQueued,

@@ -1,4 +1,4 @@
-//! Tests which nodes can access a function's data files, and how long they retain them.
+//! Tests which nodes can access a function's data files, and how long nodes keep those files.
 
 use std::{sync::Arc, thread};
 
@@ -52,7 +52,7 @@ fn send_as(demo: &Demo, node: &str, method: Method, path: &str, body: Vec<u8>) -
 }
 
 #[test]
-fn a_node_reads_and_writes_only_the_files_of_its_own_functions() {
+fn node_can_access_data_files_only_for_functions_it_hosts() {
     let demo = Demo::builder().nodes(2).start();
     deploy(&demo, "quiz", "print(1)");
     deploy(&demo, "diary", "print(1)");
@@ -96,7 +96,8 @@ fn a_node_reads_and_writes_only_the_files_of_its_own_functions() {
     }
 }
 
-/// A call with a body waits until the last upload has arrived. Other calls report whether it has started.
+/// In this handler, a call with a body blocks until the last upload has arrived. Calls without a body report whether
+/// the blocking call has started.
 const SLOW_READER: &str = "
 import pathlib, time, bramble
 HERE = pathlib.Path(__file__).parent
@@ -112,7 +113,7 @@ def handle(event, context):
 ";
 
 #[test]
-fn running_call_keeps_its_data_files_across_uploads() {
+fn running_call_still_sees_the_old_data_files_after_an_upload() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({
         "service": "quiz",

@@ -128,7 +128,7 @@ fn replicas_spread_evenly_and_placement_failures_are_explained() {
 fn function_scales_up_under_load_and_down_afterwards() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(function(&json!({"com.openfaas.scale.down.window": "6s"})));
-    // Twelve requests in flight.
+    // Starting a 1.2 s call every 100 ms keeps twelve requests in flight.
     let calls = Loop::Every(Duration::from_millis(100)).run(&demo, Duration::from_millis(1200));
     let nodes = demo.wait("four replicas", || {
         let nodes = ready(&demo);
@@ -193,7 +193,7 @@ fn replicas_move_off_an_unplugged_node() {
 }
 
 #[test]
-fn killing_the_controllers_node_loses_nothing() {
+fn acknowledged_changes_survive_killing_the_only_controller() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "labels": {"kept": "yes"}}));
     demo.scale("env", 3);

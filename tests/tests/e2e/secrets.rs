@@ -226,7 +226,7 @@ fn secrets_api_is_compatible_with_openfaas_clients() {
 }
 
 #[test]
-fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
+fn function_reads_an_updated_secret_without_restarting() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     let deployment = reader("reads", &["api-key"]);
@@ -313,7 +313,7 @@ fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
 }
 
 #[test]
-fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
+fn running_replicas_keep_a_deleted_secret() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     create(&client, "api-key", VALUE);
@@ -326,7 +326,7 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
         message.starts_with("This secret is still used by: reads."),
         "{message}"
     );
-    // Once both nodes run a later function, they have received the deletion too.
+    // Deploy another function as a marker. Once both nodes run it, they must also have received the secret's deletion.
     demo.deploy(json!({"service": "later", "image": "bramble/env:latest"}));
     demo.scale("later", 2);
     demo.wait_for_ready("later", 2);
@@ -393,7 +393,8 @@ fn secret_values_do_not_leak_into_responses_events_or_files() {
         assert!(!leaks(data.to_string().as_bytes(), VALUE), "{kind}");
     }
 
-    // No log or snapshot contains the value. The replicas' copies are in memory or in a `secrets` folder.
+    // No log or snapshot contains the secret's value. The value exists only in memory or in a replica's `secrets`
+    // folder.
     let paths = files(&demo.data);
     let logs = paths.iter().filter(|path| path.ends_with("log"));
     assert!(logs.count() >= 2, "the nodes' logs are among {paths:?}");

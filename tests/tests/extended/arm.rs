@@ -20,7 +20,7 @@ use tests::{
 /// A Pi architecture, and the values that identify its binaries.
 struct Arch {
     name: &'static str,
-    /// Class and machine in an ELF file's header.
+    /// The expected class and machine fields of the ELF header.
     elf: (u8, u16),
     /// The architecture name that `nodeinfo` reports.
     reported_name: &'static str,
@@ -148,7 +148,8 @@ impl Drop for Watchdog {
 }
 
 impl Watchdog {
-    /// Starts a watchdog with a temporary folder that has `cat` and `functions` in `bin`, and a page in `site`.
+    /// Starts a watchdog with a temporary folder. The folder's `bin` directory holds the `cat` and `functions`
+    /// programs, and its `site` directory holds a web page.
     fn start(arch: &Arch, variables: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let functions = arch.program("builtin/functions").canonicalize().unwrap();
@@ -238,7 +239,7 @@ fn the_watchdog_responds_in_every_mode() {
 }
 
 #[test]
-fn a_bramble_of_one_node_serves_its_first_call() {
+fn single_node_bramble_serves_a_call() {
     for arch in ARCHS {
         let demo = Demo::builder()
             .program(&arch.program("bramble"))

@@ -18,7 +18,7 @@ fn unused_brambles_merge_when_the_switch_starts_forwarding() {
 }
 
 #[test]
-fn brambles_merge_over_link_local_addresses_and_keep_a_users_change() {
+fn merge_over_link_local_addresses_preserves_user_changes() {
     BlockedStart {
         early_user: true,
         late_leases: true,

@@ -1,4 +1,4 @@
-//! A pupil's path through the portal in Firefox and WebKit. All other tests of the portal use Chromium.
+//! Tests of a pupil's typical workflow in Firefox and WebKit. All other portal tests use Chromium.
 
 use serde_json::json;
 use tests::{browser::Browser, classroom::change, demo::Demo};
@@ -45,7 +45,7 @@ fn run_the_starter(browser: &Browser) {
 fn find_the_draft_after_a_reload(browser: &Browser) {
     append(browser, "# next week");
     browser.wait_for_text("#state", "Draft saved on the bramble");
-    // Without the browser's own copy, the draft must come from the bramble.
+    // Clear the browser's local copy of the draft, so that the page must load the draft from the bramble.
     let clear_storage = "Object.keys(localStorage).filter((key) => key !== 'bramble-key').forEach((key) => localStorage.removeItem(key));
         Storage.prototype.setItem = () => {};";
     browser.run(clear_storage, Vec::new());

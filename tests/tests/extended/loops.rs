@@ -1,7 +1,8 @@
-//! The call loops that a class uses to watch autoscaling, on Docker and with a function that has no labels.
+//! Tests of the call loops that a school class uses to watch autoscaling. They run on Docker, with a function that has
+//! no labels.
 //!
-//! `make test-all` runs them one at a time. `in_process` runs the same loops on a simulated clock, and `e2e::main_job` runs
-//! a short one on Docker.
+//! `make test-all` runs them one at a time. `in_process` runs the same loops on a simulated clock, and `e2e::main_job`
+//! runs a short loop on Docker.
 
 use std::{
     collections::BTreeSet,
@@ -67,8 +68,8 @@ fn three_hundred_concurrent_calls_scale_up() {
     assert_autoscaling(Loop::AtOnce(300), ms(1000), 4..=20);
 }
 
-// Slower loops need max(requests in flight ÷ 3, requests per second ÷ 5) replicas, rounded up. A load exactly on a
-// threshold can yield either count.
+// Slower loops need max(requests in flight ÷ 3, requests per second ÷ 5) replicas, rounded up. If the load is exactly
+// on a threshold, the lower and the higher replica count are both valid.
 
 #[test]
 fn short_calls_every_100_ms_need_two_or_three_replicas() {

@@ -1,7 +1,8 @@
-//! A released version and this one in the same bramble, as during an update. The nodes are real processes.
+//! Tests that run a released version and the current version in the same bramble, as happens during an update. The
+//! nodes are real processes.
 //!
-//! `BRAMBLE_RELEASED` names the binary of one release. `scripts/test-all versions` builds the releases and runs these tests
-//! for each.
+//! `BRAMBLE_RELEASED` names the binary of one release. `scripts/test-all versions` builds the releases and runs these
+//! tests for each.
 
 mod apps;
 mod features;
@@ -24,7 +25,8 @@ fn released() -> PathBuf {
         .into()
 }
 
-/// Returns whether the released binary is 4e2c220, which has no source code, key-value store or queue.
+/// Returns whether the released binary is the first release (commit 4e2c220), which cannot deploy source code and has
+/// no key-value store or queue.
 fn is_first_release() -> bool {
     let version = Command::new(released()).arg("--version").output().unwrap();
     assert!(version.status.success(), "{version:?}");
@@ -56,7 +58,7 @@ fn leader(table: &Table) -> usize {
     })
 }
 
-/// Waits until a function has a ready replica on every Pi, and responds at each.
+/// Waits until a function has a ready replica on every Pi and can be called through every Pi.
 fn wait_until_served_everywhere(table: &Table, name: &str) {
     wait_for(&format!("{name} to be ready on every Pi"), || {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
@@ -131,7 +133,8 @@ fn stop_founder(table: &mut Table) {
     });
 }
 
-/// Uses the bramble while `founder` leads, while `other` leads, and after all Pis have been updated.
+/// Exercises the bramble three times: while the leader runs the `founder` binary, while it runs the `other` binary, and
+/// after all Pis have been updated.
 fn run_side_by_side(founder: PathBuf, other: PathBuf) {
     let mut table = mixed_bramble(founder, other);
     let mut features = (!is_first_release()).then(|| features::Features::deploy(&table));
@@ -172,12 +175,12 @@ fn run_side_by_side(founder: PathBuf, other: PathBuf) {
 }
 
 #[test]
-fn this_version_joins_a_released_one_and_takes_over() {
+fn current_version_takes_over_from_a_leader_on_an_old_release() {
     run_side_by_side(released(), program());
 }
 
 #[test]
-fn a_released_version_joins_this_one_and_takes_over() {
+fn old_release_takes_over_from_a_leader_on_the_current_version() {
     run_side_by_side(program(), released());
 }
 
@@ -207,13 +210,13 @@ fn snapshot(pi: &Pi) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(file.path()).ok()?).into_owned())
 }
 
-/// This version adds `_i18n` fields to its commands and its state. A released controller has to ignore them, both in the
-/// log and in a snapshot.
+/// The current version adds `_i18n` fields to its commands and its state. A controller on an older release has to
+/// ignore these fields, both in the log and in a snapshot.
 #[test]
-fn a_released_controller_follows_a_leader_that_stores_message_ids() {
+fn controller_on_an_old_release_tolerates_stored_message_ids() {
     let mut table = mixed_bramble(program(), released());
     if !is_first_release() {
-        // The command that records a dead letter contains the id of its reason.
+        // Create a dead letter, because the command that records it contains the message id of the failure reason.
         features::Features::deploy(&table).exercise(&table, "ids");
         assert!(table.pis[0].has_logged("_i18n"), "no command has a message id");
     }
@@ -230,7 +233,8 @@ fn a_released_controller_follows_a_leader_that_stores_message_ids() {
         snapshot(&table.pis[0]).filter(|snapshot| snapshot.contains("_i18n"))
     });
 
-    // Only a controller that has lost its log needs the leader's snapshot. The first release cannot recover from that.
+    // Damage a controller's log to make it fetch the leader's snapshot. Skip this for the first release, which cannot
+    // recover from a lost log.
     if !is_first_release() {
         let pi = &mut table.pis[2];
         pi.unplug();
@@ -253,7 +257,7 @@ fn a_released_controller_follows_a_leader_that_stores_message_ids() {
         (is_repaired && table.pis.iter().all(|pi| pi.has_logged("after-the-snapshot"))).then_some(())
     });
 
-    // Without the founder, a majority needs both released controllers.
+    // Once the first Pi is stopped, a majority needs both controllers that run the older release.
     let before = events(&table.pis[0]);
     stop_founder(&mut table);
     let after = events(&table.pis[1]);

@@ -20,7 +20,7 @@ fn wait_for_waiting(nodes: &mut Nodes) -> Value {
 }
 
 #[test]
-fn a_node_without_the_key_waits_until_a_person_admits_it() {
+fn node_without_the_join_key_waits_for_manual_admission() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.edit_settings(1, |card| card.replace(KEY, ""));
     nodes.power_on(0);
@@ -92,7 +92,7 @@ fn bulk_admission_admits_only_the_listed_nodes() {
 }
 
 #[test]
-fn refused_nodes_and_nodes_with_another_key_do_not_join() {
+fn nodes_do_not_join_if_refused_or_if_their_join_key_differs() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.edit_settings(1, |card| {
         card.replace(KEY, "join_key = \"another key of some length\"\n")
@@ -104,7 +104,8 @@ fn refused_nodes_and_nodes_with_another_key_do_not_join() {
     nodes.power_on(2);
     let waiting = wait_for_waiting(&mut nodes);
     decide(&mut nodes, &waiting, "refuse");
-    // The node with the other key ignores this bramble, because the key tags differ, and founds its own.
+    // The node with a different join key ignores this bramble, because the tags derived from the two keys differ. The
+    // node founds its own bramble instead.
     nodes.wait("the node with another key to found its own bramble", |nodes| {
         nodes.log(1).contains("founding a new one").then_some(())
     });
@@ -156,8 +157,8 @@ fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
     });
     assert_eq!(nodes.up(0).len(), 1);
 
-    // The join key no longer admits the node, even after a restart. The node does not found a bramble when alone
-    // either.
+    // The join key no longer admits the removed node, even after a restart. The node also does not found a new bramble
+    // when it is alone on the network.
     for alone in [false, true] {
         let waiting = wait_for_waiting(&mut nodes);
         assert_eq!(

@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::env;
 
 #[test]
-fn a_forbidden_alert_returns_403_but_other_alerts_are_applied() {
+fn forbidden_alert_does_not_block_other_alerts_in_the_request() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -22,7 +22,7 @@ fn a_forbidden_alert_returns_403_but_other_alerts_are_applied() {
         nodes.change(0, "POST", "/system/functions", &function);
     }
 
-    // A resolved alert is rejected too, even though it would change nothing.
+    // An alert for another user's function is rejected even with the status `resolved`, which would change nothing.
     for status in ["resolved", "firing"] {
         let alert = |name| json!({"status": status, "labels": {"function_name": name}});
         let alerts = json!({"alerts": [alert("env.openfaas-fn"), alert("env.ada")]});

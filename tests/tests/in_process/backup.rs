@@ -95,7 +95,7 @@ fn populate(nodes: &mut Nodes) -> String {
 }
 
 #[test]
-fn a_new_bramble_restores_all_data_of_a_lost_one() {
+fn backup_restores_all_data_to_a_new_bramble() {
     let mut lost = fresh_bramble();
     let lesson = populate(&mut lost);
     let file = back_up(&mut lost);
@@ -185,7 +185,7 @@ fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
         status == 428 && message.contains("will add 1 function. Nothing will be changed or removed"),
         "{prompt}"
     );
-    // A second sentence lists the items that are kept.
+    // The prompt has a second sentence, which lists the items that are kept. Only the first sentence is checked here.
     let first = &prompt["error_i18n"]["args"]["items"][0];
     assert_eq!(first["id"], "backup.confirm");
     assert!(first["args"]["added"]["id"].is_string(), "{prompt}");
@@ -228,7 +228,7 @@ pub(crate) fn run_stick_service(machine: &Path) {
 }
 
 #[test]
-fn a_usb_stick_gets_a_backup_and_users_see_when_to_remove_it() {
+fn usb_backup_reports_when_the_stick_can_be_removed() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.set_available_memory(0, 900);
     let machine = nodes.machine(0);

@@ -9,7 +9,7 @@ use tests::{
 use crate::https::{admin, start, with_ports};
 
 #[test]
-fn a_node_serves_the_names_on_its_card() {
+fn certificate_covers_the_names_in_bramble_toml() {
     for (settings, host) in [
         ("bramble = 'class-4b'", "class-4b.local"),
         ("bramble = 'class-4b'\nportal = 'lab'", "lab.local"),
@@ -52,7 +52,7 @@ fn changing_the_local_name_updates_the_certificate() {
 }
 
 #[test]
-fn the_first_visit_needs_the_code_on_the_card() {
+fn first_visit_needs_the_code_from_bramble_toml() {
     let mut nodes = Nodes::new(1, &format!("{KEY}first_visit_code = 'tall-lamp-42'\n"));
     nodes.power_on_all();
     let visitor = nodes.visitor(0);

@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::{env, name};
 
 #[test]
-fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
+fn node_survives_a_flipped_bit_in_every_file() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -46,7 +46,7 @@ fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
 }
 
 #[test]
-fn card_errors_are_reported_and_replicas_move_off_a_read_only_card() {
+fn replicas_move_off_a_node_whose_sd_card_becomes_read_only() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.set_available_memory(1, 900);
     nodes.power_on(0);

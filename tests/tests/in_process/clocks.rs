@@ -42,7 +42,7 @@ fn start(nodes: &mut Nodes, count: usize) {
     nodes.wait_for_up(0, count);
 }
 
-/// Handles a node's request as the service does, and returns the time that it would have set.
+/// Simulates `bramble-clock.service` handling a node's request, and returns the time that the service would have set.
 fn serve(nodes: &Nodes, node: usize) -> Option<u64> {
     let folder = nodes.machine(node).join("run/bramble-clock");
     let request = fs::read_dir(folder.join("asked")).ok()?.next()?.unwrap();
@@ -78,12 +78,12 @@ fn outcomes(results: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
+fn time_set_by_an_admin_also_reaches_a_node_that_was_down() {
     let mut nodes = Nodes::new(3, KEY);
     (0..3).for_each(|node| make_unsynchronised(&nodes, node, node != 1));
     start(&mut nodes, 3);
     nodes.wait("the warnings", |nodes| (clock_warnings(nodes) == 3).then_some(()));
-    // Lets the set of controllers settle, so that losing a node does not cost the quorum.
+    // Wait until the set of controllers is stable, so that unplugging one node does not cause a loss of quorum.
     nodes.advance(Duration::from_secs(60));
     nodes.unplug(2);
     nodes.wait_for_up(0, 2);
@@ -104,7 +104,8 @@ fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
     let before = now_ms();
     nodes.power_on(2);
     let set_to = nodes.wait("the late node's request", |nodes| serve(nodes, 2));
-    // The first node's real clock has not changed, and the delays are simulated.
+    // Expect roughly the real time, because the first node's clock was never really changed and the delays are only
+    // simulated.
     assert!((before - 10_000..now_ms() + 10_000).contains(&set_to), "{set_to}");
     wait_for_event(&mut nodes, "was set to match");
     assert_eq!(serve(&nodes, 0), None, "a clock that is set is left alone");

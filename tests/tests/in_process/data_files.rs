@@ -1,4 +1,5 @@
-//! Data files, from the API to the controllers' cards and the folders that replicas read.
+//! Tests that a function's data files get from the API to the controllers' SD cards, and into the folders that replicas
+//! read.
 
 use std::{fs, io::Read as _, time::Duration};
 
@@ -52,7 +53,7 @@ fn wait_for_picture(nodes: &mut Nodes, through: usize, count: usize) {
 }
 
 #[test]
-fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
+fn data_file_survives_leader_loss_and_saves_by_older_clients() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -111,7 +112,7 @@ fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
 }
 
 #[test]
-fn pupils_get_copies_of_data_files_and_can_reach_only_their_own() {
+fn pupils_can_access_only_their_own_copies_of_data_files() {
     let mut nodes = fresh_bramble();
     deploy_with_picture(&mut nodes);
     let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();

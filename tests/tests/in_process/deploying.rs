@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 /// An image name that points to a closed local port, so that no test contacts an external registry.
 const NAME: &str = "127.0.0.1:1/hello:latest";
 
-/// Returns the images that an engine holds after a build.
+/// Returns the images that the container engine holds after build number `number`.
 fn built(number: u32) -> Vec<HeldImage> {
     vec![HeldImage {
         id: format!("sha256:{number}"),

@@ -82,7 +82,7 @@ fn self_test_runs_on_any_node_and_reports_unreachable_nodes() {
 }
 
 #[test]
-fn a_self_test_report_contains_no_secrets_and_is_only_for_admins() {
+fn self_test_report_is_admin_only_and_contains_no_secrets() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.set_available_memory(0, 600);
     let machine = nodes.machine(0);

@@ -11,7 +11,7 @@ use tests::{
 
 use super::{find_node, lessons::pupil_client};
 
-/// Starts a class, and returns its path and the browsers of Ada and Ben at `node`.
+/// Starts a class. Returns its API path and clients for the pupils Ada and Ben, both connected to `node`.
 fn class(nodes: &mut Nodes, node: usize) -> (String, [Client; 2]) {
     let class = nodes.request(node, "POST", "/api/v1/lessons", &json!({})).json();
     let pupils = ["Ada", "Ben"].map(|name| {
@@ -45,7 +45,7 @@ fn texts(nodes: &mut Nodes, node: usize) -> Vec<Value> {
 }
 
 #[test]
-fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
+fn drafts_survive_a_power_cut_right_after_the_class_is_closed() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -86,7 +86,7 @@ fn graceful_shutdown_flushes_drafts() {
 }
 
 #[test]
-fn a_resent_draft_is_stored_by_the_next_leader() {
+fn draft_sent_again_after_failover_is_stored_by_the_new_leader() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -25,7 +25,7 @@ fn received(nodes: &Nodes, kind: &str) -> Vec<Value> {
 }
 
 #[test]
-fn the_loss_of_the_leader_triggers_a_function_once() {
+fn leader_loss_triggers_a_subscribed_function_once() {
     let mut nodes = with_function(3);
     let subscribe =
         |events: &str| json!({"annotations": {"bramble.events": events, "bramble.auth": "required"}});
@@ -40,7 +40,7 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
     let entry = find_node(&up, "leader", true);
     let leader = nodes.number(&entry);
 
-    // The leader is unplugged almost before it can handle this deployment's event.
+    // Unplug the leader right after a deployment, so that it has almost no time to handle the deployment's event.
     nodes.change(
         leader,
         "POST",

@@ -1,4 +1,4 @@
-//! The history of the last hour, which the portal shows as graphs.
+//! Tests of the last hour's metrics history, which the portal shows as graphs.
 
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ use super::env;
 
 const NAME: &str = "bramble.local";
 
-/// A client that reaches a node by name and trusts one certificate.
+/// An HTTPS client that connects to a node by host name and trusts only one certificate.
 #[derive(Clone)]
 pub(crate) struct HttpsClient {
     port: u16,
@@ -244,7 +244,7 @@ fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
         format!("https://{NAME}:{}/ui/store", admin.port)
     );
 
-    // The leader stays off, so the follower must read the setting from its own card.
+    // The leader stays off, so the follower must read the HTTPS-only setting from its own SD card.
     (0..2).for_each(|node| nodes.unplug(node));
     nodes.power_on(follower);
     assert!(admin.send(&mut nodes, "GET", "/ui/", "").is_ok());
@@ -266,7 +266,7 @@ fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
 }
 
 #[test]
-fn a_custom_certificate_is_served_and_restored_without_leaking_its_key() {
+fn custom_certificate_is_served_without_leaking_its_key() {
     let (mut nodes, ports) = with_ports(1);
     start(&mut nodes, 1);
     let [site, other] =

@@ -33,7 +33,7 @@ fn lines(nodes: &mut Nodes, job: PendingRequest) -> Vec<Value> {
         .collect()
 }
 
-/// Checks that each item has one result, in order, and returns the number of nodes that ran them.
+/// Checks that each job item has one result, in order, and returns the number of nodes that ran items.
 fn nodes_used(lines: &[Value], items: usize) -> usize {
     assert_eq!(lines.len(), items, "{:?}", lines.last());
     for (index, line) in lines.iter().enumerate() {
@@ -57,7 +57,7 @@ fn running_job(nodes: &mut Nodes) -> Value {
 }
 
 #[test]
-fn a_job_respects_its_node_limit_and_its_workers_stop_afterwards() {
+fn job_respects_its_node_limit() {
     let mut nodes = four_with_a_function();
     for (query, expected) in [("?nodes=1", 1), ("", 4), ("?nodes=2", 2)] {
         let job = start(&nodes, 1, query, 20);
@@ -100,7 +100,7 @@ fn a_job_that_ends_during_an_election_is_listed_as_finished() {
     nodes.unplug(leader);
     let others = [2, 3].map(|step| (leader + step) % 4);
     others.iter().for_each(|node| nodes.unplug(*node));
-    // Without a majority, the job can finish only on its coordinator.
+    // There is no quorum, so the job can finish only on the node that coordinates it.
     nodes_used(&lines(&mut nodes, job), 40);
     others.iter().for_each(|node| nodes.power_on(*node));
     nodes.wait("the finished job", |nodes| {

@@ -1,5 +1,5 @@
-//! The key-value store as functions use it. Each replica gets a URL with a token, which in these tests is the name of its
-//! function.
+//! Tests of the key-value store as functions use it. Each replica gets a URL that contains a token. In these tests, the
+//! token is the function's name.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,8 @@ use super::find_node;
 
 const FUNCTIONS: [&str; 2] = ["counter", "other"];
 
-/// Starts `count` nodes, each with a replica of both functions. With three or more nodes, waits for three voters.
+/// Starts `count` nodes, each with a replica of both `FUNCTIONS`. With three or more nodes, also waits for three voting
+/// controllers.
 fn with_functions(count: usize) -> Nodes {
     let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
@@ -234,7 +235,7 @@ fn invalid_requests_get_helpful_errors() {
 }
 
 #[test]
-fn a_value_that_another_client_changed_is_not_overwritten() {
+fn conditional_write_fails_if_the_value_has_changed() {
     let mut nodes = with_functions(1);
     let replica = nodes.visitor(0);
     let path = "/kv/~counter/book";
@@ -254,7 +255,7 @@ fn a_value_that_another_client_changed_is_not_overwritten() {
 }
 
 #[test]
-fn users_see_and_delete_the_keys_of_a_function() {
+fn users_can_list_and_delete_keys() {
     let mut nodes = with_functions(2);
     for (key, value) in [("a/b", json!("red")), ("visits", json!(17))] {
         assert_eq!(
@@ -297,7 +298,7 @@ fn users_see_and_delete_the_keys_of_a_function() {
 const COUNTER: &str = "/api/v1/functions/openfaas-fn/counter";
 
 #[test]
-fn users_write_search_and_export_values() {
+fn values_can_be_written_searched_and_exported_by_users() {
     let mut nodes = with_functions(2);
     let admin = nodes.visitor(1).signed_in("admin", PASSWORD);
     let visits = format!("{COUNTER}/kv/visits");
@@ -336,7 +337,7 @@ fn users_write_search_and_export_values() {
 }
 
 #[test]
-fn users_have_the_same_limits_as_the_function() {
+fn store_limits_also_apply_to_writes_by_users() {
     let mut nodes = with_functions(1);
     let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
     let mut put = |key: &str, length: usize| {
@@ -356,7 +357,7 @@ fn users_have_the_same_limits_as_the_function() {
 }
 
 #[test]
-fn pupils_write_only_their_own_data_and_not_during_a_pause() {
+fn pupils_cannot_write_to_other_stores_or_in_a_paused_lesson() {
     let mut nodes = with_functions(1);
     let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
     let code = lesson["code"].as_str().unwrap();

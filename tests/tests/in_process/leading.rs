@@ -95,7 +95,7 @@ fn a_frozen_leader_is_replaced_without_marking_other_nodes_down() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_accepts_no_changes_and_the_others_continue() {
+fn isolated_leader_rejects_changes_and_is_replaced() {
     let mut nodes = four_with_three_controllers();
     let leader = find_node(&nodes.up(0), "leader", true);
     let isolated = nodes.number(&leader);
@@ -121,7 +121,7 @@ fn a_leader_that_is_cut_off_accepts_no_changes_and_the_others_continue() {
 }
 
 #[test]
-fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
+fn damaged_controllers_report_when_no_leader_can_restore_their_state() {
     let mut nodes = four_with_three_controllers();
     let mut controllers = nodes.up(0);
     controllers.retain(|node| node["controller"] == true);
@@ -145,7 +145,7 @@ fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
 }
 
 #[test]
-fn a_pinned_node_becomes_a_controller_and_an_excluded_one_hands_over() {
+fn pinning_and_excluding_nodes_changes_the_set_of_controllers() {
     let mut nodes = four_with_three_controllers();
     let controllers = |nodes: &mut Nodes| -> BTreeSet<String> {
         let up = nodes.up(0);

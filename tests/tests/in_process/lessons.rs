@@ -119,7 +119,7 @@ fn thirty_pupils_join_a_lesson_and_work_in_separate_namespaces() {
         "{shown}"
     );
 
-    // Refusals include the reason.
+    // Each rejected request gets a response that states the reason.
     let (first, visitor) = (pupils[0].clone(), nodes.visitor(0));
     let join = |code: &str, name: &str| json!({"code": code, "name": name});
     let join_route = ("POST", "/api/v1/join");
@@ -253,7 +253,7 @@ fn thirty_pupils_join_a_lesson_and_work_in_separate_namespaces() {
         (running(nodes) == CLASS_SIZE).then_some(())
     });
 
-    // The first pupil has reached the function quota, and cannot receive the copy.
+    // The first pupil has reached the function quota, so the teacher's function cannot be copied to that pupil.
     nodes.change(0, "POST", "/system/functions", &hello("openfaas-fn", "dice"));
     let copy = json!({"function": "dice.openfaas-fn"});
     let copied = nodes.request(0, "POST", &format!("{lesson}/copy"), &copy).json();

@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::env;
 
 #[test]
-fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
+fn unused_bramble_merges_into_a_bramble_that_is_in_use() {
     let mut nodes = Nodes::in_groups(&[1, 2], KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -34,7 +34,7 @@ fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
 }
 
 #[test]
-fn two_brambles_in_use_stay_apart_until_an_admin_dissolves_one() {
+fn brambles_in_use_merge_only_when_an_admin_asks() {
     let mut nodes = Nodes::in_groups(&[1, 1], KEY);
     nodes.power_on_all();
     for node in [0, 1] {

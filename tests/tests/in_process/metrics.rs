@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::{env, find_node, name};
 
 #[test]
-fn call_metrics_are_per_node_and_cluster_metrics_come_from_the_leader() {
+fn nodes_export_call_metrics_and_the_leader_adds_cluster_metrics() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

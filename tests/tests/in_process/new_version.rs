@@ -99,7 +99,7 @@ fn an_update_stops_at_the_first_rollback_and_reports_the_reason() {
 }
 
 #[test]
-fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
+fn update_from_a_usb_stick_starts_after_confirmation() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.set_available_memory(0, 900);
     let machine = nodes.machine(0);
@@ -140,7 +140,7 @@ fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
 }
 
 #[test]
-fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
+fn update_rolls_back_after_five_minutes_without_a_container_engine() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -160,7 +160,7 @@ fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
 }
 
 #[test]
-fn a_version_with_a_broken_controller_stays_on_trial_after_demotion() {
+fn update_with_a_broken_controller_does_not_pass_its_trial_period() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

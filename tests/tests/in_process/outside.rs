@@ -1,4 +1,4 @@
-//! Access from outside, through a reverse proxy and through the port for public functions.
+//! Tests of external access to functions, through a reverse proxy and through the public port.
 
 use serde_json::{Value, json};
 use tests::{http_client::Client, in_process::Nodes, reserved::Reserved, table::KEY};
@@ -77,7 +77,8 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
 
     let traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let tracing = Client::new(&format!("http://{}", port.address)).with("traceparent", traceparent);
-    // The second request is too large for the fast path, so both servers are covered.
+    // The first request takes the gateway's fast path. The second is too large for that, so it tests the regular HTTP
+    // server.
     for size in [0, 20_000] {
         let sent = nodes.send_bytes(&tracing, "POST", "/function/open", vec![b'x'; size]);
         let response = nodes.wait_for_response(sent).unwrap();
@@ -99,7 +100,7 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
 }
 
 #[test]
-fn a_public_port_that_was_in_use_is_served_once_it_is_free() {
+fn busy_public_port_is_bound_once_it_becomes_free() {
     let mut nodes = with_functions();
     let port = Reserved::new();
     let other = std::net::TcpListener::bind(port.address).unwrap();
@@ -118,7 +119,7 @@ fn a_public_port_that_was_in_use_is_served_once_it_is_free() {
 }
 
 #[test]
-fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
+fn portal_and_functions_work_behind_a_proxy_with_a_path_prefix() {
     let mut nodes = with_functions();
     let proxy = nodes
         .visitor(0)

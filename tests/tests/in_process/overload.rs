@@ -6,7 +6,7 @@ use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn a_burst_does_not_block_other_functions_or_the_api() {
+fn burst_of_calls_does_not_block_other_functions_or_the_api() {
     const BURST: usize = 150;
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();

@@ -10,7 +10,7 @@ use crate::{env, find_node, name};
 /// Time between unplugging one node and the next.
 const UNPLUG_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Starts `count` nodes, three of which vote.
+/// Starts `count` nodes, three of which are voting controllers.
 fn with_three_voters(count: usize) -> Nodes {
     let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
@@ -26,14 +26,14 @@ fn wait_for_voters(nodes: &mut Nodes, count: usize) {
     });
 }
 
-/// Returns the names of the voters, as reported by `node`.
+/// Returns the names of the voting controllers, as reported by `node`.
 fn voters(nodes: &mut Nodes, node: usize) -> BTreeSet<String> {
     let up = nodes.up(node);
     up.iter().filter(|node| node["votes"] == true).map(name).collect()
 }
 
 #[test]
-fn the_last_of_five_nodes_still_accepts_changes_and_all_rejoin() {
+fn cluster_accepts_changes_while_shrinking_from_five_nodes_to_one() {
     let mut nodes = with_three_voters(5);
     nodes.change(0, "POST", "/system/functions", &env(1));
     let mut powered: Vec<usize> = (0..5).collect();
@@ -77,7 +77,7 @@ fn the_last_of_five_nodes_still_accepts_changes_and_all_rejoin() {
 }
 
 #[test]
-fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
+fn controller_is_not_replaced_after_a_ten_second_outage() {
     let mut nodes = with_three_voters(4);
     let changes = |nodes: &Nodes| {
         let logs = (0..4).map(|node| nodes.log(node));
@@ -107,7 +107,7 @@ fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
 }
 
 #[test]
-fn three_controllers_vote_again_soon_after_an_even_split_has_healed() {
+fn three_voters_are_restored_soon_after_a_partition_heals() {
     let mut nodes = with_three_voters(4);
     let up = nodes.up(0);
     let leader = nodes.number(&find_node(&up, "leader", true));
@@ -124,17 +124,18 @@ fn three_controllers_vote_again_soon_after_an_even_split_has_healed() {
     nodes.wait_for_up(leader, 4);
     let healed_at = nodes.now();
     wait_for_voters(&mut nodes, 4);
-    // This is simulated time.
+    // The elapsed time is simulated, so this limit does not depend on the machine's speed.
     let elapsed = nodes.now() - healed_at;
     assert!(elapsed < Duration::from_secs(6), "{elapsed:?}");
 }
 
 #[test]
-fn a_controller_that_does_not_catch_up_is_reported_until_it_does() {
+fn lagging_controller_is_reported_until_it_catches_up() {
     let mut nodes = with_three_voters(3);
     let follower = find_node(&nodes.up(0), "leader", false);
     let number = nodes.number(&follower);
-    // The follower cannot remove this directory, so it cannot start a chunked transfer.
+    // Put a directory at the path for incoming snapshots. The follower cannot remove it, and therefore cannot receive a
+    // chunked transfer.
     let obstacle = nodes
         .machine(number)
         .with_extension("")

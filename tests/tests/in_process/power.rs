@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::{env, find_node, name};
 
-/// Starts `count` nodes, three of which vote, with a replica of `env` on each.
+/// Starts `count` nodes, including three voting controllers, with a replica of `env` on each node.
 fn with_env(count: usize) -> Nodes {
     let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
@@ -34,7 +34,7 @@ fn request_power(nodes: &mut Nodes, via: usize, entry: &Value, action: &str) {
 }
 
 #[test]
-fn leader_hands_over_before_shutdown_and_stays_up_once_restarted() {
+fn leader_shuts_down_without_failed_calls() {
     let mut nodes = with_env(3);
     let leader = find_node(&nodes.up(0), "leader", true);
     let (target, other) = (nodes.number(&leader), (nodes.number(&leader) + 1) % 3);
@@ -71,7 +71,7 @@ fn leader_hands_over_before_shutdown_and_stays_up_once_restarted() {
 }
 
 #[test]
-fn cluster_shutdown_stops_the_leader_last_and_preserves_placements() {
+fn cluster_shutdown_stops_the_leader_last() {
     let mut nodes = with_env(4);
     let up = nodes.up(0);
     let leader = nodes.number(&find_node(&up, "leader", true));

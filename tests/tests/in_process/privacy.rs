@@ -9,7 +9,8 @@ use crate::lessons::pupil_client;
 
 const HELLO: &str = "/api/v1/functions/ada/hello";
 
-/// The kinds of private data that Ada and the teacher store. Each is planted with the prefix `marker-`.
+/// The kinds of private data that the pupil Ada and the teacher store. Each stored item contains `marker-KIND`, so that
+/// a leak can be found in responses.
 const MARKERS: [&str; 11] = [
     "code", "old", "file", "variable", "secret", "key", "value", "body", "error", "answer", "draft",
 ];
@@ -18,7 +19,7 @@ const EVENTS: &str = "/api/v1/events";
 
 struct School {
     nodes: Nodes,
-    /// The code of Ada's and Ben's class.
+    /// The join code of the class that Ada and Ben are in.
     code: String,
     ada: Client,
     ben: Client,
@@ -121,7 +122,8 @@ fn plant_markers(nodes: &mut Nodes, ada: &Client) {
     });
 }
 
-/// Returns the address of every GET route for Ada's function and for the task, and the pages about them.
+/// Returns the URLs that could leak Ada's function or the teacher's task: every GET route of the API, and the related
+/// portal pages.
 fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
     let routes = nodes.request(0, "GET", "/openapi.json", &Value::Null).json();
     let routes = routes["paths"].as_object().unwrap().iter();
@@ -166,7 +168,8 @@ fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
     addresses
 }
 
-/// Returns every response that a user gets, by address. Afterwards the user is removed, which ends the streams.
+/// Requests each of the `addresses` as the user `name`, and returns (address, response) pairs. Finally deletes the
+/// user, so that open event streams end.
 fn walk(nodes: &mut Nodes, name: &str, client: &Client, addresses: &[String]) -> Vec<(String, String)> {
     let stream_client = client.clone().with_timeout(Duration::from_secs(300));
     let (mut responses, mut streams) = (Vec::new(), Vec::new());
@@ -193,7 +196,7 @@ fn mentioning<'a>(responses: &'a [(String, String)], text: &str) -> Vec<&'a str>
 }
 
 #[test]
-fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
+fn pupil_work_and_model_answers_do_not_leak_through_any_route() {
     let School {
         mut nodes,
         code,
@@ -225,7 +228,7 @@ fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
     for (name, client) in [("ben", &ben), ("cleo", &cleo), ("guest", &viewer)] {
         let responses = walk(&mut nodes, name, client, &addresses);
         assert_eq!(mentioning(&responses, "marker-"), [""; 0], "{name}");
-        // Classmates need names to call each other's functions.
+        // Only Ada's classmate Ben may see her name and her functions' names, which he needs to call those functions.
         let mut named = mentioning(&responses, "\"Ada\"");
         named.extend(mentioning(&responses, "main.ada"));
         assert_eq!(named.contains(&EVENTS), name == "ben", "{name}");

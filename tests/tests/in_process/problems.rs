@@ -1,4 +1,4 @@
-//! The list of problems and its notifications, across leader changes, power cuts and restores.
+//! Tests of the problem list and problem notifications, across leader changes, power cuts and restores.
 
 use std::{
     fs,
@@ -46,7 +46,7 @@ fn problem_ids(nodes: &mut Nodes, node: usize) -> Vec<String> {
         .collect()
 }
 
-/// Returns the alert and the all-clear for the loss of `node`.
+/// Returns the "problem" and "resolved" notifications that are expected when `node` goes down and comes back.
 fn expected_messages(nodes: &mut Nodes, node: usize) -> [String; 2] {
     let entry = nodes
         .up(0)
@@ -66,7 +66,7 @@ fn receive(nodes: &mut Nodes, inbox: &Inbox, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_lost_leader_sends_one_alert_and_one_all_clear_despite_a_power_cut() {
+fn leader_loss_notifications_are_not_repeated_after_a_power_cut() {
     let mut nodes = four_with_three_controllers();
     let inbox = subscribe(&mut nodes);
     let (leader, [second, third], worker) = roles(&mut nodes);
@@ -87,7 +87,7 @@ fn a_lost_leader_sends_one_alert_and_one_all_clear_despite_a_power_cut() {
 }
 
 #[test]
-fn quorum_loss_sends_one_alert_and_one_all_clear_across_restarts() {
+fn quorum_loss_notifications_are_not_repeated_after_restarts() {
     lose_three_of_five_controllers(false);
 }
 
@@ -141,7 +141,7 @@ fn undelivered_outage_alerts_are_sent_later() {
 }
 
 #[test]
-fn an_isolated_controllers_alert_gets_an_all_clear_after_it_was_replaced() {
+fn alert_from_an_isolated_controller_is_resolved_when_it_reconnects() {
     let mut nodes = four_with_three_controllers();
     let inbox = subscribe(&mut nodes);
     let (_, [isolated, _], _) = roles(&mut nodes);
@@ -181,7 +181,7 @@ fn heartbeats_do_not_write_to_disk() {
 }
 
 #[test]
-fn notification_addresses_are_restored_but_never_revealed() {
+fn notification_urls_are_restored_from_backup_but_never_shown() {
     let mut restored = fresh_bramble();
     let inbox = restored.inbox();
     let mut original = fresh_bramble();

@@ -1,4 +1,4 @@
-//! Protected functions: every way to call one, with and without access.
+//! Tests every way to call a protected function, with and without permission.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tests::{
 const DOOR: &str = "/api/v1/functions/openfaas-fn/door";
 const CALL_PATHS: [&str; 3] = ["/function/door", "/async-function/door", "/map/door"];
 
-/// Starts a bramble with the open function `lamp`, and `door` with these annotations.
+/// Starts a bramble with two functions: `lamp`, which is unprotected, and `door`, which has the given annotations.
 fn start_bramble(count: usize, annotations: &Value) -> Nodes {
     let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
@@ -44,7 +44,8 @@ fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
         .as_u16()
 }
 
-/// Makes a call with a forged caller, and returns the caller that the function received.
+/// Calls a function with a forged `X-Bramble-Caller` header, and returns the caller identity that the function
+/// received.
 fn caller(nodes: &mut Nodes, client: &Client, path: &str) -> String {
     let before = nodes.received().len();
     let client = client
@@ -135,7 +136,7 @@ fn unauthorised_calls_are_rejected_without_waking_the_function() {
 }
 
 #[test]
-fn a_protected_function_receives_the_caller_but_no_credentials() {
+fn protected_function_gets_the_caller_identity_but_no_credentials() {
     let mut nodes = start_bramble(2, &json!({"bramble.auth": "required"}));
     let (bearer, _) = token(
         &mut nodes,
@@ -184,7 +185,7 @@ fn a_protected_function_receives_the_caller_but_no_credentials() {
 }
 
 #[test]
-fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
+fn token_checks_apply_revocations_quickly_and_need_no_leader() {
     let mut nodes = start_bramble(2, &json!({}));
     nodes.change(
         0,
@@ -222,7 +223,7 @@ fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
 }
 
 #[test]
-fn only_a_trusted_proxy_can_report_an_allowed_address() {
+fn ip_allowlist_accepts_forwarded_for_only_from_trusted_proxies() {
     let mut nodes = start_bramble(2, &json!({"bramble.allow-from": "127.0.0.9"}));
     nodes.change(
         0,
@@ -281,7 +282,7 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
 }
 
 #[test]
-fn redeploying_keeps_protection_only_if_it_was_set_by_patch() {
+fn redeploying_keeps_only_protection_that_a_patch_request_set() {
     let mut nodes = start_bramble(1, &json!({"bramble.auth": "required"}));
     let visitor = nodes.visitor(0);
     for (annotations, expected) in [
@@ -307,7 +308,7 @@ fn redeploying_keeps_protection_only_if_it_was_set_by_patch() {
 }
 
 #[test]
-fn protection_reapplied_by_patch_survives_redeployment() {
+fn protection_confirmed_by_a_patch_request_survives_redeployment() {
     let rules = json!({"bramble.auth": "required"});
     let mut nodes = start_bramble(1, &rules);
     nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));

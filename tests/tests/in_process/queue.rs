@@ -64,7 +64,7 @@ fn a_queued_call_runs_and_its_result_goes_to_the_callback() {
 }
 
 #[test]
-fn a_failing_callback_is_retried_and_then_its_call_becomes_a_dead_letter() {
+fn call_becomes_a_dead_letter_if_its_callback_keeps_failing() {
     let mut nodes = with_function(1);
     let queue = |nodes: &mut Nodes, path: &str, callback_url: &str, body: &Value| {
         let client = nodes.visitor(0).with("x-callback-url", callback_url);
@@ -131,7 +131,8 @@ fn a_corrupt_queued_request_is_fetched_from_another_controller() {
     };
     // The function rejects this call as busy, so it is retried later.
     queue(&mut nodes, "/busy");
-    // Other calls evict the request from the leader's memory in the meantime.
+    // Before the retry, queue other calls to evict the first request from the leader's memory, so that it must be read
+    // from disk.
     for number in 0..4 {
         queue(&mut nodes, &format!("/other-{number}"));
     }

@@ -1,4 +1,4 @@
-//! Recovery after most controllers are lost permanently, and controllers that return afterwards.
+//! Tests recovery after a majority of controllers is lost, including the case where those controllers return later.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tests::{http_client::TestResponse, in_process::Nodes, table::KEY};
 
 use crate::{env, name};
 
-/// Starts `count` nodes, and waits until the numbers of voters and controllers equal `roles`.
+/// Starts `count` nodes, and waits until they have the given `roles`: (number of voters, number of controllers).
 fn start_with_roles(count: usize, roles: (usize, usize)) -> Nodes {
     let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
@@ -53,7 +53,7 @@ fn wait_for_function(nodes: &mut Nodes, node: usize, service: &str) {
 }
 
 #[test]
-fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
+fn returning_controllers_follow_the_leader_chosen_by_recovery() {
     let mut nodes = start_with_roles(4, (3, 3));
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {
@@ -82,7 +82,7 @@ fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
     let mistyped = recover(&mut nodes, survivor, "garden");
     assert_eq!(mistyped.status, 400, "{}", mistyped.text());
 
-    // Any running node forwards the request to a node that has a copy of the state.
+    // Any running node can take the recovery request, and forwards it to a node that has a copy of the cluster state.
     let accepted = recover(&mut nodes, worker, DEFAULT_NAME);
     assert_eq!(accepted.status, 202, "{}", accepted.text());
     deploy(&mut nodes, worker, "after");

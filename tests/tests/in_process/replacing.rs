@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::{find_node, name};
 
 #[test]
-fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
+fn reflashed_node_regains_its_identity_after_admin_confirmation() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -23,7 +23,8 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
 
     nodes.flash(1);
     nodes.power_on(1);
-    // The join key admits the node, but a serial number alone does not prove its old identity.
+    // The join key admits the node as a new member. Taking over the old identity needs confirmation, because a matching
+    // serial number is not proof.
     let offered = nodes.wait("the offer", |nodes| {
         let up = nodes.up(0);
         up.into_iter().find(|node| node["replaces"] == "window")
@@ -55,7 +56,7 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
 }
 
 #[test]
-fn a_reflashed_node_without_the_key_is_admitted_under_its_old_identity() {
+fn reflashed_node_without_a_join_key_can_regain_its_identity() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.edit_settings(1, |card| card.replace(KEY, ""));
     nodes.power_on(0);

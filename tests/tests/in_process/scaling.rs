@@ -1,11 +1,11 @@
-//! The call loops that a class uses to watch autoscaling.
+//! Tests autoscaling with the loops of function calls that pupils run in class.
 
 use std::time::Duration;
 
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-/// Starts four nodes with an unlabelled function whose calls take `call_ms`.
+/// Starts four nodes, and deploys a function without scaling labels. Each call takes `call_ms` milliseconds.
 fn four_with_function(call_ms: u64) -> Nodes {
     let mut nodes = Nodes::new(4, KEY);
     nodes.power_on_all();
@@ -24,8 +24,8 @@ fn replicas(nodes: &Nodes) -> Vec<usize> {
     (0..4).map(|node| nodes.replicas(node)).collect()
 }
 
-/// Asserts that the load scales the function to at least four replicas on three nodes within 15 s, and back to one
-/// within a minute of stopping.
+/// Asserts that the load scales the function to at least four replicas on three nodes within 15 s, and that one replica
+/// remains within a minute after the load stops.
 fn assert_scales_up_and_down(call_ms: u64, count: usize, pause_ms: u64) {
     let mut nodes = four_with_function(call_ms);
     let (clients, started) = (
@@ -85,7 +85,7 @@ fn queued_calls_scale_up_when_the_scale_type_is_queue() {
 }
 
 #[test]
-fn a_slow_loop_needs_no_more_than_one_replica() {
+fn infrequent_calls_need_only_one_replica() {
     let mut nodes = four_with_function(300);
     let clients = nodes.clients(2, "env", 1, Duration::from_millis(300));
     nodes.advance(Duration::from_secs(30));

@@ -69,7 +69,7 @@ fn the_portal_name_is_html_escaped_and_can_be_reset() {
 }
 
 #[test]
-fn the_broker_is_shown_without_user_and_password() {
+fn mqtt_broker_url_is_shown_without_credentials() {
     let mut nodes = one_node();
     assert_eq!(get(&mut nodes, "/api/v1/mqtt")["is_set"], false);
     let secret = json!({"name": "mqtt-broker", "value": "mqtts://ada:p@ss:word@127.0.0.1"});

@@ -1,4 +1,4 @@
-//! One pupil cannot exhaust a common resource for the others, nor read their credentials.
+//! Tests that a pupil can neither exhaust a shared resource nor read other pupils' credentials.
 
 use std::{
     io::{Read, Write},
@@ -121,7 +121,7 @@ fn a_full_queue_affects_only_its_namespace_and_can_be_cleared() {
 }
 
 #[test]
-fn secret_storage_share_is_enforced_and_only_admins_can_change_it() {
+fn secret_storage_is_limited_per_namespace() {
     let (mut nodes, [ada, ben]) = class();
     let secret = |namespace: &str, name: &str| json!({"name": name, "namespace": namespace, "value": "x".repeat(200_000)});
     let sent = ["a", "b", "c", "d", "e"]
@@ -145,7 +145,7 @@ fn secret_storage_share_is_enforced_and_only_admins_can_change_it() {
         refused.text()
     );
     nodes.change(0, "PUT", path, &raise);
-    // A client of version 0.6 replaces the whole quota, and must not reset the shares.
+    // A version 0.6 client replaces the namespace's whole quota. That must not reset the namespace's `shares` limits.
     nodes.change(0, "PUT", path, &json!({"quota": {"functions": 5}}));
     for name in ["f", "g"] {
         assert_eq!(
@@ -175,7 +175,7 @@ fn receiver() -> (TcpListener, String) {
     (listener, address)
 }
 
-/// Waits for the next callback, and returns its connection and its head.
+/// Waits for the next callback request, and returns its connection and its HTTP request head.
 fn callback(nodes: &mut Nodes, listener: &TcpListener) -> (TcpStream, String) {
     let (mut stream, _) = nodes.wait("a callback", |_| listener.accept().ok());
     stream.set_nonblocking(true).unwrap();
@@ -204,13 +204,14 @@ fn a_hanging_callback_blocks_only_its_own_function() {
         queue(&mut nodes, &anonymous, &format!("{function}{path}"), 1);
         wait_for_call(&mut nodes, path);
     }
-    // The other calls did not just take over a slot from a timed-out callback, which would have left a dead letter.
+    // A timed-out callback would have left a dead letter. There is none, so the other calls ran while all the callbacks
+    // were still hanging.
     assert_eq!(nodes.list(0, "/api/v1/calls?state=failed"), [Value::Null; 0]);
     drop(held);
 }
 
 #[test]
-fn callback_uses_url_credentials_and_is_retried_after_a_timeout() {
+fn callback_with_basic_auth_is_retried_after_a_timeout() {
     let (mut nodes, _) = class();
     let (listener, address) = receiver();
     let client = nodes

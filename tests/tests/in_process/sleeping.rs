@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn an_idle_function_freezes_then_scales_to_zero_and_calls_wake_it() {
+fn idle_function_sleeps_until_it_is_called() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -24,7 +24,7 @@ fn an_idle_function_freezes_then_scales_to_zero_and_calls_wake_it() {
     assert_eq!(frozen(&nodes), 0);
     nodes.advance(Duration::from_secs(15));
     assert_eq!(frozen(&nodes), 1);
-    // Wake the replica through both its own node and the other node.
+    // Wake the replica twice: with a call to the node that hosts it, and with a call to the other node.
     for node in [0, 1] {
         let started = nodes.now();
         assert!(nodes.invoke(node, "env"));
@@ -46,7 +46,7 @@ fn an_idle_function_freezes_then_scales_to_zero_and_calls_wake_it() {
 }
 
 #[test]
-fn a_node_that_stops_gracefully_leaves_no_replica_frozen() {
+fn graceful_shutdown_unfreezes_replicas() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -92,7 +92,7 @@ fn a_low_memory_node_stops_idle_replicas_and_accepts_no_new_ones() {
         .request(0, "GET", "/system/function/env", &json!(null))
         .json();
     assert_eq!(status["availableReplicas"], 1, "{status}");
-    // Wake the replica through both its own node and the other node.
+    // Wake the replica twice: with a call to the node that hosts it, and with a call to the other node.
     for node in [0, 1] {
         let started = nodes.now();
         assert!(nodes.invoke(node, "env"));
@@ -131,7 +131,7 @@ fn a_low_memory_node_stops_idle_replicas_and_accepts_no_new_ones() {
 }
 
 #[test]
-fn functions_without_a_label_sleep_if_an_admin_enables_it() {
+fn default_sleep_setting_applies_to_functions_without_a_label() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -147,7 +147,7 @@ fn a_new_leader_that_loses_quorum_shows_the_remaining_nodes_as_up() {
 }
 
 #[test]
-fn nodes_get_a_grace_period_when_quorum_returns() {
+fn nodes_are_not_marked_down_immediately_after_quorum_returns() {
     let mut nodes = four_with_replicas();
     let (leader, [returning, lost], worker) = roles(&mut nodes);
     nodes.unplug(returning);
@@ -170,7 +170,7 @@ fn nodes_get_a_grace_period_when_quorum_returns() {
 }
 
 #[test]
-fn a_node_that_reaches_no_controller_reports_its_own_view() {
+fn worker_reports_the_outage_when_no_controller_is_reachable() {
     let mut nodes = four_with_replicas();
     let (leader, others, worker) = roles(&mut nodes);
     let off = [leader, others[0], others[1]];
@@ -244,7 +244,7 @@ fn signing_in_without_a_leader_grants_temporary_read_access() {
 }
 
 #[test]
-fn a_frozen_leader_is_shown_as_down_after_3_s_despite_the_election() {
+fn election_does_not_delay_showing_a_frozen_leader_as_down() {
     let mut nodes = four_with_three_controllers();
     let (leader, others, _) = roles(&mut nodes);
     // Check both controllers, because one becomes the leader and the other stays a follower.

@@ -1,4 +1,4 @@
-//! Updates of the whole system on cards with two slots.
+//! Tests operating system updates on SD cards with two (A/B) system slots.
 
 use std::{fs, time::Duration};
 
@@ -20,7 +20,7 @@ fn new_system() -> Vec<u8> {
     UpdateFile::system("99.0.0", "arm64", "the new root").pack()
 }
 
-/// Starts a bramble of one Pi with two slots.
+/// Starts a bramble of one Pi, whose SD card has two system slots.
 fn one_pi(firmware: Firmware) -> Nodes {
     let mut nodes = Nodes::new(1, KEY);
     nodes.give_slots(0, firmware);
@@ -30,7 +30,7 @@ fn one_pi(firmware: Firmware) -> Nodes {
     nodes
 }
 
-/// Waits until the state of the update contains `text`, and returns it. `node` may be rebooting.
+/// Waits until the update status contains `text`, and returns that status. Tolerates `node` rebooting meanwhile.
 fn wait_for(nodes: &mut Nodes, node: usize, text: &str) -> Value {
     let admin = nodes.visitor(node).signed_in("admin", PASSWORD);
     nodes.wait(text, |nodes| {
@@ -41,7 +41,7 @@ fn wait_for(nodes: &mut Nodes, node: usize, text: &str) -> Value {
 }
 
 #[test]
-fn pis_with_slots_reboot_one_at_a_time_while_a_function_keeps_running() {
+fn system_update_reboots_pis_one_at_a_time_without_downtime() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.give_slots(0, Firmware::ObeysTryboot);
     nodes.give_slots(1, Firmware::ObeysTryboot);
@@ -79,7 +79,7 @@ fn pis_with_slots_reboot_one_at_a_time_while_a_function_keeps_running() {
 }
 
 #[test]
-fn firmware_that_ignores_tryboot_is_reported_and_stops_the_update() {
+fn update_stops_with_an_error_if_the_firmware_ignores_tryboot() {
     let mut nodes = one_pi(Firmware::IgnoresTryboot);
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
 
@@ -90,7 +90,7 @@ fn firmware_that_ignores_tryboot_is_reported_and_stops_the_update() {
 }
 
 #[test]
-fn a_power_cut_during_the_trial_rolls_back_and_the_update_can_be_repeated() {
+fn power_cut_during_the_trial_boot_rolls_the_update_back() {
     let mut nodes = one_pi(Firmware::ObeysTryboot);
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
     nodes.wait("the trial", |nodes| nodes.is_on_trial(0).then_some(()));
@@ -103,7 +103,7 @@ fn a_power_cut_during_the_trial_rolls_back_and_the_update_can_be_repeated() {
 }
 
 #[test]
-fn a_system_whose_engine_fails_is_never_committed_and_blocks_other_updates() {
+fn system_update_is_not_committed_if_the_container_engine_fails() {
     let mut nodes = one_pi(Firmware::ObeysTryboot);
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
     nodes.break_engine(0);

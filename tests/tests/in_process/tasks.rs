@@ -50,7 +50,7 @@ fn create_class(nodes: &mut Nodes) -> (String, String) {
     (code, path)
 }
 
-/// Returns the pupil's browser and the API path of their copy.
+/// Joins a class as the pupil `name`. Returns the pupil's client and the API path of the pupil's copy of the task.
 fn join(nodes: &mut Nodes, code: &str, name: &str) -> (Client, String) {
     let response = nodes.request_as(
         &nodes.visitor(0),
@@ -69,7 +69,7 @@ fn hand_out(nodes: &mut Nodes, class: &str) -> TestResponse {
     nodes.request(0, "POST", &format!("{class}/copy"), &json!({"function": "greet"}))
 }
 
-/// Reads an archive with Python, which shares no code with the writer.
+/// Reads a ZIP archive with Python, so that the check is independent of Bramble's own ZIP code.
 fn unzip(response: &TestResponse) -> BTreeMap<String, Vec<u8>> {
     const SCRIPT: &str = "import json, sys, zipfile
 archive = zipfile.ZipFile(sys.argv[1])
@@ -95,7 +95,7 @@ fn node_id(nodes: &mut Nodes) -> NodeId {
 }
 
 #[test]
-fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
+fn all_pupils_get_the_task_without_the_model_answer() {
     let mut nodes = fresh_bramble();
     write_task(&mut nodes, &CHECKS.replace("output", "ouput"));
     let (code, class) = create_class(&mut nodes);
@@ -150,7 +150,7 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
     assert!(!folder.join("teacher").exists());
     assert_eq!(nodes.replicas(0), 1, "the copy is asleep");
 
-    // Ada deletes her copy, and the power fails just after Ben has joined.
+    // Ada deletes her copy of the task, and the power fails just after Ben has joined.
     let namespace = copy.split('/').nth(4).unwrap();
     let removal = json!({"functionName": "greet", "namespace": namespace});
     assert_eq!(
@@ -241,7 +241,7 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
 }
 
 #[test]
-fn handing_out_checks_or_model_answers_requires_the_task_annotation() {
+fn function_with_checks_or_answers_is_handed_out_only_as_a_task() {
     let mut nodes = fresh_bramble();
     let (_, class) = create_class(&mut nodes);
     for (service, file, status) in [

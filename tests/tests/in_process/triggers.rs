@@ -1,4 +1,4 @@
-//! The status of schedules, and triggered calls during a planned stop.
+//! Tests the status that schedules report, and what happens to triggered calls during a graceful shutdown.
 
 use std::{fs, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Updates, planned stops and long calls under load.
+//! Tests function updates, graceful shutdowns and long-running calls under load.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ fn no_invocation_fails_when_a_node_is_stopped_gracefully() {
 }
 
 #[test]
-fn a_function_gets_its_own_time_limit_and_longer_calls_return_504() {
+fn calls_that_exceed_the_per_function_timeout_return_504() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::find_node;
 
 #[test]
-fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
+fn cpu_bound_function_scales_up_on_cpu_usage() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -61,7 +61,7 @@ fn changing_a_password_or_removing_a_user_ends_their_sessions() {
 }
 
 #[test]
-fn admin_password_on_any_card_resets_the_password_once() {
+fn admin_password_in_bramble_toml_is_applied_only_once() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

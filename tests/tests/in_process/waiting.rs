@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::{find_node, name};
 
 #[test]
-fn a_function_that_cannot_run_reports_why_immediately() {
+fn call_to_an_unschedulable_function_fails_fast_with_the_reason() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -34,7 +34,7 @@ fn a_function_that_cannot_run_reports_why_immediately() {
 }
 
 #[test]
-fn a_pinned_function_fails_fast_until_its_node_returns() {
+fn function_pinned_to_an_offline_node_fails_fast() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

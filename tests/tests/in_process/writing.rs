@@ -1,4 +1,4 @@
-//! Functions written as source code, from the API to the files that their replicas read.
+//! Tests that a function's source code gets from the API to the files that its replicas read.
 
 use std::{collections::BTreeSet, fs};
 
@@ -101,7 +101,7 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
             .then_some(())
     });
 
-    // Do the same through a deployment, then revert to the first version.
+    // Change the code by redeploying the function, then revert to the first version.
     nodes.change(1, "PUT", "/system/functions", &hello("three"));
     wait_for_code(&mut nodes, &ids, Some("three"));
     let old = nodes.request(0, "GET", &format!("{SOURCE}/{}", shown["version"]), &Value::Null);

@@ -28,7 +28,7 @@ fn median(mut numbers: Vec<u64>) -> u64 {
 }
 
 #[test]
-fn pis_form_one_bramble_despite_late_links_and_packet_loss() {
+fn pis_form_one_bramble_despite_slow_network_start_and_packet_loss() {
     for (cards, seeds) in [(1, 20), (2, 200), (4, 200), (12, 60), (96, 6)] {
         for keyed in [true, false] {
             let scenario = |seed| Founding {
@@ -108,7 +108,7 @@ fn pis_behind_a_blocking_switch_start_alone_and_merge_later() {
 }
 
 #[test]
-fn merging_after_a_block_takes_seconds_because_leaders_keep_searching() {
+fn brambles_merge_within_seconds_after_the_switch_stops_blocking() {
     let median_ms = |bug| {
         let founded = run_seeds(0..50, |seed| Founding {
             bug,
@@ -122,7 +122,7 @@ fn merging_after_a_block_takes_seconds_because_leaders_keep_searching() {
 }
 
 #[test]
-fn a_new_pi_behind_a_blocked_port_joins_even_an_unused_bramble() {
+fn briefly_isolated_new_pi_joins_the_older_bramble_even_if_unused() {
     for cards in [2, 5] {
         for first_visit in [false, true] {
             let scenario = |seed| Founding {
@@ -171,7 +171,7 @@ fn the_bramble_in_use_survives_a_merge() {
 }
 
 #[test]
-fn fake_candidates_do_not_prevent_founding() {
+fn fake_founder_candidates_do_not_prevent_forming_a_bramble() {
     let scenario = |seed| Founding {
         rogue: true,
         ..Founding::new(seed, 4)
@@ -180,7 +180,7 @@ fn fake_candidates_do_not_prevent_founding() {
 }
 
 #[test]
-fn the_simulation_finds_planted_bugs() {
+fn simulation_detects_injected_bugs() {
     let with_bug = |bug| {
         move |seed| Founding {
             bug: Some(bug),

@@ -1,7 +1,8 @@
-//! Simulated brambles: many seeds, planted bugs and large clusters. These tests need nothing but cargo.
+//! Simulates brambles with many random seeds, deliberately injected bugs and large clusters. These tests need nothing
+//! but cargo.
 //!
 //! `BRAMBLE_SIM_SEEDS=1000 cargo test -p tests --test simulation` runs more seeds, as `make test-all` does.
-//! `BRAMBLE_SIM_SEED=17` repeats a single one.
+//! `BRAMBLE_SIM_SEED=17` repeats a single seed.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -20,13 +21,13 @@ fn seeds(default_count: u64) -> std::ops::Range<u64> {
     }
 }
 
-/// Runs up to `seeds` seeds with `bug` planted, and returns the first violation.
+/// Runs up to `seeds` simulations with `bug` injected, and returns the first invariant violation.
 fn first_violation(bug: Bug, seeds: u64) -> Option<Violation> {
     (0..seeds).find_map(|seed| run(&Scenario::new(seed).with(bug)).err())
 }
 
 #[test]
-fn the_bramble_keeps_its_invariants_under_faults_and_settles() {
+fn cluster_keeps_its_invariants_and_converges_despite_faults() {
     let mut total = Summary::default();
     for seed in seeds(40) {
         let summary = run(&Scenario::new(seed)).unwrap_or_else(|violation| panic!("{violation}"));
@@ -63,7 +64,7 @@ fn the_same_seed_gives_the_same_result() {
 }
 
 #[test]
-fn a_skipped_sync_is_detected() {
+fn skipped_disk_sync_is_detected() {
     let violation = first_violation(Bug::SkippedSync, 10).expect("a crash loses unsynced data");
     println!("{violation}");
     assert!(
@@ -73,7 +74,7 @@ fn a_skipped_sync_is_detected() {
 }
 
 #[test]
-fn applying_a_stale_plan_is_detected() {
+fn applying_a_stale_placement_plan_is_detected() {
     let violation = first_violation(Bug::StaleAssign, 30).expect("a stale plan is applied");
     println!("{violation}");
     assert!(

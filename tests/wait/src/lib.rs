@@ -18,7 +18,7 @@ pub const LIMIT: Duration = Duration::from_secs(120);
 
 /// The result of one check.
 pub trait Check {
-    /// The value that ends the wait.
+    /// The value that the wait returns once the condition is met.
     type Value;
 
     /// Returns the value if the condition is met.
@@ -66,7 +66,7 @@ pub async fn until_async<C: Check>(what: &str, check: impl AsyncFnMut() -> C) ->
     Wait::up_to(LIMIT).until_async(what, check).await
 }
 
-/// A wait with its own time limit.
+/// Polls for a condition with a custom time limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
     limit: Duration,
@@ -82,8 +82,8 @@ impl Wait {
         }
     }
 
-    /// Sets the maximum pause between checks. Use a short one to catch a brief state, or a long one for an expensive
-    /// check.
+    /// Sets the maximum pause between checks. Use a short pause to catch a brief state, or a long pause if the check is
+    /// expensive.
     #[must_use]
     pub const fn every(self, max_pause: Duration) -> Self {
         Self { max_pause, ..self }
@@ -131,8 +131,8 @@ impl Wait {
         }
     }
 
-    /// Returns the pause before the next check, or `None` if the time is up. Pauses grow with the wait, because checks
-    /// take CPU time from the programs that the test is waiting for.
+    /// Returns the pause before the next check, or `None` if the time is up. Pauses get longer the longer the test has
+    /// waited, because checks take CPU time from the programs that the test is waiting for.
     fn pause(self, waited: Duration) -> Option<Duration> {
         (waited < self.limit).then(|| (waited / 10).clamp(self.max_pause / 10, self.max_pause))
     }
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_value_ends_the_wait() {
+    fn until_returns_the_first_successful_result() {
         let mut results = [None, None, Some(3), Some(4)].into_iter();
         assert_eq!(until("a number", || results.next().unwrap()), 3);
     }

@@ -11,7 +11,7 @@ use cluster::{
 use super::Bramble;
 use crate::sim::{checks, world::Event};
 
-/// The first this many functions receive queued calls, and are never removed.
+/// Functions with an index below this number receive queued calls, and are never removed.
 pub(super) const QUEUED_FUNCTIONS: u16 = 2;
 
 /// The controller's node, whose gateway runs the queued calls.

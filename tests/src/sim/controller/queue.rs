@@ -1,4 +1,5 @@
-//! The leader's handling of queued calls. `cluster::queue` selects the next call and interprets its response.
+//! Simulates how the leader runs queued calls. The real `cluster::queue` code selects the next call and interprets the
+//! function's response.
 
 use std::{collections::BTreeMap, mem::take};
 
@@ -16,7 +17,7 @@ pub(super) struct Calls {
     in_flight: BTreeMap<u64, QueuedCall>,
     /// Final results that have not been proposed yet.
     settled: Settled,
-    /// The results that are being recorded, with the number of their proposal.
+    /// The call results that have been proposed but not yet applied, and the number of that proposal.
     recording: Option<(u64, Settled)>,
 }
 

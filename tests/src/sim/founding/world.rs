@@ -30,7 +30,7 @@ const JOIN_TIMEOUT_MS: u64 = 5_000;
 /// The time limit for converging after the last fault.
 const SETTLE_TIMEOUT_MS: u64 = 400_000;
 
-/// When a newcomer is switched on, in milliseconds.
+/// The time at which the last Pi is switched on in a `newcomer` scenario, in milliseconds.
 const NEWCOMER_MS: u64 = 600_000;
 
 #[derive(Debug)]
@@ -45,18 +45,18 @@ struct Card {
     id: NodeId,
     state: CardState,
     link: bool,
-    /// When the switch starts to forward this card's traffic.
+    /// The time at which the switch starts to forward this node's traffic.
     port_opens: u64,
-    /// When the card last founded or joined a bramble.
+    /// The time at which this node last founded or joined a bramble.
     joined: u64,
-    /// When the card last repeated its query and announcement as a leader.
+    /// The time at which this node, as a leader, last repeated its mDNS query and announcement.
     searched: u64,
-    /// Whether this card has ever received another card's vote.
+    /// Whether this node has ever received another node's vote.
     had_vote: bool,
     /// Incremented on every state change, so that events for an earlier state are ignored.
     number: u64,
     next_decision: u64,
-    /// The last standing that each other card announced.
+    /// The membership status that each other node last announced.
     peers: BTreeMap<usize, Standing>,
 }
 
@@ -65,7 +65,7 @@ enum Event {
     Boot(usize),
     LinkUp(usize),
     PortOpens(usize),
-    /// A card sends its `nth` mDNS query.
+    /// A node sends its `nth` mDNS query.
     Query {
         card: usize,
         nth: usize,
@@ -95,7 +95,7 @@ enum Event {
         number: u64,
         bramble: BrambleId,
     },
-    /// A member syncs with its founder, or a founder checks for other brambles.
+    /// A member syncs with the founder of its bramble, or a founder checks for other brambles.
     Sync(usize),
     Partition {
         until: u64,
@@ -110,14 +110,14 @@ pub(super) struct World {
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
     cards: Vec<Card>,
-    /// The cards on one side of the partition, and the time at which it heals.
+    /// The nodes on one side of the network partition, and the time at which the partition heals.
     partition: (BTreeSet<usize>, u64),
     founders: BTreeMap<BrambleId, usize>,
     used: BTreeSet<BrambleId>,
     dissolved: BTreeSet<BrambleId>,
     first_link: Option<u64>,
     first_founded: Option<u64>,
-    /// The first rule that a card broke.
+    /// The first invariant that a node violated.
     violation: Option<String>,
 }
 
@@ -271,7 +271,7 @@ impl World {
         is_open(one) && is_open(other) && !split
     }
 
-    /// Returns how long ago a card founded or joined its bramble.
+    /// Returns how long ago a node founded or joined its bramble.
     fn age(&self, card: usize) -> Duration {
         Duration::from_millis(self.now - self.cards[card].joined)
     }

@@ -1,4 +1,4 @@
-//! `bramble app exec`, `cp` and `files`, through a node that is not the leader.
+//! Tests `bramble app exec`, `cp` and `files` through a node that is not the leader.
 
 use std::{
     fs,
@@ -44,7 +44,7 @@ os.write(terminal, b"exit 9\n")
 print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 "#;
 
-/// Returns bytes that include every value, and do not repeat at the size of any buffer.
+/// Returns test data that contains every byte value, in a repeating pattern whose length matches no buffer size.
 fn content(length: usize) -> Vec<u8> {
     (0..=255).chain([1, 2, 0]).cycle().take(length).collect()
 }
@@ -57,7 +57,7 @@ fn assert_refused(operator: &Operator, line: &str, reason: &str) {
     );
 }
 
-/// Kills a client before its input is closed.
+/// Kills a client process while its stdin is still open.
 fn kill_client(mut child: Child) {
     let _input = child.stdin.take();
     child.kill().unwrap();
@@ -65,7 +65,7 @@ fn kill_client(mut child: Child) {
 }
 
 #[test]
-fn exec_and_cp_work_via_any_node_and_symlinks_cannot_escape_volumes() {
+fn app_exec_and_cp_work_without_following_symlinks_out_of_volumes() {
     let Some(bramble) = start(2) else { return };
     bramble.push("tools");
     deploy(&bramble, "shop", COMPOSE, 1);
@@ -224,7 +224,8 @@ fn check_links_and_downloads(bramble: &Bramble, operator: &Operator) {
     assert_eq!(editor.post_json("/api/v1/apps/shop/exec", &input).status, 426);
 }
 
-/// Starts to replace `/data/note`, and returns the client with the rest of its archive.
+/// Starts an upload that replaces `/data/note`. Returns the client process and the part of the archive that has not
+/// been sent yet.
 fn begin_upload(bramble: &Bramble, operator: &Operator) -> (Child, Vec<u8>) {
     fs::write(operator.home.path().join("note"), content(2 << 20)).unwrap();
     let mut tar = Command::new("tar");
@@ -252,7 +253,7 @@ fn check_interrupted_uploads(bramble: &Bramble, operator: &Operator) {
     bramble.wait("the clean-up", || (!has_temporary_file(bramble)).then_some(()));
     assert_eq!(bramble.exec("shop", "cat /data/note"), "old");
 
-    // A backup pauses an upload.
+    // A backup only pauses an upload in progress, which finishes afterwards.
     let (mut client, rest) = begin_upload(bramble, operator);
     operator.write_file("passphrase", "otter paper violet engine");
     operator.succeeds("backup during.bramble --passphrase-file passphrase");
@@ -263,7 +264,7 @@ fn check_interrupted_uploads(bramble: &Bramble, operator: &Operator) {
         "2097152\n"
     );
 
-    // A move aborts an upload, because the rest would be written to the old copy of the volume.
+    // Moving the app aborts an upload, because the remaining data would be written to the old copy of the volume.
     let (mut client, rest) = begin_upload(bramble, operator);
     bramble.move_to("shop", 0);
     _ = client.stdin.take().unwrap().write_all(&rest);

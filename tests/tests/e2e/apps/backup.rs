@@ -1,4 +1,5 @@
-//! Backups with apps, and volumes on USB disks. The tests imitate the system's services that format and mount.
+//! Tests backups that include apps, and volumes on USB disks. The system services that format and mount disks are
+//! simulated.
 
 mod by_app;
 
@@ -22,10 +23,10 @@ use super::{Operator, deploy, has_docker, sign_in, start};
 
 const PASSPHRASE: &str = "otter paper violet engine";
 
-/// A backup from version 0.7 of the app [`NOTES`], whose file `note` contains `hello`.
+/// A backup made by Bramble 0.7. It holds the [`NOTES`] app, with a file `note` that contains `hello`.
 const EXAMPLE: &str = "../controller/tests/golden/backup-3.bramble";
 
-/// Uses a built-in image, which has the host's programs and does not need to be pushed.
+/// A Compose file with a built-in image, which contains the host's programs and does not need to be pushed.
 const NOTES: &str = "services:
   keeper:
     image: bramble/mosquitto:latest
@@ -91,7 +92,7 @@ fn in_terminal(folder: &Path, line: &str) {
 }
 
 #[test]
-fn a_backup_from_version_0_7_is_restored() {
+fn backup_from_version_0_7_can_be_restored() {
     let Some(bramble) = start(1) else { return };
     if std::env::var_os("UPDATE_GOLDEN").is_some() && !Path::new(EXAMPLE).exists() {
         deploy(&bramble, "notes", NOTES, 0);
@@ -104,12 +105,12 @@ fn a_backup_from_version_0_7_is_restored() {
 }
 
 #[test]
-fn backups_work_with_age_and_tar_and_truncated_backups_start_no_app() {
+fn backup_is_compatible_with_the_standard_age_and_tar_tools() {
     let Some(bramble) = start(2) else { return };
     deploy(&bramble, "notes", NOTES, 1);
     bramble.exec("notes", FILL);
     let before = bramble.exec("notes", DESCRIBE);
-    // The second host forwards to the leader.
+    // Sign in to the second host, which forwards requests to the leader.
     let operator = Operator::new();
     let folder = operator.home.path();
     sign_in(&operator, &bramble, 1);
@@ -210,7 +211,7 @@ fn format_disk(bramble: &Bramble) {
 }
 
 #[test]
-fn usb_disk_app_is_restored_to_usb_and_never_skipped_silently() {
+fn app_backed_up_from_a_usb_disk_is_restored_to_a_usb_disk() {
     let Some(bramble) = start_with_disk() else { return };
     format_disk(&bramble);
     bramble.change(
@@ -263,8 +264,8 @@ fn plug_in(root: &Path, stick: &str) {
     write(root, &format!("sys/block/{stick}/removable"), "1");
 }
 
-/// Simulates the mount service. Mounts the stick while the node requests it, and otherwise unmounts it and returns any
-/// backup on it.
+/// Simulates the mount service. If the node is requesting the USB stick, this mounts it. Otherwise it unmounts the
+/// stick and returns any backup stored there.
 fn poll_stick(root: &Path, stick: &str) -> Option<Vec<u8>> {
     let (mount_point, files) = (
         root.join("run/bramble-stick/lent"),
@@ -287,7 +288,7 @@ fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
 }
 
 #[test]
-fn usb_backups_include_volumes_in_both_file_formats() {
+fn both_usb_backup_formats_include_app_volumes() {
     let Some(bramble) = start_with_disk() else { return };
     let settings = json!({"usb": true, "passphrase": PASSPHRASE});
     bramble.change("PUT", "/api/v1/backup/settings", &settings);
@@ -327,7 +328,7 @@ mod long {
                 std::thread::sleep(Duration::from_millis(50));
             }
             assert!(child.wait().unwrap().success());
-            // scrypt takes 64 MiB of this.
+            // The limit includes 64 MiB for scrypt key derivation.
             assert!(peak_kib < 150 << 10, "{arguments:?} took {peak_kib} KiB");
             println!("{arguments:?}: a node used up to {} MiB", peak_kib >> 10);
         };

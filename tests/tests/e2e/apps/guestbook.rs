@@ -65,7 +65,8 @@ impl Guests {
         self.acknowledged.lock().clone()
     }
 
-    /// Waits until every guest has signed again, and checks that no entry is lost and that one server runs.
+    /// Waits until every client has added another guestbook entry. Then checks that no entry was lost and that exactly
+    /// one database server is running.
     fn check(&self, bramble: &Bramble, step: &str) {
         let before = self.acknowledged();
         bramble.wait(&format!("new entries after {step}"), || {
@@ -133,7 +134,7 @@ fn follow_tutorial(operator: &Operator, bramble: &Bramble) {
 }
 
 #[test]
-fn no_acknowledged_row_is_lost_in_a_move_a_power_cut_or_a_restore() {
+fn guestbook_entries_survive_app_moves_power_cuts_and_restores() {
     let Some(mut bramble) = start(3) else { return };
     let operator = Operator::new();
     follow_tutorial(&operator, &bramble);

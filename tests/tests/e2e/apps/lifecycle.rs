@@ -1,4 +1,4 @@
-//! Starting an app's services.
+//! Tests starting an app's services.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ volumes:
 ";
 
 #[test]
-fn a_read_only_volume_can_be_read_and_survives_the_apps_removal() {
+fn volume_mounted_read_only_keeps_its_data_after_app_removal() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };

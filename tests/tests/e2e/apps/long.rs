@@ -1,4 +1,4 @@
-//! Faults that take minutes: power cuts during moves, a lost Pi, a full card, and draining.
+//! Slow app tests that take minutes: power cuts while an app is moved, a lost Pi, a full card, and draining a node.
 
 use std::{fs, process::Command};
 
@@ -7,7 +7,8 @@ use tests::apps::Bramble;
 
 use super::{FILES, deploy, has_docker, post, start, wait_for_one_copy};
 
-/// Fills the volume with everything that a naive copy would lose.
+/// A shell script that fills the volume with data and with features that a naive copy would lose, such as owners,
+/// modes, links and a named pipe.
 pub(super) const FILL: &str =
     "cd /data; head -c 200000000 /dev/urandom >noise; mkdir -m 700 private; echo x >'private/ä b'
 chown -R 999:998 private; ln noise hard; ln -s /etc/passwd link; mkfifo pipe; chmod 4755 noise; sync";
@@ -16,7 +17,7 @@ pub(super) const DESCRIBE: &str =
     "cd /data; find . -exec stat -c '%n %u %g %a %h %F' {} + | sort; md5sum noise";
 
 #[test]
-fn one_complete_copy_remains_after_a_power_cut_at_each_step_of_a_move() {
+fn app_data_survives_a_power_cut_at_any_step_of_a_move() {
     let Some(mut bramble) = start(3) else { return };
     bramble.push("tools");
     deploy(&bramble, "files", FILES, 0);
@@ -72,7 +73,8 @@ fn standby_takes_over_only_after_the_isolated_node_stops_the_app() {
 
     bramble.lan.cut_off(2, true);
     bramble.wait_for_status("files", "offline");
-    // Neither request may discard the only reachable copy.
+    // Neither of the next two requests may discard the standby copy, because it is the only reachable copy of the
+    // volumes.
     bramble.change("PUT", "/api/v1/apps/files/standby", &json!({"every_minutes": 30}));
     let elsewhere = json!({"node": bramble.name(0), "every_minutes": 30});
     assert_eq!(
@@ -101,7 +103,7 @@ fn standby_takes_over_only_after_the_isolated_node_stops_the_app() {
 }
 
 #[test]
-fn draining_moves_an_app() {
+fn draining_a_node_moves_its_app_to_another_node() {
     let Some(bramble) = start(2) else { return };
     bramble.push("tools");
     deploy(&bramble, "files", FILES, 1);
@@ -122,11 +124,11 @@ impl Drop for Mounted {
 }
 
 #[test]
-fn app_that_fills_the_card_is_stopped_and_the_controller_survives() {
+fn app_that_fills_the_sd_card_is_stopped_to_protect_the_controller() {
     if !has_docker() {
         return;
     }
-    // Docker and the node see different mounts, so both mount the small card.
+    // Docker and the node run in different mount namespaces, so mount the small card image in both.
     let small_card = |host: &tests::hosts::Host| {
         let folder = host.folder().display();
         let mount = format!("mountpoint -q {folder}/state || mount -o loop {folder}/card {folder}/state");

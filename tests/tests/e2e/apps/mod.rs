@@ -1,4 +1,4 @@
-//! Apps with real servers, on separate Docker Engines in network namespaces.
+//! Tests apps that run real server software. Each host has its own Docker Engine and network namespace.
 
 mod access;
 mod backup;
@@ -45,7 +45,7 @@ fn start_with_operator() -> Option<(Bramble, Operator)> {
     Some((bramble, operator))
 }
 
-/// Deploys a Compose file on a host, and waits until it runs.
+/// Deploys a Compose file on a host, and waits until the app is running.
 fn deploy(bramble: &Bramble, name: &str, compose: &str, host: usize) {
     let request = json!({"compose": compose, "node": bramble.name(host)});
     bramble.change("PUT", &format!("/api/v1/apps/{name}"), &request);
@@ -56,7 +56,7 @@ fn post(bramble: &Bramble, path: &str) {
     bramble.change("POST", path, &Value::Null);
 }
 
-/// Waits until the app's only copy is on `host`.
+/// Waits until `host` has the only remaining copy of the app's volumes.
 fn wait_for_one_copy(bramble: &Bramble, name: &str, host: usize) {
     bramble.wait("the other copies to be deleted", || {
         matches!(bramble.copies(name)[..], [(only, _)] if only == host).then_some(())

@@ -15,7 +15,8 @@ use tests::{
 
 use super::{Operator, deploy, has_docker, post, sign_in};
 
-/// Describes each request, and echoes lines after an upgrade. The image provides the node's own programs.
+/// A web app that responds with the details of each request, and echoes lines after a protocol upgrade. Its image
+/// contains the host's programs, including Python.
 const SITE: &str = r#"services:
   web:
     image: bramble/mosquitto:latest
@@ -65,7 +66,8 @@ fn exchange_over_websocket(address: Ipv4Addr) {
     }
 }
 
-/// Sends a request for the app's name to the gateway, from the network of a function that may reach nothing else.
+/// Sends the gateway a request addressed to the app's host name. The request comes from the network namespace of a
+/// function that may only reach the gateway.
 fn request_from_restricted_function(bramble: &Bramble) -> String {
     let function = json!({
         "service": "caller",
@@ -102,7 +104,7 @@ fn web_app_is_reachable_by_name_through_another_node() {
     };
     let (lan, operator) = (&bramble.lan, Operator::new());
     let resolver = lan.resolver(Software::Avahi, "laptop");
-    // The first host is the leader, so it publishes the names.
+    // The first host is the leader, so it publishes the apps' host names over mDNS.
     let [entry, home] = [0, 1].map(|host| lan.hosts[host].address());
     let curl = |arguments: &[&str]| {
         let options = ["--silent", "--noproxy", "*", "--max-time", "30"];
@@ -153,8 +155,8 @@ fn web_app_is_reachable_by_name_through_another_node() {
     );
     lan.on_laptop(|| exchange_over_websocket(entry));
 
-    // Bramble's own paths must reach the app too, including the fast path for functions. All requests share one
-    // connection to the app.
+    // With the app's host name, even paths that Bramble normally serves must reach the app, including the optimised
+    // `/function/` route. All requests share one connection to the app.
     let paths = ["/function/echo", "/ui/", "/api/v1/apps", "/healthz", "/kv/a"];
     let urls = paths.map(|path| format!("{url}{path}"));
     let responses = curl(&urls.each_ref().map(String::as_str));
@@ -227,7 +229,7 @@ fn web_app_is_reachable_by_name_through_another_node() {
         assert!(text.contains("app shop is stopped"), "{path}: {text}");
     }
 
-    // Without the backup's record, the first app to be restored would get the lowest port.
+    // The backup must record the assigned ports. Otherwise the first app to be restored would get the lowest port.
     bramble.change("DELETE", "/api/v1/apps/blog?volumes=true", &Value::Null);
     post(&bramble, "/api/v1/apps/shop/start");
     bramble.wait_for_status("shop", "running");

@@ -1,4 +1,4 @@
-//! Published ports, tested with traffic like a DNS server's.
+//! Tests apps' published ports with DNS-like traffic.
 
 use std::{
     io::read_to_string,
@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::{deploy, start};
 
-/// Echoes datagrams, responds to `who` with the sender, and greets connections.
-/// The image provides the node's own programs.
+/// A server that echoes UDP datagrams, responds to `who` with the sender's address, and sends a greeting on each TCP
+/// connection. Its image contains the host's programs, including Python.
 const SERVER: &str = r#"services:
   server:
     image: bramble/mosquitto:latest
@@ -33,7 +33,7 @@ const SERVER: &str = r#"services:
                 tcp.accept()[0].sendall(b"hello")
 "#;
 
-/// Returns whether a datagram from a new socket is echoed from the address that it was sent to.
+/// Sends a datagram from a new socket, and returns whether the echo comes back from the same address and port.
 fn echoes(address: IpAddr, port: u16, limit: Duration) -> bool {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).unwrap();
     socket.set_read_timeout(Some(limit)).unwrap();
@@ -43,7 +43,7 @@ fn echoes(address: IpAddr, port: u16, limit: Duration) -> bool {
 }
 
 #[test]
-fn port_53_serves_any_number_of_clients_on_every_address() {
+fn published_dns_port_serves_many_clients_on_every_node_address() {
     let Some(mut bramble) = start(2) else { return };
     let stub = "127.0.0.53:53";
     let _resolved =
@@ -95,7 +95,7 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
     deploy(&bramble, "other", other, 0);
     assert_eq!(sender(), before);
 
-    // Bramble needs port 80 itself.
+    // Bramble needs port 80 itself, so the app's port 80 is published as 30000.
     deploy(&bramble, "dns", SERVER, 0);
     assert_eq!(bramble.app("dns")["services"][0]["ports"][3]["published"], 30000);
     let stream = lan.on_laptop(|| TcpStream::connect((lan.hosts[1].address(), 30000)));

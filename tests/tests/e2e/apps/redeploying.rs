@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{FILES, start_with_operator};
 
 #[test]
-fn redeploy_replaces_files_unless_the_service_changed_or_deleted_them() {
+fn redeploy_replaces_only_files_that_the_app_has_not_changed() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
@@ -44,7 +44,7 @@ fn redeploy_replaces_files_unless_the_service_changed_or_deleted_them() {
 }
 
 #[test]
-fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
+fn unused_volume_is_reported_until_it_is_reused_or_deleted() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
@@ -95,7 +95,7 @@ fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
 }
 
 #[test]
-fn compose_project_name_applies_to_new_apps_but_not_apps_from_0_7() {
+fn compose_project_name_is_ignored_for_apps_created_by_version_0_7() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
@@ -112,7 +112,7 @@ fn compose_project_name_applies_to_new_apps_but_not_apps_from_0_7() {
         let result = operator.run(&format!("app up --no-wait {arguments}"));
         assert!(result.err.contains(expected), "{arguments}: {result:?}");
     };
-    // Deploy as version 0.7 did, first with the variable in the shell and then in `.env`.
+    // Deploy as version 0.7 did, with `COMPOSE_PROJECT_NAME` set first in the shell and then in `.env`.
     let env_file = json!({".env": {"content": STANDARD.encode("COMPOSE_PROJECT_NAME=photos")}});
     for (files, option) in [(json!({}), " -e COMPOSE_PROJECT_NAME=photos"), (env_file, "")] {
         bramble.change(
@@ -138,7 +138,7 @@ fn compose_project_name_applies_to_new_apps_but_not_apps_from_0_7() {
 }
 
 #[test]
-fn editing_and_restoring_keep_the_exact_image() {
+fn app_keeps_its_exact_image_when_edited_or_restored() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };

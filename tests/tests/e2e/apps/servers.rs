@@ -1,4 +1,4 @@
-//! The store's servers, published ports, names and volumes.
+//! Tests the servers in the app store, including their published ports, host names and volumes.
 
 use std::{fs, net::UdpSocket, process::Command, time::Duration};
 
@@ -7,7 +7,8 @@ use tests::apps::Bramble;
 
 use super::{FILES, Operator, deploy, post, sign_in, start};
 
-/// Two more services: a UDP echo, and one that waits for PostgreSQL and counts its own runs there.
+/// Two additional Compose services. One is a UDP echo server. The other waits for PostgreSQL and counts its own runs in
+/// the database.
 const COUNTER: &str = "
   echo:
     image: debian-tools:test
@@ -28,7 +29,7 @@ volumes:";
 const VISIT: &str = "CREATE TABLE IF NOT EXISTS visits (); INSERT INTO visits DEFAULT VALUES;
 SELECT 'visit ' || count(*) FROM visits;";
 
-/// Returns a store entry's Compose file, with its image replaced by the one built from Debian's package.
+/// Returns the Compose file of an app store entry, changed to use a test image built from Debian's package.
 fn from_store(bramble: &Bramble, name: &str) -> String {
     let store = bramble.send("GET", "/api/v1/app-store", &Value::Null).json();
     let entry = store
@@ -77,7 +78,7 @@ fn assert_udp_echo_on_every_host(bramble: &Bramble) {
 }
 
 #[test]
-fn servers_keep_their_data_names_and_ports_when_they_move() {
+fn moved_app_keeps_its_data_and_stays_reachable_by_name_and_port() {
     let Some(bramble) = start(2) else { return };
     let operator = Operator::new();
     sign_in(&operator, &bramble, 0);
@@ -140,7 +141,7 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
 }
 
 #[test]
-fn app_blocks_other_namespaces_and_never_starts_without_its_volume() {
+fn app_is_reachable_only_from_allowed_namespaces() {
     let Some(bramble) = start(1) else { return };
     bramble.push("tools");
     let greeter = FILES.replace(
@@ -151,7 +152,8 @@ fn app_blocks_other_namespaces_and_never_starts_without_its_volume() {
 
     let function = json!({"service": "caller", "image": "bramble/echo:latest"});
     bramble.change("POST", "/system/functions", &function);
-    // Connects from the network of the function's container, to the address that its hosts file has for the app.
+    // Connects to the app from the function container's network namespace, using the app's address from that
+    // container's hosts file.
     let greeting = |address: &str| {
         let engine = bramble.engine(0);
         let id = engine
@@ -216,7 +218,7 @@ fn app_blocks_other_namespaces_and_never_starts_without_its_volume() {
 }
 
 #[test]
-fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
+fn mariadb_from_the_app_store_stays_healthy_after_a_backup() {
     let Some(bramble) = start(1) else { return };
     let variables = json!({"MARIADB_PASSWORD": "one", "MARIADB_ROOT_PASSWORD": "two"});
     let request = json!({"compose": from_store(&bramble, "mariadb"), "variables": variables});
@@ -225,7 +227,7 @@ fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
     let query = "mariadb -h 127.0.0.1 -u app -pone -Ne 'SELECT DATABASE()' app";
     assert_eq!(bramble.exec("db", query), "app");
 
-    // A backup pauses the service. Its health check must not seem to fail afterwards.
+    // A backup pauses the service, which must not cause it to be reported as unhealthy afterwards.
     bramble.change(
         "POST",
         "/api/v1/backup",
@@ -233,7 +235,7 @@ fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
     );
     let (_, id) = bramble.containers("db").remove(0);
     let host = bramble.wait_for_status("db", "running");
-    // Some servers allocate memory for every file that they may open.
+    // The open file limit must be modest, because some servers allocate memory in proportion to it.
     let format = "{{range .HostConfig.Ulimits}}{{.Hard}}{{end}}";
     let open_files = bramble.engine(host).docker(&["inspect", "--format", format, &id]);
     assert!(open_files.unwrap().parse::<u32>().unwrap() <= 65_536);

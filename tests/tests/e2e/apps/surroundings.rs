@@ -33,7 +33,7 @@ fn plug_in_sensor(host: &Host) {
 }
 
 #[test]
-fn built_service_gets_only_allowed_devices_and_can_call_functions() {
+fn app_built_from_source_can_use_allowed_devices_and_call_functions() {
     let Some(bramble) = has_docker()
         .then(|| Bramble::start_with(1, plug_in_sensor))
         .flatten()

@@ -5,7 +5,7 @@ use tests::apps::Bramble;
 
 use super::start_with_operator;
 
-/// An app that records each version that has run on its data. Versions from 3 on exit at once.
+/// An app that appends its version to a file in its volume on every start. Version 3 and later exit immediately.
 const SITE: &str = "services:
   web:
     image: site:latest
@@ -112,7 +112,7 @@ mod long {
 
     #[test]
     fn update_and_rollback_survive_a_power_cut_at_each_step() {
-        // The app's node is also the leader, so each power cut interrupts both roles.
+        // The app's node is also the leader, so each power cut interrupts both the app and the leader.
         let Some(mut bramble) = start(1) else { return };
         bramble.push("tools");
         release(&bramble, 1);

@@ -1,4 +1,5 @@
-//! Attempts to join or impersonate a bramble, against real controllers. Each is rejected and appears in the activity list.
+//! Tests unauthorised attempts to join or impersonate a bramble, against real controllers. Each attempt must be
+//! rejected and appear in the activity list.
 
 #[path = "../../../../transport/tests/transport/join/forger.rs"]
 mod forger;
@@ -84,7 +85,7 @@ fn wait_for_event(pi: &Pi, text: &str) {
 }
 
 #[test]
-fn a_man_in_the_middle_learns_nothing_and_is_reported() {
+fn join_through_a_man_in_the_middle_fails_and_is_reported() {
     let mut table = Table::new(1, KEY);
     table.power_on();
     let bramble = &table.pis[0];
@@ -109,7 +110,7 @@ fn two_pis() -> Table {
         let nodes = table.pis[0].nodes();
         (nodes.iter().filter(|node| node["phase"] == "up").count() == 2).then_some(nodes)
     });
-    // Exclude the second Pi, which would otherwise store a copy of the state.
+    // Prevent the second Pi from becoming a controller, so that it stores no copy of the state.
     let other = nodes.iter().find(|node| node["leader"] == false).unwrap();
     let path = format!("/api/v1/nodes/{}/controller", other["name"].as_str().unwrap());
     let response = table.pis[0].admin().send("PUT", &path, r#"{"wish":"excluded"}"#);
@@ -136,13 +137,14 @@ fn peer(pi: &Pi) -> Peer {
 }
 
 #[test]
-fn every_node_rejects_and_reports_joins_without_the_key() {
+fn every_node_rejects_and_reports_join_attempts_with_a_wrong_key() {
     let table = two_pis();
     let (leader, other) = (&table.pis[0], &table.pis[1]);
     let runtime = runtime();
     let key = NodeKey::generate().unwrap();
 
-    // A node with the wrong key disconnects, because the bramble proves its key first.
+    // The bramble proves that it knows the join key first, so a node with the wrong key notices the mismatch and
+    // disconnects.
     let wrong = secret("another key of some length");
     let error = runtime
         .block_on(try_join(&key, leader.node_port, Some(wrong.clone())))
@@ -150,14 +152,15 @@ fn every_node_rejects_and_reports_joins_without_the_key() {
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     wait_for_event(leader, "it may have a different join key");
 
-    // Attempts at a node without a controller also reach the leader's activity list. Each kind is reported once.
+    // Join attempts sent to a node that is not a controller also appear in the leader's activity list. Each kind of
+    // failure is reported once.
     runtime.block_on(async {
         // Connect as a member of another bramble, without verifying the server.
         let mut stream = Forger::new()
             .dial_with_protocol(other.node_port, b"h2")
             .await
             .unwrap();
-        assert_eq!(receive(&mut stream).await, None, "the connection is closed");
+        assert_eq!(hear(&mut stream).await, None, "the connection is closed");
     });
     wait_for_event(leader, "its certificate is not from this bramble");
     let event_count = activity(leader)
@@ -178,7 +181,7 @@ fn every_node_rejects_and_reports_joins_without_the_key() {
         let proof = greeting.rsplit_once("\"proof\":\"").unwrap().1;
         let proof = proof.split_once('"').unwrap().0.to_owned();
 
-        // The first proof is the bramble's own, from the previous connection.
+        // The first case replays the proof that the bramble itself sent on the previous connection.
         for proof in [proof.as_str(), ZEROS] {
             let mut stream = forger.dial(other.node_port).await.unwrap();
             send(&mut stream, &hello).await;
@@ -326,7 +329,8 @@ fn join_flood_logs_few_events_and_does_not_block_valid_joins() {
     table.pis[0].first_visit();
     let runtime = runtime();
     let to = table.pis[0].node_port;
-    // The forger only starts each handshake, which is cheap enough to cause a flood even on a slow machine.
+    // The fake client starts handshakes without finishing them. This is cheap enough to flood the node even on a slow
+    // machine.
     let forger = Forger::new();
     wait_for("the flood to be reported", || {
         runtime.block_on(forger.open_stalled_handshakes(to, 500));

@@ -1,5 +1,5 @@
-//! Controllers with damaged or full SD cards. The node keeps running, reports the problem and fetches a complete copy
-//! from the others. The nodes are real processes.
+//! Tests controllers with damaged or full SD cards. The affected node must keep running, report the problem and fetch a
+//! complete copy of the state from the other controllers. The nodes are real processes.
 
 use std::time::{Duration, Instant};
 
@@ -38,7 +38,7 @@ fn has_problem(pi: &Pi, code: &str) -> Option<()> {
 }
 
 #[test]
-fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
+fn controller_with_a_damaged_raft_log_recovers_from_its_peers() {
     let mut table = start_controllers(3);
     let function =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
@@ -57,7 +57,7 @@ fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
     wait_for("the damaged node's gateway to respond", || {
         responds(&table.pis[2]).then_some(())
     });
-    // The node stays listed as a voter, but only votes once its copy is complete.
+    // The node stays listed as a voter, but does not vote until it has a complete copy of the state.
     wait_for("its copy to be complete", || {
         let nodes = table.pis[0].nodes();
         let is_intact = |node: &Value| {
@@ -78,7 +78,7 @@ fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
 }
 
 #[test]
-fn the_only_controller_reports_a_damaged_log_and_how_to_recover() {
+fn sole_controller_with_a_damaged_log_shows_recovery_instructions() {
     let mut table = start_controllers(1);
     table.pis[0].unplug();
     table.pis[0].damage_log();
@@ -92,7 +92,7 @@ fn the_only_controller_reports_a_damaged_log_and_how_to_recover() {
 }
 
 #[test]
-fn full_cards_block_changes_but_functions_keep_running() {
+fn functions_keep_running_when_all_sd_cards_are_full() {
     let table = start_controllers(3);
     let ballast = "x".repeat(30_000);
     for service in ["env", "second", "third"] {

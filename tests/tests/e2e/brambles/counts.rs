@@ -5,7 +5,8 @@ use tests::demo::Demo;
 
 const INVOCATIONS: u32 = 20;
 
-/// Returns the bramble's response, if any. The queried node may have been unplugged.
+/// Sends a GET request and returns the JSON body. Returns `None` on failure, which can happen if the node has been
+/// unplugged.
 fn try_get(demo: &Demo, path: &str) -> Option<Value> {
     let response = demo.client().try_send("GET", path, "")?;
     (response.status == 200).then(|| response.json())
@@ -19,7 +20,7 @@ fn wait_for_count(demo: &Demo, invocations: u32) {
 }
 
 #[test]
-fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
+fn call_counts_are_kept_after_leader_loss_and_graceful_shutdown() {
     let folder = tempfile::tempdir().unwrap();
     let start = || {
         Demo::builder()
@@ -41,11 +42,12 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
         assert_eq!(leader_client.get("/function/env").status, 200);
     }
     wait_for_count(&demo, INVOCATIONS);
-    // Totals are sent with every response to a node, so a node that has received later orders has them too.
+    // The leader includes the call totals in every sync response. Once each node has started a new replica, it must
+    // therefore have the totals too.
     demo.scale("env", 3);
     demo.wait_for_ready("env", 3);
 
-    // The node that counted all calls and the node that summed them disappear at once.
+    // The leader both served all the calls and holds the totals, so unplugging it loses both records at once.
     demo.plug("unplug", &leader);
     demo.wait("another leader", || {
         let nodes = try_get(&demo, "/api/v1/nodes")?;

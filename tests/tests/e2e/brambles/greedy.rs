@@ -1,4 +1,5 @@
-//! Slow, endless and idle clients do not affect other clients, and the node's memory use stays bounded.
+//! Tests that clients that send slowly, send without end or stay idle do not affect other clients, and that the node's
+//! memory use stays bounded.
 
 use std::{
     fs, io,
@@ -89,7 +90,7 @@ fn memory(pid: i32, key: &str) -> u64 {
 }
 
 #[test]
-fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
+fn greedy_clients_cannot_block_others_or_exhaust_node_memory() {
     // Raise the open file limit for this process and its children.
     let files = getrlimit(Resource::Nofile);
     let raised = Rlimit {

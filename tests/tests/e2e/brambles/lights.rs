@@ -1,5 +1,5 @@
-//! Sensors, warnings and status lights. Each virtual Pi reads a small imitation of the kernel's files, and the API and
-//! the light report what they contain.
+//! Tests sensors, warnings and status lights. Each virtual Pi reads fake `/proc` and `/sys` files, and the API and the
+//! status light must reflect the values in those files.
 
 use std::{
     fs,
@@ -68,7 +68,7 @@ fn all_but_one_minute() -> String {
 }
 
 #[test]
-fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
+fn weak_power_supply_triggers_a_warning_and_the_status_light() {
     let folder = tempfile::tempdir().unwrap();
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
     let name = demo.node_names().pop().unwrap();
@@ -110,7 +110,7 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
 }
 
 #[test]
-fn a_node_identifies_itself_on_request_and_lights_follow_their_settings() {
+fn status_lights_respond_to_identify_requests_and_settings() {
     let demo = Demo::builder().nodes(2).start();
     let (leader, client) = (demo.leader(), demo.client());
     let other = demo
@@ -160,7 +160,7 @@ fn a_node_identifies_itself_on_request_and_lights_follow_their_settings() {
 const LED: &str = "sys/class/leds/ACT";
 
 #[test]
-fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
+fn led_blinks_while_the_node_runs_and_is_restored_on_exit() {
     let machine = tempfile::tempdir().unwrap();
     let led = |file: &str| fs::read_to_string(machine.path().join(LED).join(file)).unwrap();
     let reset_led = |trigger: &str| {
@@ -210,7 +210,7 @@ fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
         );
     }
 
-    // The kernel still has the trigger that the killed node set.
+    // On a real Pi, the kernel would still have the LED trigger that the killed node set.
     reset_led("[none] timer mmc0 heartbeat");
     pi.power_on();
     wait_for("the LED to blink", || (led("brightness") == "1").then_some(()));
@@ -223,7 +223,7 @@ fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
 }
 
 #[test]
-fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
+fn pi_awaiting_admission_blinks_its_light_on_request() {
     let machine = tempfile::tempdir().unwrap();
     for (file, text) in [
         ("brightness", "0"),
@@ -232,8 +232,8 @@ fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
     ] {
         write(machine.path(), &format!("{LED}/{file}"), text);
     }
-    // Measures the percentage of a second for which the LED is on. A waiting Pi flashes briefly, and an identifying Pi
-    // blinks evenly.
+    // Samples the LED for a second, and returns the percentage of time it is on. A Pi awaiting admission flashes
+    // briefly, whereas a Pi asked to identify itself blinks evenly.
     let lit = || {
         let file = machine.path().join(LED).join("brightness");
         let lit = (0..100).filter(|_| {

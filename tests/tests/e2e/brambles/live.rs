@@ -1,4 +1,5 @@
-//! The event stream of open pages: the full state first, then each change, from any node until the session ends.
+//! Tests the event stream that updates open portal pages. Any node can serve it. It sends the full state first, and
+//! then each change until the session ends.
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -34,7 +35,7 @@ fn wait_for(page: &StreamingResponse, kind: &str, is_wanted: impl Fn(&Value) -> 
 }
 
 #[test]
-fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
+fn event_stream_sends_the_full_state_and_then_every_change() {
     let demo = Demo::builder().nodes(3).start();
     let nodes = demo.node_names();
     let pages: Vec<StreamingResponse> = nodes
@@ -63,14 +64,14 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
         assert_eq!(env["placements"][0]["phase"], "ready");
         assert_eq!(env["nodes"][0], env["placements"][0]["node"]);
     }
-    // A single request returns the same data.
+    // A plain GET request returns the same data as the stream.
     let listed = demo.client().get("/api/v1/functions").json();
     assert_eq!(
         (&listed[0]["status"], &listed[0]["ready"]),
         (&json!("ready"), &json!(1))
     );
 
-    // Two batches are needed, because the rate is calculated from the difference between totals.
+    // Two batches of calls are needed, because the call rate is calculated from the difference between two totals.
     for total in [20.0, 40.0] {
         for _ in 0..20 {
             assert_eq!(demo.client().get("/function/env").status, 200);
@@ -93,7 +94,7 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
 }
 
 #[test]
-fn events_contain_the_full_list_and_are_sent_at_most_twice_a_second() {
+fn function_list_events_are_sent_at_most_twice_a_second() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let page = demo.client().follow(EVENTS);
@@ -119,7 +120,7 @@ fn events_contain_the_full_list_and_are_sent_at_most_twice_a_second() {
 }
 
 #[test]
-fn a_stream_above_the_limit_is_rejected_until_another_one_closes() {
+fn number_of_concurrent_event_streams_is_limited() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let mut pages: Vec<StreamingResponse> = (0..MAX_STREAMS).map(|_| client.follow(EVENTS)).collect();
@@ -141,7 +142,7 @@ fn a_stream_above_the_limit_is_rejected_until_another_one_closes() {
 }
 
 #[test]
-fn a_stream_ends_with_its_session_and_when_the_bramble_stops() {
+fn event_stream_closes_when_the_session_ends_or_the_bramble_stops() {
     let demo = Demo::builder().nodes(2).start();
     let anonymous = Client::new(&demo.portal).with("user-agent", "Mozilla/5.0");
     assert_eq!(anonymous.get(EVENTS).status, 401);

@@ -1,4 +1,5 @@
-//! The logs of replicas, requested as OpenFaaS clients do (docs/reference/openfaas.md), on several nodes with a real engine.
+//! Tests fetching replica logs the way OpenFaaS clients do (docs/reference/openfaas.md), on several nodes with a real
+//! engine.
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
@@ -39,7 +40,7 @@ fn count_logged(lines: &[Value], word: &str) -> usize {
 }
 
 #[test]
-fn every_log_line_has_its_time_and_its_replica() {
+fn every_log_line_has_a_timestamp_and_a_replica_id() {
     let demo = start_with_logger();
     demo.scale("talk", 3);
     let function = demo.wait_for_ready("talk", 3);
@@ -144,7 +145,7 @@ fn invalid_log_requests_are_rejected_with_the_reason() {
 }
 
 #[test]
-fn following_a_log_includes_replicas_that_start_later() {
+fn log_stream_includes_replicas_that_start_later() {
     let demo = start_with_logger();
     log_word(&demo, "before");
     let follower = demo
@@ -190,7 +191,7 @@ fn following_a_log_includes_replicas_that_start_later() {
 }
 
 #[test]
-fn following_a_log_resumes_when_a_node_returns() {
+fn log_stream_includes_a_node_that_comes_back_online() {
     let demo = start_with_logger();
     demo.wait_for_ready("talk", 1);
     let busy = demo.function("talk")["placements"][0]["node"].clone();
@@ -231,7 +232,7 @@ fn following_a_log_resumes_when_a_node_returns() {
 }
 
 #[test]
-fn signing_out_ends_a_followed_log() {
+fn signing_out_closes_the_log_stream() {
     let demo = start_with_logger();
     log_word(&demo, "before");
     let client = Client::new(&demo.portal).with_session("admin", &demo.password);

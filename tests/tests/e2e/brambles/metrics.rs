@@ -1,4 +1,4 @@
-//! Checks the metrics with `promtool`, and the Grafana dashboard against the metrics.
+//! Validates the metrics with `promtool`, and checks that every metric used by the Grafana dashboard exists.
 
 use std::{
     collections::BTreeSet,
@@ -34,7 +34,7 @@ fn rejected_names(metrics: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn metrics_pass_promtool_and_include_all_that_the_dashboard_uses() {
+fn metrics_pass_promtool_and_cover_every_dashboard_query() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! Brambles made of real processes. Tests that run both with and without Docker are in `engines`.
+//! Tests brambles whose nodes are real processes. Tests that run both with and without Docker are in `engines`.
 
 mod attackers;
 mod controllers;

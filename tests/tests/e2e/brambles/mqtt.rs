@@ -94,7 +94,7 @@ fn function_runs_for_each_message_on_its_topics() {
 }
 
 #[test]
-fn brokers_with_tls_and_with_mqtt_3_are_supported() {
+fn tls_brokers_and_mqtt_3_brokers_are_supported() {
     // A typical hand-made certificate, which is self-signed and names a different host.
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();

@@ -1,4 +1,4 @@
-//! Updates of a node: the program on its SD card starts the newer version.
+//! Tests updating a node, where the program originally flashed to the SD card launches the newer version.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ fn count_logged(pi: &Pi, text: &str) -> usize {
 }
 
 #[test]
-fn new_version_survives_a_power_cut_and_passes_its_trial() {
+fn update_succeeds_despite_a_power_cut_during_the_trial_period() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());

@@ -10,7 +10,7 @@ use tests::{
 };
 
 #[test]
-fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
+fn identical_pis_form_one_bramble_with_one_first_visit_code() {
     let mut table = Table::new(4, &format!("bramble = \"garden\"\n{KEY}"));
     table.power_on();
     let [first, .., last] = &table.pis[..] else {
@@ -74,7 +74,7 @@ fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
 }
 
 #[test]
-fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
+fn preset_password_hash_makes_the_first_visit_code_unnecessary() {
     let hash = password::hash(PASSWORD).unwrap();
     let mut table = Table::new(2, &format!("{KEY}admin_password_hash = \"{hash}\"\n"));
     table.power_on();
@@ -89,7 +89,7 @@ fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
 }
 
 #[test]
-fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
+fn node_sends_ready_and_watchdog_notifications_to_systemd() {
     let mut table = Table::new(1, KEY);
     let pi = &mut table.pis[0];
     let socket_path = pi.folder.join("notify");
@@ -116,7 +116,7 @@ fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
 }
 
 #[test]
-fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
+fn wrong_first_visit_codes_lock_out_only_the_guessing_client() {
     let mut table = Table::new(2, KEY);
     table.power_on();
     let code = table.pis[0].code();
@@ -168,7 +168,7 @@ fn pi_with(table: &Table, field: &str, value: bool) -> usize {
 }
 
 #[test]
-fn changes_and_calls_survive_the_loss_of_the_leader() {
+fn bramble_still_accepts_changes_and_calls_after_losing_its_leader() {
     let mut table = four_with_three_controllers();
     let deployment =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
@@ -212,7 +212,8 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
         "changes are accepted again {:?} after the leader lost its power",
         started.elapsed()
     );
-    // A change waits for a leader for more than a second before it is refused.
+    // Each change request waits more than a second for a leader before it is rejected, so only about one per second can
+    // fail.
     assert!(
         refused as u64 <= 3 + started.elapsed().as_secs(),
         "{refused} were refused instead of waiting for a new leader"
@@ -248,8 +249,8 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     deploy(&table.pis[0], "kept");
     let leader = pi_with(&table, "leader", true);
     deploy(&table.pis[0], "acknowledged-last");
-    // A change is acknowledged once two cards have it. Wait for the third, so that a majority still has it after the
-    // truncation.
+    // A change is acknowledged once two controllers have stored it. Wait for the third controller, so that a majority
+    // still has the change after the leader's log is truncated.
     wait_for("all three controllers to log the change", || {
         let logged = table.pis.iter().filter(|pi| pi.has_logged("acknowledged-last"));
         (logged.count() == 3).then_some(())
@@ -287,7 +288,7 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
 }
 
 #[test]
-fn a_node_with_invalid_settings_still_starts_and_reports_them() {
+fn invalid_settings_are_reported_but_do_not_prevent_startup() {
     let mut table = Table::new(
         1,
         "join-key = \"otter paper violet engine\"\nlight = 3\nthis is no setting\n",

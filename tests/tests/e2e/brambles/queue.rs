@@ -1,5 +1,5 @@
-//! Every accepted queued call runs, even while leaders are killed. The nodes are real processes and use the process
-//! engine.
+//! Tests that a queued call always runs once it has been accepted, even while leaders are being killed. The nodes are
+//! real processes and use the process engine.
 //!
 //! `BRAMBLE_QUEUED_CALLS=100000 cargo test -p tests --test e2e brambles::queue::` queues more calls, as `make test-all`
 //! does.
@@ -137,11 +137,13 @@ impl SentCalls {
         self.accepted.lock().len()
     }
 
-    /// Sends calls in sequence until this many are accepted, switching to the next of `clients` if one gets no response.
+    /// Sends calls one after another until `wanted` calls have been accepted. Switches to the next client whenever a
+    /// call gets no response.
     fn send(&self, mut clients: impl Iterator<Item = Client>, wanted: usize) {
         let mut client = clients.next().unwrap();
         while self.accepted() < wanted {
-            // Without a response, the call may or may not be queued, so the next attempt is a new call.
+            // Give every attempt a new call id, because an attempt that got no response may or may not have been
+            // queued.
             let call = self.next.fetch_add(1, Relaxed);
             let caller = client.clone().with("x-call-id", &call.to_string());
             match caller.try_send("POST", "/async-function/echo", "") {
@@ -198,7 +200,8 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
             table.pis[0].admin().get("/api/v1/calls?state=failed").text()
         )
     };
-    // The time limit applies to each step, because a long queue can take longer as a whole.
+    // Restart the timeout whenever another call has run, because emptying a long queue can take longer than one
+    // timeout.
     let mut missing = receiver.missing(&accepted);
     while missing > 0 {
         let fewer = || Some(receiver.missing(&accepted)).filter(|now| *now < missing);

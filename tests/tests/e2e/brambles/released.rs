@@ -1,8 +1,8 @@
-//! Data and backups written by released versions open without loss.
+//! Tests that data and backups written by released versions can be opened without loss.
 //!
 //! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and
-//! passwords. The JSON file beside it records what the 0.6 API returns for that data, without the values that change at
-//! run time. These files never change. The 0.7 data extends the 0.6 data, so both use the same record.
+//! passwords. The JSON file beside it records the responses of the 0.6 API for that data, without the values that
+//! change at run time. These files never change. The 0.7 data extends the 0.6 data, so both use the same JSON file.
 
 use std::{fs, path::Path, process::Command};
 
@@ -15,7 +15,7 @@ use tests::{
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/brambles/released");
 
-/// Unpacks the archive of a release, and reads the record of its contents.
+/// Unpacks a release's data archive, and reads the API responses recorded for that data.
 fn unpack(release: &str) -> (TempDir, Value) {
     let folder = tempfile::tempdir().unwrap();
     let unpacked = Command::new("tar")
@@ -65,7 +65,8 @@ fn assert_responses(demo: &Demo, record: &Value, ignored: &[&str]) {
     }
 }
 
-/// Checks that every recorded event is still listed. Its wording may differ, because replaying the log writes it again.
+/// Checks that every recorded event is still listed. The wording may differ, because event texts are regenerated when
+/// the Raft log is replayed.
 fn assert_events(demo: &Demo, record: &Value) {
     let events = demo.client().get("/api/v1/activity?limit=400").json();
     for expected in record["events"].as_array().unwrap() {
@@ -87,7 +88,7 @@ fn call(demo: &Demo, function: &str, body: &'static str) -> String {
     })
 }
 
-/// The API never returns the value of a secret, so a new function reads it.
+/// Checks the secret's value by deploying a function that reads it, because the API never returns secret values.
 fn assert_secret_is_readable(demo: &Demo) {
     demo.deploy(json!({
         "service": "reader",
@@ -98,7 +99,8 @@ fn assert_secret_is_readable(demo: &Demo) {
     assert_eq!(call(demo, "reader", ""), "s3cret");
 }
 
-/// Uses the functions, keys, secret, user and lesson that both the data and the backup of 0.6 contain.
+/// Checks that the functions, stored keys, secret, user and lesson from version 0.6 still work. They are in both the
+/// data folder and the backup.
 fn assert_contents_of_0_6_work(demo: &Demo) {
     assert_eq!(
         call(demo, "visits", ""),
@@ -118,8 +120,9 @@ fn assert_contents_of_0_6_work(demo: &Demo) {
 }
 
 #[test]
-fn the_data_of_4e2c220_opens_without_loss() {
-    // The archive fixes the node ids, and with them the nodes' folders in /run.
+fn data_from_version_0_1_opens_without_loss() {
+    // Take a lock, because the node ids in the archive are fixed, so concurrent runs would use the same folders in
+    // /run.
     let _lock = fixtures::lock("released-4e2c220");
     let (folder, record) = unpack("4e2c220");
     let demo = start(folder.path());
@@ -130,7 +133,7 @@ fn the_data_of_4e2c220_opens_without_loss() {
 }
 
 #[test]
-fn the_data_of_869adf19_opens_without_loss() {
+fn data_from_version_0_6_opens_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("869adf19");
     let demo = start(folder.path());
@@ -147,8 +150,9 @@ fn the_data_of_869adf19_opens_without_loss() {
     assert_eq!(script.get("/api/v1/session").status, 200);
 }
 
-/// A backup contains no nodes, and the new bramble keeps its own admin, without the old admin's token. Functions and queued
-/// calls get the time of the restore.
+/// API paths and fields that differ after a restore. A backup contains no nodes, and the new bramble keeps its own
+/// admin, without the old admin's token. The timestamps of functions and queued calls are set to the time of the
+/// restore.
 const NOT_RESTORED: [&str; 4] = ["/api/v1/nodes", "/api/v1/tokens", "createdAt", "queued_at"];
 
 fn restore(demo: &Demo, backup: &Path) {
@@ -160,7 +164,7 @@ fn restore(demo: &Demo, backup: &Path) {
 }
 
 #[test]
-fn the_backup_of_869adf19_is_restored_without_loss() {
+fn backup_from_version_0_6_is_restored_without_loss() {
     let (folder, record) = unpack("869adf19");
     let demo = Demo::builder().nodes(1).engine("process").start();
     restore(&demo, &folder.path().join("869adf19.bramble"));
@@ -168,7 +172,8 @@ fn the_backup_of_869adf19_is_restored_without_loss() {
     assert_contents_of_0_6_work(&demo);
 }
 
-/// This list has gained the function `wheel` since the record was made.
+/// This path is not compared for the 0.7 data, because the function `wheel` was added after the responses were
+/// recorded.
 const FUNCTIONS: &str = "/system/functions?namespace=openfaas-fn";
 
 const READ_RETAINED: &str = r#"
@@ -177,7 +182,8 @@ login = {"username": "bramble", "password": "released-broker"}
 print(subscribe.simple("kept", hostname="mosquitto.broker", auth=login).payload.decode())
 "#;
 
-/// Uses the wheel, share, topic prefix and app that both the data and the backup of 0.7 contain.
+/// Checks that the Python wheel, namespace share, MQTT topic prefix and app from version 0.7 still work. They are in
+/// both the data folder and the backup.
 fn assert_contents_of_0_7_work(demo: &Demo) {
     assert_contents_of_0_6_work(demo);
     assert_eq!(call(demo, "wheel", "Ada"), "hello from a wheel Ada\n");
@@ -194,8 +200,8 @@ fn assert_contents_of_0_7_work(demo: &Demo) {
 }
 
 #[test]
-fn the_data_of_982c826a_opens_without_loss() {
-    // Share the lock with 0.6, whose archive has the same node ids. The app also uses a fixed port.
+fn data_from_version_0_7_opens_without_loss() {
+    // Take the same lock as the 0.6 test, because both archives have the same node ids. The app also uses a fixed port.
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("982c826a");
     let demo = Demo::builder().data(&folder.path().join("data"));
@@ -205,7 +211,7 @@ fn the_data_of_982c826a_opens_without_loss() {
 }
 
 #[test]
-fn the_backup_of_982c826a_is_restored_without_loss() {
+fn backup_from_version_0_7_is_restored_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("982c826a");
     let demo = Demo::builder().nodes(1).engine("docker").start();

@@ -1,4 +1,4 @@
-//! The projector's read-only link, and unplugging the demo's nodes through the API.
+//! Tests the read-only link to the projector page, and unplugging the demo's nodes through the API.
 
 use serde_json::{Value, json};
 use tests::{
@@ -24,7 +24,7 @@ fn keys(object: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
+fn projector_link_gives_limited_access_and_can_be_revoked() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let (admin, guest) = (demo.client(), Client::new(&demo.portal));
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"WORD": "hidden"}}));
@@ -105,7 +105,7 @@ fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
 }
 
 #[test]
-fn each_class_has_a_link_that_shows_only_its_own_pupils() {
+fn class_projector_link_shows_only_pupils_of_that_class() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let (admin, guest) = (demo.client(), Client::new(&demo.portal));
     let classes = [("7b", "ada"), ("8a", "ben")].map(|(title, pupil)| {

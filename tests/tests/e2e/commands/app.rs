@@ -1,4 +1,4 @@
-//! `bramble app check`, which needs no bramble.
+//! Tests `bramble app check`, which works without a running cluster.
 
 use std::{fs, os::unix::fs::symlink};
 
@@ -14,7 +14,7 @@ const COMPOSE: &str = "services:
 ";
 
 #[test]
-fn check_collects_variables_and_files_and_reports_each_line() {
+fn app_check_reports_missing_variables_and_files_with_line_numbers() {
     let operator = Operator::new();
     let fails = |line: &str| {
         let output = operator
@@ -60,7 +60,7 @@ fn check_collects_variables_and_files_and_reports_each_line() {
 }
 
 #[test]
-fn check_rejects_symlinks_that_point_outside_the_folder() {
+fn app_check_rejects_symlinks_that_leave_the_project_folder() {
     let operator = Operator::new();
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("shop");

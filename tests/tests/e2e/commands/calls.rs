@@ -5,11 +5,11 @@ use tests::demo::Demo;
 use super::operator::Operator;
 
 #[test]
-fn a_dead_letter_is_listed_shown_retried_and_deleted() {
+fn calls_command_manages_dead_letters() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let operator = Operator::new();
     operator.log_in(&demo);
-    // Status 200 counts as a failure, and only one attempt is allowed.
+    // Configure status 200 as a failure and allow only one attempt, so that the call becomes a dead letter.
     operator.succeeds(
         "deploy --image bramble/env:latest --name env --annotation com.openfaas.retry.codes=200 \
          --annotation com.openfaas.retry.attempts=1",

@@ -1,4 +1,4 @@
-//! Commands for the devices that functions request and nodes allow.
+//! Tests the commands that allow functions to use a node's hardware devices.
 
 use serde_json::json;
 use tests::demo::wait_for;
@@ -6,7 +6,7 @@ use tests::demo::wait_for;
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
+fn commands_explain_why_a_gpio_function_cannot_be_placed() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);

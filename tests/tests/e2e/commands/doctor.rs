@@ -1,4 +1,4 @@
-//! `bramble doctor`, through a bramble and on the machine itself.
+//! Tests `bramble doctor`, both against a running bramble and on the local machine.
 
 use std::{fs, net::TcpListener, thread};
 
@@ -15,7 +15,7 @@ fn verdict<'a>(report: &'a Value, part: &str) -> &'a str {
 }
 
 #[test]
-fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
+fn doctor_command_checks_every_node_and_saves_a_report() {
     let demo = Demo::builder().nodes(2).start();
     let operator = Operator::new();
     operator.log_in(&demo);
@@ -60,7 +60,7 @@ fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
 }
 
 #[test]
-fn the_doctor_tests_this_machine_if_the_bramble_does_not_respond() {
+fn doctor_checks_the_local_machine_if_the_bramble_is_unreachable() {
     let operator = Operator::new();
     let home = operator.home.path();
     write_machine_files(home, HEALTHY);

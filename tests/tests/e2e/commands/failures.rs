@@ -6,7 +6,7 @@ use tests::demo::Demo;
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
+fn failing_commands_suggest_a_fix_and_set_the_right_exit_code() {
     let demo = two_nodes();
     demo.deploy(json!({"service": "figlet", "image": "bramble/figlet:latest"}));
     let operator = Operator::new();
@@ -165,7 +165,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
 }
 
 #[test]
-fn commands_show_stale_state_and_a_notice_without_quorum() {
+fn commands_warn_about_stale_data_after_loss_of_quorum() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
     operator.log_in(&demo);

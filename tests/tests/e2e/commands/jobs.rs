@@ -14,7 +14,8 @@ use tests::{
 
 use super::operator::{CommandResult, Operator, two_nodes};
 
-/// Repeats its input. The item `bad` fails, and `slow` waits until the function has received `go`.
+/// A handler that echoes its input. The item `bad` fails, and the item `slow` blocks until the function is called with
+/// `go`.
 const HANDLER: &str = r#"
 import bramble, time
 
@@ -44,7 +45,7 @@ fn column(result: &CommandResult, field: &str) -> Vec<Value> {
         .collect()
 }
 
-/// A job whose input stays open.
+/// A running `bramble map` command whose stdin stays open.
 struct OpenJob(Child);
 
 impl OpenJob {
@@ -76,7 +77,7 @@ impl OpenJob {
 }
 
 #[test]
-fn map_reads_each_format_and_reports_failures() {
+fn map_command_reads_each_input_format_and_reports_failures() {
     let (demo, operator) = start();
     let check = |format, input: &[u8], results: &[&str], error: &str| {
         let result =
@@ -99,7 +100,7 @@ fn map_reads_each_format_and_reports_failures() {
     check("json", b"1\noops\n", &["1"], "item 1 is not valid JSON");
     check("json", b"plain words\n", &[], "add `--input text`");
 
-    // This is more than the coordinator and the sockets can buffer.
+    // This input is larger than the job's coordinator and the sockets can buffer.
     let large = format!("\"{}\"\n", "x".repeat(200_000)).repeat(150);
     let result = operator.run_with_input(&["map", "repeat", "--nodes=1"], large.clone());
     assert_eq!(
@@ -131,7 +132,7 @@ fn map_reads_each_format_and_reports_failures() {
 }
 
 #[test]
-fn a_job_streams_until_it_is_cancelled_or_loses_its_coordinator() {
+fn job_streams_results_until_cancelled_or_its_coordinator_is_lost() {
     let (demo, operator) = start();
     operator.succeeds("job limits --time 30m");
     operator.succeeds("job limits --borrowed-workers 8");
@@ -161,7 +162,7 @@ fn a_job_streams_until_it_is_cancelled_or_loses_its_coordinator() {
 }
 
 #[test]
-fn the_public_port_does_not_serve_jobs() {
+fn jobs_cannot_be_started_through_the_public_port() {
     let (demo, _) = start();
     let port = Reserved::new();
     change(

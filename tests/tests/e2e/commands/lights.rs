@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn the_light_demo_plays_every_signal_and_shows_replicas() {
+fn lights_demo_plays_every_status_signal_in_order() {
     let operator = Operator::new();
     let started = Instant::now();
     let out = operator.succeeds("lights --demo --each 0.3");
@@ -21,7 +21,7 @@ fn the_light_demo_plays_every_signal_and_shows_replicas() {
             .unwrap_or_else(|| panic!("{line:?} is missing or out of order in\n{out}"));
         rest = after;
     }
-    // figlet's colour, at half its brightness.
+    // The output must include the colour of the `figlet` function, at half brightness.
     let joined = out.split(LightSignal::Joined.look().meaning).nth(1).unwrap();
     let joined = joined.lines().nth(1).unwrap();
     assert!(joined.contains("\x1b[38;2;0;133;154m■"), "{joined:?}");
@@ -37,7 +37,7 @@ fn the_light_demo_plays_every_signal_and_shows_replicas() {
 }
 
 #[test]
-fn lights_are_dimmed_have_quiet_hours_and_identify_a_pi() {
+fn lights_command_sets_brightness_and_quiet_hours() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);

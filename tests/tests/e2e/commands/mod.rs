@@ -212,13 +212,13 @@ fn every_command_prints_the_expected_output() {
 }
 
 #[test]
-fn login_uses_the_faas_cli_format_and_is_sent_only_to_its_gateway() {
+fn saved_credentials_are_sent_only_to_the_gateway_they_belong_to() {
     let demo = Demo::builder().nodes(1).engine("process").password("abc").start();
     let operator = Operator::new();
     operator.log_in(&demo);
     let file = operator.home.path().join("logins/config.yml");
     let text = std::fs::read_to_string(&file).unwrap();
-    // admin:abc, as faas-cli writes it.
+    // The token is `admin:abc` in Base64, which is how faas-cli stores it.
     assert_eq!(
         text,
         format!(
@@ -277,7 +277,7 @@ fn listener() -> (String, mpsc::Receiver<String>) {
 }
 
 #[test]
-fn a_stack_file_is_deployed_as_specified() {
+fn deploy_applies_the_settings_in_a_stack_file() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);
@@ -330,8 +330,8 @@ functions:
     assert_eq!(status["limits"], json!({"memory": "64Mi"}));
     assert_eq!(operator.run_with_input(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // Deploy all functions, which updates `loud`. The file's gateway is ignored, because it is the default that tools
-    // generate.
+    // Deploy all functions, which updates `loud`. The gateway in the stack file is ignored, because it is just the
+    // default value that tools put in new stack files.
     let out = operator.succeeds("deploy --wait");
     assert!(
         out.contains("Deploying: loud.") && out.contains("Deploying: quiet."),
@@ -352,7 +352,7 @@ functions:
 }
 
 #[test]
-fn an_invocation_streams_and_shows_which_node_responded() {
+fn invoke_streams_the_body_and_names_the_responding_node() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);
@@ -376,7 +376,7 @@ fn an_invocation_streams_and_shows_which_node_responded() {
 }
 
 #[test]
-fn logs_are_shown_according_to_the_options() {
+fn logs_command_applies_its_format_and_filter_options() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);

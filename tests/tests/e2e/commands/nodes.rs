@@ -27,7 +27,7 @@ fn leader_and_other(nodes: &[Value]) -> (String, String) {
     (find_name(true), find_name(false))
 }
 
-/// Returns the entry in `host`'s waiting list that has the fingerprint shown by `pi`.
+/// Waits until `host` lists `pi` as awaiting admission, and returns that entry. The entry is matched by fingerprint.
 fn waiting_entry(host: &Pi, pi: &Pi) -> Value {
     wait_for("the Pi to request admission", || {
         let shown = pi.client().try_send("GET", "/ui/", "")?.text();
@@ -54,7 +54,7 @@ fn assert_fails(operator: &Operator, line: &str, code: i32, message: &str) {
 }
 
 #[test]
-fn nodes_are_admitted_refused_and_removed() {
+fn nodes_command_admits_refuses_and_removes_nodes() {
     let mut table = Table::new(3, KEY);
     for pi in &table.pis[1..] {
         pi.edit_settings(|card| card.replace(KEY, ""));
@@ -188,7 +188,7 @@ fn admitting_all_nodes_needs_confirmation() {
 }
 
 #[test]
-fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
+fn nodes_command_changes_name_cordon_and_controller_settings() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -296,7 +296,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
     assert_fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
     assert_eq!(operator.succeeds("nodes controllers auto"), auto_message);
 
-    // A pinned node replaces an unpinned one and then becomes the leader.
+    // A node set to `always` be a controller replaces the current controller, and then becomes the leader.
     assert_eq!(
         operator.succeeds("nodes controller window always"),
         "window will become a controller as soon as possible.\n"
@@ -311,7 +311,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
 }
 
 #[test]
-fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
+fn reflashed_pi_is_recognised_and_can_replace_its_old_node() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();

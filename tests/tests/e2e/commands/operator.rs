@@ -17,7 +17,7 @@ pub(crate) struct CommandResult {
     pub(crate) raw: Vec<u8>,
 }
 
-/// A command-line user with separate logins.
+/// A simulated command-line user, with their own home folder and saved logins.
 pub(crate) struct Operator {
     pub(crate) home: tempfile::TempDir,
 }

@@ -13,8 +13,8 @@ use hardware::light::{
 };
 use tests::{demo::program, preload};
 
-/// A machine with fake GPIO chips. Each chip's file contains its label, its number of lines and any line that is in
-/// use.
+/// A machine with fake GPIO chips. Each chip is a file that contains the chip's label, its number of pins and,
+/// optionally, a pin that is already in use.
 struct Machine {
     folder: tempfile::TempDir,
     fake: tempfile::TempPath,
@@ -36,7 +36,7 @@ impl Machine {
         self.folder.path().join("dev").join(file)
     }
 
-    /// Plays every signal on `light`, with this machine's `/dev` mounted over the real one.
+    /// Plays every status light signal on `light`, with this machine's fake `/dev` mounted over the real one.
     fn play_demo(&self, light: &str) -> Output {
         Command::new("unshare")
             .args(["--mount", "sh", "-c"])
@@ -48,7 +48,8 @@ impl Machine {
             .unwrap()
     }
 
-    /// Returns the consumer that requested pins from `chip`, the pins, and all levels since then.
+    /// Reads the fake chip's log. Returns the request line, which names the program and its pins, and each set of pin
+    /// levels written since that request.
     fn chip_log(&self, chip: &str) -> (String, Vec<Vec<bool>>) {
         let text = fs::read_to_string(self.dev(&format!("{chip}.log"))).unwrap();
         let (request, rest) = text.split_once('\n').unwrap();
@@ -68,7 +69,7 @@ fn assert_success(output: &Output) {
 const HEADER_CHIP: &str = "pinctrl-bcm2835 54\n";
 
 #[test]
-fn led_uses_the_gpio_header_chip_regardless_of_its_number() {
+fn led_finds_the_gpio_header_chip_by_label_instead_of_number() {
     let machine = Machine::with_chips(&[
         ("gpiochip0", "raspberrypi-exp-gpio 8\n"),
         ("gpiochip4", "pinctrl-rp1 54\n"),
@@ -79,7 +80,7 @@ fn led_uses_the_gpio_header_chip_regardless_of_its_number() {
     assert_eq!(request, "request bramble 17");
     assert!(levels.iter().all(|levels| levels.len() == 1));
     let changes = levels.windows(2).filter(|pair| pair[0] != pair[1]).count();
-    // There are 14 signals of 0.6 s each, and all but the slowest switch off within that time.
+    // The demo plays 14 signals for 0.6 s each. All but the slowest signal switch the LED off within that time.
     assert!(changes > 14, "{changes}");
     assert_eq!(levels.last().unwrap(), &[false], "off at exit");
 }
@@ -90,8 +91,8 @@ fn three_pins_drive_an_rgb_led() {
     assert_success(&machine.play_demo("rgb:27,17,22"));
     let (request, levels) = machine.chip_log("gpiochip0");
     assert_eq!(request, "request bramble 17 22 27");
-    // In pin order, the levels are green, blue and red. A joined node is blue, a starting node is white, and the LED is
-    // off at exit.
+    // Sorted by pin number, the channels are green, blue and red. The LED is blue for a joined node, white for a
+    // starting node, and off at exit.
     for colour in [[false, true, false], [true, true, true]] {
         assert!(levels.contains(&colour.to_vec()), "{colour:?}");
     }
@@ -99,7 +100,7 @@ fn three_pins_drive_an_rgb_led() {
 }
 
 #[test]
-fn active_low_lights_are_also_off_at_exit() {
+fn active_low_leds_are_switched_off_at_exit() {
     let machine = Machine::with_chips(&[("gpiochip0", HEADER_CHIP)]);
     assert_success(&machine.play_demo("gpio:17,inverted"));
     let (_, levels) = machine.chip_log("gpiochip0");
@@ -114,7 +115,7 @@ fn active_low_lights_are_also_off_at_exit() {
 }
 
 #[test]
-fn an_led_strip_receives_complete_frames_bit_by_bit() {
+fn led_strip_receives_only_complete_frames() {
     let machine = Machine::with_chips(&[("gpiochip0", HEADER_CHIP)]);
     assert_success(&machine.play_demo("blinkt"));
     let (request, levels) = machine.chip_log("gpiochip0");
@@ -151,7 +152,7 @@ fn pack_bits(bits: &[bool]) -> Vec<u8> {
 }
 
 #[test]
-fn a_pin_that_another_program_uses_is_reported_with_the_fix() {
+fn error_for_a_busy_gpio_pin_suggests_a_fix() {
     let machine = Machine::with_chips(&[("gpiochip0", "pinctrl-bcm2711 58\n22\n")]);
     let output = machine.play_demo("rgb:17,27,22");
     assert!(!output.status.success());

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::operator::{Operator, two_nodes};
 
 #[test]
-fn a_node_is_drained_rebooted_and_shut_down() {
+fn node_can_be_drained_rebooted_and_shut_down() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);

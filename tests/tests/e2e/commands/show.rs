@@ -1,4 +1,4 @@
-//! `bramble nodes show`, from the kernel's files to the printed details.
+//! Tests that `bramble nodes show` prints the details found in a node's simulated `/proc` and `/sys` files.
 
 use serde_json::{Value, json};
 use tests::demo::{Demo, node_folders, write_machine_files};
@@ -11,7 +11,7 @@ use super::{
 const THROTTLED: &str = "sys/bus/platform/drivers/raspberrypi-firmware/soc:firmware/get_throttled";
 
 #[test]
-fn all_details_of_a_board_are_shown() {
+fn show_command_prints_all_hardware_details_of_a_node() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     write_machine_files(&node, HEALTHY);

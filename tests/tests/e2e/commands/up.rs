@@ -4,7 +4,7 @@ use super::operator::{Operator, two_nodes};
 use crate::engines::packages::{set_index, wheel, wheel_file_name};
 
 #[test]
-fn a_function_is_written_deployed_and_changed_without_docker() {
+fn up_command_deploys_and_updates_source_code_without_docker() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);
@@ -30,7 +30,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     }
     assert_eq!(operator.run_with_input(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // The existing replica runs each new version as soon as `up` reports that it is ready.
+    // As soon as `bramble up` reports that the function is ready, the existing replica must be running the new version.
     for (script, expected) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
         operator.write_file("loud/handler.sh", script);
         operator.succeeds("up loud");
@@ -62,7 +62,8 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
         "hello from common"
     );
 
-    // Without a stack file, no template applies. Setting `lang` selects one, and the command reports the change.
+    // Without a stack file, the function has no handler template. Setting `lang` selects a template, and the command
+    // reports that change.
     std::fs::create_dir(operator.home.path().join("classic")).unwrap();
     operator.write_file(
         "classic/handler.py",
@@ -133,7 +134,7 @@ fn data_files_are_deployed_together_with_packages() {
 }
 
 #[test]
-fn an_invalid_project_is_rejected_before_anything_is_sent() {
+fn invalid_project_is_rejected_before_contacting_the_bramble() {
     let operator = Operator::new();
     operator.write_file("notes.txt", "");
     operator.write_file(

@@ -16,7 +16,7 @@ use tests::{
 use super::operator::Operator;
 
 #[test]
-fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
+fn last_surviving_pi_can_be_recovered_and_restored_from_a_backup() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
     operator.log_in(&demo);
@@ -85,7 +85,7 @@ fn serve_with_redirect(file: Vec<u8>) -> String {
 }
 
 #[test]
-fn an_update_is_fetched_from_the_address_in_the_settings() {
+fn update_is_downloaded_from_the_configured_url() {
     let operator = Operator::new();
     operator.write_file("update.pub", PUBLIC_KEY);
     let mut table = Table::new(1, KEY);

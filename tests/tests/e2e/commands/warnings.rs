@@ -1,4 +1,5 @@
-//! Every warning, from the kernel's files to the API and the output of `bramble nodes`.
+//! Triggers every hardware warning with simulated `/proc` and `/sys` files, and checks that it appears in the API and
+//! in the output of `bramble nodes`.
 
 use std::{collections::BTreeSet, fs, iter, path::Path, process::Command};
 
@@ -14,8 +15,8 @@ mod cases;
 pub(crate) use cases::HEALTHY;
 use cases::{CASES, Case, Fault};
 
-/// Returns whether the case is only detected when a node starts. The board, system, card speed and history are read
-/// just once.
+/// Returns whether this fault is only detected when a node starts. A node reads its board details, system details, card
+/// speed and history only at startup.
 fn is_detected_only_at_start((fault, code, _): &Case) -> bool {
     match fault {
         Fault::Files(files) => {
@@ -120,7 +121,7 @@ fn run(command: &mut Command) {
 }
 
 #[test]
-fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
+fn nearly_full_sd_card_triggers_a_warning() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     let card = SmallCard::mount_over(&node);
@@ -136,8 +137,8 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let name = demo.node_names().remove(0);
     for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
         let text = demo.wait(&format!("{code} to be reported"), || {
-            // Adjust on every poll, because the controller reserves a few megabytes and releases them when space runs
-            // low.
+            // Adjust the free space on every poll, because the controller reserves a few megabytes and releases them
+            // when space runs low.
             card.leave_free(left * SmallCard::MIB);
             find_warning(&demo, &name, code, "nearly full")
         });
@@ -169,7 +170,7 @@ fn every_warning_appears_in_the_api_and_in_the_node_list() {
     let nodes = node_folders(data.path(), count);
     for node in &nodes {
         write_machine_files(node, HEALTHY);
-        // Otherwise the nodes would measure the test machine's disk.
+        // Store a card speed, so that the nodes do not benchmark the test machine's disk.
         store_card_speed(node, 4, 9);
     }
     let demo = || {

@@ -19,7 +19,7 @@ def handle(event, context):
 ";
 
     #[test]
-    fn thirty_busy_functions_cause_no_election_and_mark_no_node_as_down() {
+    fn heavy_cpu_load_causes_no_elections_or_false_node_failures() {
         let demo = Demo::builder().nodes(3).controllers(3).start();
         demo.wait("three voters", || {
             demo.nodes().iter().all(|node| node["votes"] == true)
@@ -38,7 +38,7 @@ def handle(event, context):
         };
         let before = events();
         assert!(before[0] > 0, "elections are logged");
-        // The first round starts the functions, so that all are busy at once in the second.
+        // The first round of calls only starts the functions, so that they are all busy at once in the second round.
         for path in ["", "spin"] {
             all_at_once(&names, |name| {
                 assert_eq!(client.get(&format!("/function/{name}/{path}")).text(), "done")

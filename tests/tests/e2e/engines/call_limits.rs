@@ -1,4 +1,4 @@
-//! Call deadlines, and the fresh state that each job and each code version starts with.
+//! Tests call deadlines, and that each job and each new code version starts with fresh state.
 
 use serde_json::json;
 use tests::{
@@ -26,14 +26,14 @@ fn deploy(demo: &Demo, name: &str, runtime: &str, limit: &str, code: &str) {
     demo.wait_for_ready(name, 1);
 }
 
-/// Saves new code for `work`.
+/// Saves new source code for the function named `work`.
 fn save(client: &Client, code: &str) {
     let path = "/api/v1/functions/openfaas-fn/work/source";
     change(client, "PUT", path, &json!({"files": {"handler.py": code}}));
 }
 
 #[test]
-fn a_loop_of_jobs_ends_at_a_deadline_that_clients_cannot_extend() {
+fn endless_job_loop_times_out_despite_forged_deadline_headers() {
     let (demo, client) = start();
     change(&client, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
     let code =
@@ -43,7 +43,7 @@ fn a_loop_of_jobs_ends_at_a_deadline_that_clients_cannot_extend() {
         .with("x-bramble-job-limit", "9999")
         .with("x-bramble-time-left", "9999999")
         .with("x-bramble-deadline", "0 99999999999999 99999999999999");
-    // On a busy machine, the call's own time may run out first.
+    // Retry, because on a busy machine the call's own timeout may expire before the job time limit is used up.
     demo.wait("a call to use both limits", || {
         let response = client.get("/function/work");
         assert_eq!(response.status, 504, "{}", response.text());
@@ -52,7 +52,7 @@ fn a_loop_of_jobs_ends_at_a_deadline_that_clients_cannot_extend() {
 }
 
 #[test]
-fn inner_calls_inherit_the_deadline_unless_they_are_background_work() {
+fn nested_calls_inherit_the_deadline_unless_run_in_the_background() {
     let (demo, client) = start();
     let code = "set -- $Http_X_Bramble_Deadline\necho $(($3 - $1))";
     deploy(&demo, "inner", "shell", "3000s", code);
@@ -104,7 +104,7 @@ fn inner_calls_inherit_the_deadline_unless_they_are_background_work() {
 }
 
 #[test]
-fn recursive_calls_stop_at_the_first_calls_deadline() {
+fn recursive_calls_stop_when_the_outermost_call_times_out() {
     let (demo, client) = start();
     // Without a shared deadline, this makes more than a million calls.
     let code = "const bramble = require('bramble');\nmodule.exports = async (event) => {\n\
@@ -150,14 +150,14 @@ fn each_job_has_fresh_interpreters_and_the_latest_code() {
 }
 
 #[test]
-fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
+fn new_code_version_works_after_the_old_version_filled_tmp() {
     let (demo, client) = start();
     deploy(&demo, "work", "python", "60s", "print('new')");
     let prelude = "import os, subprocess\ntmp = os.environ.get('TMPDIR', '/tmp')\n";
     let corrected = "def handle(req):\n \
         subprocess.check_call(['dd', 'if=/dev/zero', f'of={tmp}/new', 'bs=1k', 'count=10'])\n \
         return subprocess.check_output(['ls', tmp], text=True)";
-    // Only containers limit the folder, so processes must not try to fill it.
+    // The temporary folder has a size limit only in containers, so do not try to fill it with the process engine.
     let (count, status) = if engine() == "docker" {
         (1_000_000, 500)
     } else {
@@ -180,7 +180,7 @@ fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
 }
 
 #[test]
-fn teachers_job_lets_a_program_run_while_the_lesson_is_paused() {
+fn job_started_by_a_teacher_exempts_a_function_from_the_lesson_pause() {
     let (demo, client) = start();
     let (lesson, _) = demo.open_lesson(1);
     let function = python("race", "pupil-1", "import bramble\nprint(bramble.map(abs, [-1]))");

@@ -1,11 +1,12 @@
-//! The callback of a call that a function queues obeys that function's network rules.
+//! Tests that when a function queues a call, the callback is subject to that function's network rules.
 
 use std::{io::Write, net::TcpListener};
 
 use serde_json::{Value, json};
 use tests::demo::{Demo, engine};
 
-/// Queues a call with the headers in its request. At `/relay`, it asks for a callback in its response instead.
+/// A handler that queues a call with the headers listed in the request. At the path `/relay`, it instead requests a
+/// callback through its response.
 const HANDLER: &str = r#"
 import http.client, json
 

@@ -64,7 +64,7 @@ fn set_up_class(demo: &Demo) -> (String, Client) {
 }
 
 #[test]
-fn checks_evaluate_real_runs_and_results_survive_a_restart() {
+fn task_checks_run_pupil_code_and_results_survive_a_restart() {
     let data = tempfile::tempdir().unwrap();
     let start = || Demo::builder().nodes(1).data(data.path()).start();
     let demo = start();
@@ -109,7 +109,8 @@ fn checks_evaluate_real_runs_and_results_survive_a_restart() {
         shown["checks"],
         json!({"passed": 2, "total": 2, "outdated": false})
     );
-    // An earlier version crashed during Ada's checks.
+    // The last recorded run is a failure, because an earlier version of Ada's program crashed while it was being
+    // checked.
     let run = &shown["last_run"];
     assert_eq!(
         json!([run["ok"], run["file"], run["outdated"]]),

@@ -1,4 +1,4 @@
-//! Console runs, through the API and `bramble run`.
+//! Tests running programs in the interactive console, through the API and with `bramble run`.
 
 use std::{fs, process::Command};
 
@@ -14,7 +14,7 @@ use crate::commands::operator::Operator;
 const WORK: &str = "openfaas-fn/work";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/work/source";
 
-/// A program that keeps a running total in memory, which shows that its process has not restarted.
+/// A program that keeps a running total in memory. A correct total shows that the process has not restarted.
 const ADDER: &str = "total = 0\nwhile True:\n    total += int(input(f'<{total}>'))";
 
 /// Uses `bramble run` on a terminal: corrects a typing mistake, and presses Ctrl+C.
@@ -54,7 +54,7 @@ fn assert_reports(exit: &Value, expected: &str) {
     assert!(exit["error"]["text"].to_string().contains(expected), "{exit}");
 }
 
-/// Returns the control groups of the process that has this argument, if there is one.
+/// Finds a process with `argument` on its command line, and returns that process's cgroups.
 fn process_with(argument: &str) -> Option<String> {
     fs::read_dir("/proc").unwrap().flatten().find_map(|entry| {
         let arguments = fs::read_to_string(entry.path().join("cmdline")).ok()?;
@@ -110,7 +110,8 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
     }
     assert_eq!(operator.run("run nothing").code, 5);
 
-    // A run wakes its function, and its error is shown like that of a call.
+    // A console run wakes a function that has no replicas. An error in the run is reported in the same way as an error
+    // in a call.
     save(&demo, "count = 1\nprint(cuont)");
     demo.scale("work", 0);
     demo.wait_for_ready("work", 0);
@@ -137,7 +138,7 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
 }
 
 #[test]
-fn stopping_a_run_kills_all_processes_and_saves_only_regular_files() {
+fn stopping_a_console_run_kills_its_processes_and_saves_regular_files() {
     let demo = one_node(engine());
     let marker = format!("left-running-{}", std::process::id());
     let mut console = run(
@@ -175,7 +176,7 @@ signal.pause()"
     console.expect("['handler.py', 'saves', 'saves/best.bin']");
     assert_eq!(console.finish()["code"], 0, "{}", console.output);
 
-    // An edit during a run neither disturbs the run nor is overwritten by it.
+    // Editing the code during a console run does not affect the run, and the run does not overwrite the edit.
     let mut console = run(
         &demo,
         &format!(
@@ -202,7 +203,7 @@ signal.pause()"
 }
 
 #[test]
-fn runs_are_private_limited_and_ended_by_a_pause() {
+fn console_enforces_permissions_run_limits_and_lesson_pauses() {
     let demo = one_node("process");
     let (admin, (lesson, _)) = (demo.client(), demo.open_lesson(1));
     change(
@@ -253,7 +254,7 @@ fn runs_are_private_limited_and_ended_by_a_pause() {
 }
 
 #[test]
-fn run_survives_disconnect_and_leader_loss_and_reports_a_lost_host() {
+fn console_run_survives_a_disconnect_and_the_loss_of_the_leader() {
     let demo = Demo::builder().nodes(4).controllers(3).engine("process").start();
     let names = |wanted: bool| -> Vec<String> {
         let nodes = demo

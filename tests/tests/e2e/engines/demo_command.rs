@@ -40,7 +40,7 @@ fn containers_of(nodes: &[Value]) -> String {
 }
 
 #[test]
-fn a_second_start_restores_all_state_and_stopping_leaves_nothing_running() {
+fn demo_stops_cleanly_and_restores_its_state_on_restart() {
     let folder = tempfile::tempdir().unwrap();
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
@@ -66,7 +66,7 @@ fn a_second_start_restores_all_state_and_stopping_leaves_nothing_running() {
 }
 
 #[test]
-fn a_demo_with_too_few_nodes_plugged_in_reports_it_until_one_returns() {
+fn demo_reports_missing_quorum_until_a_node_is_plugged_back_in() {
     let folder = tempfile::tempdir().unwrap();
     let start = || {
         let demo = Demo::builder().data(folder.path()).nodes(3).controllers(3);
@@ -92,7 +92,7 @@ fn a_demo_with_too_few_nodes_plugged_in_reports_it_until_one_returns() {
 }
 
 #[test]
-fn with_several_demos_running_unplug_requires_choosing_one() {
+fn unplug_requires_the_data_option_if_several_demos_are_running() {
     let demos = [(); 2].map(|()| Demo::builder().nodes(1).start());
     let node = &demos[0].node_names()[0];
     let output = Command::new(program())
@@ -111,7 +111,7 @@ fn with_several_demos_running_unplug_requires_choosing_one() {
 }
 
 #[test]
-fn a_renamed_pi_is_available_under_its_new_name_immediately() {
+fn new_node_name_takes_effect_without_a_restart() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let path = format!("/api/v1/nodes/{}/name", demo.node_names()[0]);
@@ -128,7 +128,7 @@ fn a_renamed_pi_is_available_under_its_new_name_immediately() {
 }
 
 #[test]
-fn a_node_that_dies_is_started_again() {
+fn demo_restarts_a_killed_node() {
     let demo = Demo::builder().nodes(2).start();
     let leader = demo.leader();
     let other = demo
@@ -168,7 +168,7 @@ fn only_the_chosen_admin_password_is_accepted() {
 }
 
 #[test]
-fn every_node_serves_everything_on_its_own_address() {
+fn every_node_serves_the_api_the_portal_and_function_calls() {
     let demo = Demo::builder().nodes(3).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     for name in demo.node_names() {
@@ -185,7 +185,7 @@ fn every_node_serves_everything_on_its_own_address() {
 }
 
 #[test]
-fn command_line_errors_are_reported_with_the_fix() {
+fn command_line_errors_suggest_a_fix() {
     let error_of = |args: &[&str]| {
         let output = Command::new(program()).args(args).output().unwrap();
         assert!(!output.status.success());

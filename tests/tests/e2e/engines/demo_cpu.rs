@@ -1,4 +1,4 @@
-//! The demo's caps on CPU time, with the real kernel.
+//! Tests the demo's per-node CPU limits, using real cgroups.
 
 use std::{fs, io::Write as _, path::Path};
 
@@ -23,7 +23,7 @@ fn node_has_capped_flag(demo: &Demo) -> bool {
     String::from_utf8_lossy(&environment).contains("BRAMBLE_DEMO_CPU=capped")
 }
 
-/// Starts a capped node, runs `check` and then checks that its group is removed.
+/// Starts a node with a CPU limit, runs `check`, and then verifies that the node's cgroup is removed.
 fn with_capped_node(engine: &'static str, check: impl FnOnce(&Demo, &CpuGroup)) {
     let demo = Demo::builder().nodes(1).engine(engine).cpu("0.8").start();
     let group = group_of(&demo);
@@ -39,7 +39,7 @@ fn with_capped_node(engine: &'static str, check: impl FnOnce(&Demo, &CpuGroup)) 
 }
 
 #[test]
-fn child_processes_are_capped_but_their_node_is_not() {
+fn cpu_limit_applies_to_function_processes_but_not_to_the_node() {
     with_capped_node("process", |demo, group| {
         let members = fs::read_to_string(group.folder().join("cgroup.procs")).unwrap();
         let node = demo.pid(&demo.leader()).to_string();
@@ -48,7 +48,7 @@ fn child_processes_are_capped_but_their_node_is_not() {
 }
 
 #[test]
-fn capped_containers_are_still_pooled_measured_and_frozen() {
+fn cpu_limit_does_not_break_sandbox_pools_usage_stats_or_freezing() {
     if engine() != "docker" {
         _ = std::io::stderr().write_all(b"\nnot run: CPU caps of containers (no Docker)\n");
         return;
@@ -90,7 +90,7 @@ fn capped_containers_are_still_pooled_measured_and_frozen() {
 }
 
 #[test]
-fn uncapped_demo_reports_no_cap_and_removes_earlier_caps() {
+fn demo_without_a_cpu_limit_removes_limits_from_earlier_runs() {
     let data = tempfile::tempdir().unwrap();
     let start = || {
         Demo::builder()

@@ -4,7 +4,7 @@ use serde_json::json;
 use tests::demo::Demo;
 
 #[test]
-fn log_flood_drops_lines_but_keeps_the_last() {
+fn excess_log_output_is_dropped_but_the_last_line_is_kept() {
     let demo = Demo::builder().nodes(1).start();
     let handler = "def handle(event, context):\n    for _ in range(200):\n        print(('x' * 99 + '\\n') * 1000, end='')\n    print('the end')\n    return 'ok'\n";
     demo.deploy(json!({

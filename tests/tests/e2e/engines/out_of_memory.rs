@@ -1,4 +1,4 @@
-//! A node whose memory runs out, with the real kernel.
+//! Tests a node that runs out of memory, using the kernel's real OOM killer.
 
 use std::io::Write as _;
 
@@ -43,7 +43,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
+fn oom_killer_kills_the_greedy_function_instead_of_the_node() {
     if engine() != "docker" {
         _ = std::io::stderr().write_all(b"\nnot run: a node out of memory (no Docker)\n");
         return;
@@ -51,7 +51,7 @@ fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
     let capped = CappedDemo::start(Demo::builder().nodes(1), NODE_MEMORY);
     let (demo, client) = (&capped.demo, capped.demo.client());
     let mut greedy = python("greedy", "openfaas-fn", GREEDY);
-    // The limit is high enough that the node runs out of memory first.
+    // Set the function's memory limit so high that the node runs out of memory before the limit is reached.
     greedy["limits"] = json!({"memory": "800Mi"});
     greedy["requests"] = json!({"memory": "24Mi"});
     greedy["envVars"] = json!({"exec_timeout": "2m"});

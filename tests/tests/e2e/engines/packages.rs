@@ -1,4 +1,4 @@
-//! Python packages, with real pip and an index on loopback.
+//! Tests installing Python packages with real pip, from a local package index.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,8 @@ use tests::{
 const WHEELS: &str = "/api/v1/packages/wheels";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/game/source";
 
-/// Writes a wheel to standard output. Its arguments are the name, extra metadata, and a path with its size.
+/// A script that writes a Python wheel to standard output. Its arguments are the package name, extra metadata, and the
+/// path and size of a file to include.
 const MAKE_WHEEL: &str = r#"
 import io, os, sys, zipfile
 name, metadata, path, size = sys.argv[1:]
@@ -51,7 +52,7 @@ pub(crate) fn wheel_file_name(name: &str) -> String {
     format!("{name}-1.0-py3-none-any.whl")
 }
 
-/// Starts an index that requires a password. Returns its URL and a log of the requested paths.
+/// Starts a Python package index that requires a password. Returns its URL and a log of the requested paths.
 fn start_index() -> (String, Arc<Mutex<Vec<String>>>) {
     let mut files = BTreeMap::new();
     for (name, file, content) in [
@@ -80,7 +81,8 @@ fn start_index() -> (String, Arc<Mutex<Vec<String>>>) {
         files.insert(format!("/simple/{name}/"), page.into_bytes());
         files.insert(format!("/files/{file}"), content);
     }
-    // Only the metadata shows that the newer version needs another Python.
+    // Version 2.0 of this package requires a different Python version. That is stated only in its metadata, and not on
+    // the index page.
     let links = ["2.0", "1.0"].map(|version| {
         format!(
             r#"<a href="../../files/tokens-{version}-py3-none-any.whl" data-core-metadata="true">tokens</a>"#
@@ -176,7 +178,7 @@ fn assert_responds(demo: &Demo, replicas: usize, expected: &str) {
 }
 
 #[test]
-fn packages_download_once_and_failures_keep_the_running_version() {
+fn packages_are_cached_and_a_failed_install_keeps_the_old_code() {
     let demo = Demo::builder().nodes(2).start();
     let (address, requested) = start_index();
     set_index(&demo, &[&address]);
@@ -223,7 +225,8 @@ fn packages_download_once_and_failures_keep_the_running_version() {
     fails("unbuilt", 400, "no wheel of unbuilt");
     fails("opencv-python", 400, "use opencv-python-headless");
     fails("forged", 502, "does not match its SHA-256");
-    // The index only announces this wheel, so downloading it would fail with 502.
+    // The index lists this wheel but does not serve its content, so any attempt to download it would give 502 instead
+    // of 400.
     fails("huge", 400, "100 MiB");
     fails("linked", 400, "depends on a URL");
     let closed = Reserved::new();
@@ -326,7 +329,7 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
     let dice = format!("{WHEELS}/{}", wheel_file_name("dice"));
     assert_eq!(demo.client().send("DELETE", &dice, "").status, 409);
 
-    // The backup comes from another controller's copy.
+    // Unplug the leader, so that the backup must use another controller's copy of the wheel.
     let leader = demo.leader();
     let survivor = demo
         .node_names()

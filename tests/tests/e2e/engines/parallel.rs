@@ -10,7 +10,8 @@ use tests::{
     demo::Demo,
 };
 
-/// Runs programs as a function with a single replica, which is both their caller and their only worker.
+/// Runs test programs in a function with a single replica. That replica both starts each job and acts as its only
+/// worker.
 struct Editor {
     demo: Demo,
     file: &'static str,
@@ -69,7 +70,7 @@ fn newest_job(demo: &Demo) -> Value {
 }
 
 #[test]
-fn pupils_map_call_runs_on_all_four_nodes() {
+fn map_job_started_by_a_pupil_runs_on_all_four_nodes() {
     let demo = Demo::start();
     demo.open_lesson(1);
     let code = "import bramble\ndef square(n):\n    return n * n\nsquares = bramble.map(square, range(200))\nprint(sum(squares))";
@@ -179,7 +180,7 @@ const PYTHON: &[(&str, &str)] = &[
         "import os\nfound = bramble.map(lambda n: os._exit(1) if n == 9 else n, range(60), return_exceptions=True)\nprint([n for n in range(60) if found[n] != n])",
         "[9]",
     ),
-    // A chunk in the format of version 0.7.
+    // A chunk of job items in the format that Bramble 0.7 sends.
     (
         "import json, marshal, pickle\nfrom _bramble.jobs import connection, task\n\
          class Old:\n def __reduce__(self): return task.new_function, (marshal.dumps((lambda n: (n, k)).__code__), {}, None), ({'k': 2}, {}, []), None, None, task.fill_function\n\
@@ -202,7 +203,7 @@ const PYTHON: &[(&str, &str)] = &[
         "with bramble.Executor(2) as pool:\n print(list(pool.map(abs, range(-3, 0))), pool.submit(int, 'f', base=16).result(), pool.submit(int, '').exception().index)",
         "[3, 2, 1] 15 4",
     ),
-    // The item is stopped after ten seconds, but its caller is not.
+    // The job item times out after ten seconds, but the program that started the job keeps running.
     (
         "def f(n):\n while n: time.sleep(1)\nprint(bramble.map(f, [1, 0], return_exceptions=True))",
         "line 3: this was still running after 10s and was stopped. Check for an infinite loop.'), None]",

@@ -1,11 +1,13 @@
-//! A container reaches a protected function only through the gateway, which identifies it by its address.
+//! Tests that a container can reach a protected function only through the gateway, which identifies the calling
+//! container by its IP address.
 
 use std::io::Write;
 
 use serde_json::json;
 use tests::demo::{Demo, engine};
 
-/// Posts to the URL in the body, and returns the status. Without a body, it returns its container's address.
+/// A handler that posts to the URL in the request body and returns the response status. Without a body, it returns its
+/// own container's IP address.
 const HANDLER: &str = r#"
 import socket, urllib.error, urllib.request
 

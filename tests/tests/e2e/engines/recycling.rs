@@ -9,7 +9,8 @@ use tests::{
     demo::{Client, Demo},
 };
 
-/// Leaves behind files, processes, sockets and log output, then runs the code in the request.
+/// A handler that deliberately leaves behind files, processes, sockets and log output, and then runs the code in the
+/// request.
 const UNTIDY: &str = r#"
 import bramble, os, resource, socket, struct, time
 
@@ -30,7 +31,7 @@ def handle(event, context):
     return socket.gethostname()
 "#;
 
-/// Reports the state of its sandbox at load time.
+/// A handler that reports the state in which it found its sandbox at load time.
 const INSPECTOR: &str = r#"
 import bramble, os, resource, socket
 
@@ -62,7 +63,7 @@ def handle(event, context):
     return {"body": {"sandbox": socket.gethostname(), "found": found}}
 "#;
 
-/// A node with two namespaces on closed networks.
+/// A node with two namespaces, both with the `closed` network setting.
 struct Lab {
     demo: Demo,
     client: Client,
@@ -79,7 +80,8 @@ impl Lab {
         Self { demo, client }
     }
 
-    /// Deploys a function that may sleep, and is so large that only one fits.
+    /// Deploys a function that may sleep, and that requests so much memory that only one such function can run on the
+    /// node at a time.
     fn deploy(&self, mut function: Value) {
         function["labels"] = json!({"com.openfaas.scale.zero": "true", "com.openfaas.scale.max": "1"});
         function["requests"] = json!({"memory": "500Mi"});
@@ -103,8 +105,8 @@ impl Lab {
         response.text().to_owned()
     }
 
-    /// Asserts that the inspector in `namespace` finds no trace of the untidy function. Returns whether both ran in the
-    /// same sandbox.
+    /// Asserts that the `inspector` function in `namespace` finds no trace of the `untidy` function. Returns whether
+    /// both ran in the same sandbox.
     fn inherits_sandbox(&self, namespace: &str, code: &str) -> bool {
         let sandbox = self.call("untidy.lab", code);
         let report: Value = serde_json::from_str(&self.call(&format!("inspector.{namespace}"), "")).unwrap();
@@ -127,7 +129,7 @@ impl Lab {
 }
 
 #[test]
-fn a_recycled_sandbox_has_no_trace_of_its_previous_function() {
+fn recycled_sandbox_has_no_trace_of_its_previous_function() {
     let lab = Lab::start();
     let secret = json!({"name": "word", "namespace": "lab", "value": "untidy"});
     change(&lab.client, "POST", "/system/secrets", &secret);
@@ -157,8 +159,8 @@ fn a_recycled_sandbox_has_no_trace_of_its_previous_function() {
         assert!(!lab.inherits_sandbox("lab", code), "{code}");
     }
 
-    // The first request evicts the function that sent it, so the node reads the second request after the inspector has
-    // taken over the address.
+    // `untidy` pipelines two requests. The first wakes `inspector`, which evicts `untidy`. The node therefore reads the
+    // second request only after `inspector` has taken over the sandbox's IP address.
     let late = r#"
 connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r\n"
@@ -169,7 +171,7 @@ connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r
 }
 
 #[test]
-fn sandbox_recycling_survives_an_edit_a_restart_and_a_restore() {
+fn sandbox_recycling_works_after_code_edits_restarts_and_restores() {
     let lab = Lab::start();
     let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
     for name in ["a", "b", "c"] {
@@ -198,7 +200,7 @@ fn sandbox_recycling_survives_an_edit_a_restart_and_a_restore() {
         let response = lab.client.try_send("GET", "/system/functions", "")?;
         (lab.demo.pid(&node) != agent && response.status == 200).then_some(())
     });
-    // This unloads `b`, which cannot start again without its new code.
+    // Starting `d` evicts function `b`, which then needs its edited code in order to start again.
     lab.deploy(python("d", "lab", "print('d')"));
     assert_eq!(lab.call("d.lab", ""), "d\n");
     call_all(["a", "edited", "c"], 9);

@@ -1,4 +1,4 @@
-//! Pre-started sandboxes, and a whole class, on real containers.
+//! Tests pre-started sandboxes on real containers, including under the load of a whole class of pupils.
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -7,7 +7,8 @@ use tests::{
     demo::Demo,
 };
 
-/// Records the state of its sandbox at load time, which is the earliest that function code can run.
+/// A handler that records the state of its sandbox at load time, which is the earliest point at which function code can
+/// run.
 const INSPECTOR: &str = r#"
 import bramble, os, socket
 
@@ -67,7 +68,7 @@ fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
         "[]"
     );
 
-    // A new agent adopts the replica and the pool, and keeps updating the replica's files.
+    // After a restart, the agent adopts the existing replica and sandbox pool, and keeps updating the replica's files.
     let node = demo.leader();
     let agent = demo.pid(&node);
     kill_process(Pid::from_raw(agent).unwrap(), Signal::KILL).unwrap();
@@ -99,7 +100,7 @@ fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
     assert_eq!(call().json()["at_start"], expected);
     assert!(pool.contains(&container("inspect-r2")));
 
-    // A function with different limits needs its own container.
+    // A function with different resource limits cannot use a pooled sandbox, and gets its own container.
     function["service"] = "small".into();
     function["limits"] = json!({"memory": "48Mi"});
     change(&client, "POST", "/system/functions", &function);
@@ -119,11 +120,11 @@ fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
 }
 
 #[test]
-fn stopped_sandboxes_are_replaced_and_do_not_fail_a_call() {
+fn stopped_sandboxes_are_replaced_without_causing_call_failures() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     demo.deploy(python("first", "openfaas-fn", "print(1)"));
     let pool = demo.wait_for_sandboxes(3);
-    // Without a time limit, this returns only if the sandboxes obey SIGTERM.
+    // `-t=-1` disables Docker's stop timeout, so this returns only if the sandboxes exit on SIGTERM.
     docker(&["stop", "-t=-1", &pool[0], &pool[1], &pool[2]]);
     demo.deploy(python("second", "openfaas-fn", "print(2)"));
     assert_eq!(demo.client().get("/function/second").text(), "2\n");
@@ -131,7 +132,7 @@ fn stopped_sandboxes_are_replaced_and_do_not_fail_a_call() {
 }
 
 #[test]
-fn a_script_leaves_no_files_or_processes_in_its_container() {
+fn script_leaves_no_files_or_processes_in_its_container() {
     let code = "
 import fcntl, sqlite3, subprocess
 # This waits for as long as the previous call's process lives.
@@ -152,7 +153,7 @@ help(len)
 }
 
 #[test]
-fn a_replica_in_a_sandbox_starts_again_after_a_reboot_without_failing() {
+fn sandboxed_replica_restarts_cleanly_after_a_reboot() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     demo.deploy(python("first", "openfaas-fn", "print(1)"));
     demo.wait_for_sandboxes(3);
@@ -192,7 +193,8 @@ mod long {
 
     use super::*;
 
-    /// Returns a container's memory in MiB, plus an allowance for Docker's share outside its control group.
+    /// Returns a container's memory use in MiB, plus an allowance for Docker's per-container overhead outside the
+    /// container's cgroup.
     fn memory(id: &String) -> u64 {
         let files = [
             format!("system.slice/docker-{id}.scope/memory.current"),
@@ -208,8 +210,8 @@ mod long {
     }
 
     #[test]
-    fn thirty_pupils_call_ten_functions_each_on_four_small_nodes() {
-        // With one controller, four nodes that overload this machine cannot cause an election.
+    fn four_small_nodes_serve_thirty_pupils_with_ten_functions_each() {
+        // Use a single controller, so that no leader election happens even if the four nodes overload this machine.
         let demo = Demo::builder().engine("docker").start();
         let client = demo.client().with_timeout(Duration::from_secs(90));
         let (lesson, pupils) = demo.open_lesson(30);

@@ -37,7 +37,7 @@ fn calls_succeed_during_updates_when_only_one_replica_fits() {
             "service": "busy",
             "image": format!("bramble/{image}:latest"),
             "envVars": {"VERSION": version.to_string()},
-            // More than half of the Pi's available memory.
+            // Request more than half of the Pi's available memory, so that only one replica fits.
             "requests": {"memory": "500Mi"},
         })
     };

@@ -12,7 +12,7 @@ use tests::{
 const PAGE: &str = include_str!("../../../../docs/operating/outside.md");
 
 #[test]
-fn a_public_function_accepts_only_requests_signed_with_its_secret() {
+fn webhook_example_accepts_only_correctly_signed_requests() {
     let (_, code) = PAGE.split_once("```python\n").unwrap();
     let (code, _) = code.split_once("```").unwrap();
     let demo = Demo::builder().nodes(1).start();

@@ -1,5 +1,5 @@
-//! Network rules for containers. The agent's engine runs on a host with a separate Docker Engine, and another computer on
-//! the network provides local and Internet addresses.
+//! Tests the network rules for containers. The agent's container code runs on a simulated host with its own Docker
+//! Engine. Another simulated computer stands in for both local devices and the Internet.
 
 use std::{
     fmt::Display,
@@ -46,7 +46,8 @@ struct Fixture {
     camera: Ipv4Addr,
 }
 
-/// Runs `test` in the network of a host whose Docker has addresses for this many networks, which must be a power of two.
+/// Runs `test` in a host's network namespace. The host's Docker address pool has room for `networks` networks, and that
+/// number must be a power of two.
 fn with_host(networks: u8, test: impl AsyncFnOnce(&mut Fixture) + Send) {
     if !has_docker() {
         return;
@@ -268,8 +269,9 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
 }
 
 #[test]
-fn network_rules_are_not_inherited_and_are_removed_when_unused() {
-    // One network is for unrestricted functions, so restricted functions must reuse the addresses of the other.
+fn new_function_does_not_inherit_firewall_rules_with_a_reused_address() {
+    // Allow only two Docker networks. Unrestricted functions take one, so each restricted function must reuse the
+    // address range of the second network.
     with_host(2, async |fixture| {
         let (printer, camera) = (fixture.printer, fixture.camera);
         let first = fixture.start(1, &format!("internet,{printer}")).await;

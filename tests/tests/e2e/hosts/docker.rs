@@ -39,7 +39,7 @@ fn scale(host: &Host, replicas: u32) {
 }
 
 #[test]
-fn a_function_in_containers_on_two_hosts_responds_through_both() {
+fn containerised_function_is_reachable_through_either_host() {
     if !has_docker() {
         return;
     }
@@ -83,7 +83,7 @@ fn a_function_in_containers_on_two_hosts_responds_through_both() {
         (containers.len() == 2).then_some(())
     });
 
-    // With one replica left, the node without it forwards invocations.
+    // With only one replica left, the node that has no replica forwards invocations to the other node.
     scale(&lan.hosts[1], 1);
     lan.wait("one container to respond through both hosts", TIMEOUT, |lan| {
         let containers: Option<BTreeSet<_>> = (0..20)

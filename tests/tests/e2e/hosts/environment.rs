@@ -1,4 +1,4 @@
-//! Settings that the card image passes to its node through the environment.
+//! Tests the settings that the SD card image passes to the node as environment variables.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -21,8 +21,8 @@ fn one_node(environment: &[(&'static str, String)]) -> Option<Lan> {
 }
 
 #[test]
-fn schedules_use_the_cards_time_zone() {
-    // On a card, /etc/localtime links to a link in /run.
+fn schedules_use_the_system_time_zone() {
+    // On a real Pi, /etc/localtime is a symlink to another symlink in /run.
     let folder = tempfile::tempdir().unwrap();
     let [etc, run] = ["etc", "run"].map(|name| folder.path().join(name));
     symlink("/usr/share/zoneinfo/Asia/Tokyo", &run).unwrap();
@@ -39,7 +39,7 @@ fn schedules_use_the_cards_time_zone() {
 }
 
 #[test]
-fn the_proxy_variables_decide_where_callbacks_go() {
+fn callbacks_respect_the_proxy_environment_variables() {
     let environment = [
         ("BRAMBLE_PROXY", "http://127.0.0.1:3128".to_owned()),
         ("BRAMBLE_PROXY_EXCEPTIONS", "203.0.113.2".to_owned()),

@@ -22,7 +22,7 @@ fn power_on_together(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
 }
 
 #[test]
-fn four_cards_powered_on_together_form_one_bramble() {
+fn four_pis_powered_on_together_form_one_bramble() {
     let Some((lan, nodes, elapsed)) = power_on_together(4) else {
         return;
     };
@@ -41,7 +41,7 @@ fn four_cards_powered_on_together_form_one_bramble() {
 }
 
 #[test]
-fn cards_behind_a_blocking_switch_merge_into_the_bramble_in_use() {
+fn initially_isolated_pis_merge_into_the_bramble_that_has_user_data() {
     BlockedStart {
         hosts: 3,
         block: Duration::ZERO,
@@ -53,7 +53,7 @@ fn cards_behind_a_blocking_switch_merge_into_the_bramble_in_use() {
 }
 
 #[test]
-fn twelve_cards_powered_on_together_form_one_bramble() {
+fn twelve_pis_powered_on_together_form_one_bramble() {
     let Some((lan, _, elapsed)) = power_on_together(12) else {
         return;
     };
@@ -62,7 +62,7 @@ fn twelve_cards_powered_on_together_form_one_bramble() {
 }
 
 #[test]
-fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
+fn pis_that_boot_or_connect_at_different_times_form_one_bramble() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(4, CARD);
     let (late, early) = (3, 0..3);
@@ -96,7 +96,7 @@ fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
 }
 
 #[test]
-fn cards_form_one_bramble_despite_20_percent_packet_loss() {
+fn pis_form_one_bramble_despite_20_percent_packet_loss() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(3, CARD);
     for host in &lan.hosts {
@@ -120,7 +120,7 @@ fn cards_form_one_bramble_despite_20_percent_packet_loss() {
 }
 
 #[test]
-fn cards_form_one_bramble_on_a_slow_network() {
+fn pis_form_one_bramble_on_a_slow_network() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(4, CARD);
     for host in &lan.hosts {

@@ -1,4 +1,4 @@
-//! Writes to the SD cards of an idle bramble.
+//! Tests that an idle bramble does not write to its SD cards.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The choice of network interfaces.
+//! Tests which network interfaces a node uses.
 
 use tests::hosts::{Host, Lan};
 
@@ -19,7 +19,7 @@ fn wait_for_addresses(lan: &Lan, host: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_bridge_is_used_only_if_it_has_an_uplink() {
+fn node_uses_a_network_bridge_only_if_the_bridge_has_an_uplink() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(2, CARD);
     // Create the interfaces of a typical Docker host: the default bridge, a network's bridge and veth pairs.

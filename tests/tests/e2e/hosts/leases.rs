@@ -1,4 +1,4 @@
-//! Nodes are identified by their keys, so their addresses can change.
+//! Tests that a node's IP address can change, because nodes are identified by their keys.
 
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ fn wait_for_responses(lan: &Lan) {
 }
 
 #[test]
-fn a_leader_or_follower_that_gets_a_new_address_is_found_again() {
+fn node_is_rediscovered_after_its_ip_address_changes() {
     let Some(mut lan) = start_bramble(3) else { return };
     let leader = lan.wait_for_controllers(3, TIMEOUT);
     let deployment = json!({"service": "env", "image": "bramble/env:latest"});
@@ -48,7 +48,7 @@ fn a_leader_or_follower_that_gets_a_new_address_is_found_again() {
 }
 
 #[test]
-fn a_bramble_recovers_after_all_addresses_changed_while_it_was_off() {
+fn bramble_recovers_if_all_nodes_restart_with_new_ip_addresses() {
     let Some(mut lan) = start_bramble(3) else { return };
     lan.wait_for_controllers(3, TIMEOUT);
     lan.hosts.iter_mut().for_each(Host::unplug);

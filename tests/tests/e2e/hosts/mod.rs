@@ -20,10 +20,11 @@ use std::time::Duration;
 
 use tests::hosts::{Host, Lan};
 
-/// The settings on every card.
+/// The `bramble.toml` settings of every host.
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
-/// How long cards may take to form one bramble. Discovery takes several seconds, and test machines are shared.
+/// How long the hosts may take to form one bramble. Discovery takes several seconds, and test machines can be busy with
+/// other work.
 const FOUNDING_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The time limit for all other waits.

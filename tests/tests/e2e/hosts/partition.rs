@@ -132,12 +132,12 @@ fn check_one_way_partition(direction: Direction) {
 }
 
 #[test]
-fn a_leader_that_cannot_receive_acknowledges_nothing_and_rejoins() {
+fn leader_acknowledges_no_writes_while_inbound_traffic_is_blocked() {
     check_one_way_partition(Direction::Inbound);
 }
 
 #[test]
-fn a_leader_that_cannot_send_acknowledges_nothing_and_rejoins() {
+fn leader_acknowledges_no_writes_while_outbound_traffic_is_blocked() {
     check_one_way_partition(Direction::Outbound);
 }
 

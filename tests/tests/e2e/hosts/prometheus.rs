@@ -44,7 +44,7 @@ fn start(lan: &Lan, folder: &Path) -> Child {
     })
 }
 
-/// Returns the result of a query, or nothing if Prometheus rejects it or is not listening yet.
+/// Returns the result of a query, or `None` if Prometheus rejects the query or is not listening yet.
 fn run_query(lan: &Lan, query: &str) -> Option<Vec<Value>> {
     let output = lan.on_laptop(|| {
         Command::new("promtool")

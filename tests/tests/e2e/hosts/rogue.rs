@@ -20,7 +20,7 @@ impl Drop for CancelOnDrop<'_> {
 }
 
 #[test]
-fn node_reports_a_rogue_found_by_mdns_and_joins_the_real_bramble() {
+fn node_reports_an_mdns_impostor_and_joins_the_real_bramble() {
     let Some(mut lan) = start_bramble(1) else { return };
     lan.add(1, CARD);
     let authority = lan.hosts[0].authority().expect("the host has founded a bramble");

@@ -1,4 +1,4 @@
-//! Runs a few histories of the whole-node simulation (`examples/soak`). `make soak` runs many more.
+//! Runs the whole-node simulation (`examples/soak`) with a few seeds. `make soak` runs many more.
 
 use std::process::Command;
 
@@ -25,12 +25,12 @@ fn soak(arguments: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn whole_nodes_keep_their_invariants_under_faults() {
+fn soak_simulation_finds_no_invariant_violations() {
     assert_eq!(soak(&["--seed", "1", "--histories", "2"]).len(), 2);
 }
 
 #[test]
-fn the_same_seed_gives_the_same_log_line_by_line() {
+fn simulations_with_the_same_seed_produce_identical_logs() {
     let [first, second] = [(); 2].map(|()| soak(&["--nodes", "3", "--log"]));
     assert!(first.len() > 100, "{first:?}");
     for (first, second) in first.iter().zip(&second) {

@@ -1,4 +1,5 @@
-//! Test images in the format of `docker save`. They contain the watchdog, the built-in functions and padding.
+//! Builds container images for tests, in the format of `docker save`. They contain the watchdog, the built-in functions
+//! and padding.
 
 use std::{collections::BTreeSet, io, process::Command};
 
@@ -31,7 +32,8 @@ pub(crate) fn architecture() -> &'static str {
     }
 }
 
-/// Returns an image that responds to every request with `response_body`, padded with `padding` random bytes.
+/// Returns an image whose function responds to every request with `response_body`. The image is enlarged with `padding`
+/// random bytes.
 pub(crate) fn image(name: &str, architecture: &str, response_body: &str, padding: usize) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
     add_folder(&mut layer, "tmp/", 0o1777);
@@ -52,7 +54,7 @@ pub(crate) fn image(name: &str, architecture: &str, response_body: &str, padding
     pack(name, architecture, layer, &settings)
 }
 
-/// Returns an image that contains these programs of the host, with the libraries that they need.
+/// Returns an image that contains `programs` and their shared libraries, copied from this machine.
 pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json::Value) -> Vec<u8> {
     let ldd_output = Command::new("ldd").args(programs).output().unwrap();
     let ldd_output = String::from_utf8(ldd_output.stdout).unwrap();

@@ -1,4 +1,4 @@
-//! Builds on the nodes, requested as `faas-cli` does.
+//! Tests building images on the nodes, using the same requests as `faas-cli`.
 
 use std::{fs, time::Duration};
 
@@ -15,7 +15,7 @@ use super::{
     world::World,
 };
 
-/// The secret that `faas-cli` reads from its file and trims.
+/// The secret for signing build requests. `faas-cli` reads it from a file and trims any whitespace.
 const SECRET: &str = "a long and random text";
 
 /// Returns a build archive like the one that `faas-cli publish` creates.
@@ -82,7 +82,7 @@ fn deploy_and_expect(world: &World, name: &str, image: &str, replicas: usize, ex
 }
 
 #[test]
-fn faas_cli_builds_and_rebuilds_run_on_every_node() {
+fn images_built_or_rebuilt_through_faas_cli_run_on_every_node() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // Loads an image directly, instead of pulling it from a registry.
@@ -131,7 +131,8 @@ fn faas_cli_builds_and_rebuilds_run_on_every_node() {
             json!({"image": "hello:latest", "status": "success"}),
             "{log}"
         );
-        // The second build finds the result of this step in Docker's cache.
+        // Only the first build logs the `RUN` step's output, because the second build takes that step from Docker's
+        // cache.
         assert!(text == "second" || log.contains("from the base"), "{log}");
         assert!(log.contains(&world.nodes[0].name), "{log}");
         deploy_and_expect(&world, "hello", "hello:latest", 2, text);
@@ -152,7 +153,7 @@ fn faas_cli_builds_and_rebuilds_run_on_every_node() {
 }
 
 #[test]
-fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
+fn built_in_images_can_be_used_as_base_images_offline() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     // The Dockerfile ends with the usual OpenFaaS `CMD`.
@@ -241,7 +242,8 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     );
 }
 
-/// `WORKDIR` after `USER` and `COPY` of several files work as with BuildKit.
+/// Checks that two Dockerfile features behave as they do with BuildKit: `WORKDIR` after `USER`, and `COPY` with several
+/// source files.
 fn check_directories(world: &World) {
     let build = |dockerfile: &str| {
         let files = [
@@ -270,7 +272,8 @@ fn check_directories(world: &World) {
     assert!(response.text().contains("root may own"), "{}", response.text());
 }
 
-/// `configuration.copy` reaches images, with a template and with a Dockerfile.
+/// Checks that the files listed in `configuration.copy` end up in the image, whether it is built from a template or a
+/// Dockerfile.
 fn check_shared_files(world: &World) {
     let project = world.folder.path().join("project");
     for (path, text) in [

@@ -1,10 +1,10 @@
-//! An image's `HEALTHCHECK` as a liveness check.
+//! Tests using an image's `HEALTHCHECK` as a liveness check.
 
 use serde_json::json;
 
 use super::{archive::with_programs, lock_docker, world::World};
 
-/// A server without a watchdog. It responds with the state of its lock file, which `/unlock` removes.
+/// A server without a watchdog. It reports whether its lock file exists. A request for `/unlock` removes that file.
 const SERVER: &str = r#"
 $SIG{TERM} = sub { exit };
 $SIG{PIPE} = 'IGNORE';
@@ -21,7 +21,7 @@ while (accept CLIENT, SERVER) {
 }"#;
 
 #[test]
-fn a_microservice_that_removes_its_lock_file_is_restarted() {
+fn replica_is_restarted_when_its_image_health_check_fails() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     let test = "[ -e /tmp/.lock ] || { echo no lock; exit 1; }";
@@ -71,7 +71,7 @@ fn a_microservice_that_removes_its_lock_file_is_restarted() {
     );
     assert_eq!(world.call("unchecked"), "unlocked");
 
-    // Docker would save the result of each of its own checks to the card.
+    // Docker's own health checks must be disabled, because Docker would write every result to the SD card.
     let statuses = world.nodes[0]
         .engine
         .docker(&["ps", "--format", "{{.Status}}"])

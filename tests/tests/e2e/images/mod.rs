@@ -1,5 +1,5 @@
-//! Images on real nodes, each with a separate Docker Engine and image store, and an unmodified registry. The tests
-//! connect to nothing outside this machine.
+//! Tests container images with real nodes and a standard registry. Each node has its own Docker Engine and image store.
+//! The tests connect to nothing outside this machine.
 
 mod archive;
 mod building;
@@ -20,8 +20,8 @@ use registry::Registry;
 use serde_json::json;
 use world::World;
 
-/// Locks out the other tests in this module, because each starts several Docker Engines. Returns `None` if Docker tests
-/// are disabled.
+/// Takes a lock so that this module's tests run one at a time, because each starts several Docker Engines. Returns
+/// `None` if Docker tests are disabled.
 fn lock_docker() -> Option<File> {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         _ = std::io::stderr()
@@ -115,7 +115,7 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
 }
 
 #[test]
-fn an_interrupted_copy_resumes_when_its_source_node_returns() {
+fn interrupted_image_transfer_resumes_when_the_source_node_returns() {
     let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(2);
     let response = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
@@ -153,7 +153,7 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
 }
 
 #[test]
-fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
+fn image_from_a_private_registry_is_pinned_until_the_next_deployment() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // An image that was built on a node is not looked up in a registry.
@@ -217,7 +217,7 @@ fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
         all.iter().all(|text| text == "second").then_some(())
     });
 
-    // Apps use the same secret.
+    // Apps use the same registry credentials as functions.
     publish("third");
     let app = json!({"compose": format!("services: {{web: {{image: '{name}', network_mode: none}}}}")});
     let response = world
@@ -230,7 +230,7 @@ fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
 }
 
 #[test]
-fn an_image_that_cannot_be_stored_or_run_is_reported_with_the_reason() {
+fn unusable_image_produces_an_error_that_explains_why() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     let refused = |archive: Vec<u8>| {

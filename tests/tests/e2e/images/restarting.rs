@@ -49,7 +49,7 @@ fn assert_no_failure_recorded(world: &World) {
 }
 
 #[test]
-fn replica_recovers_from_a_docker_restart_without_counting_a_failure() {
+fn replica_recovers_from_a_docker_restart_with_no_failure_recorded() {
     let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(1);
     world.deploy(NAME, "bramble/env:latest", &json!({}));

@@ -1,4 +1,5 @@
-//! The portal's buttons for updating an app. They need a tag that moves, and therefore a Docker Engine of their own.
+//! Tests the portal's buttons for updating an app. The test points an image tag at different images, so it needs its
+//! own Docker Engine.
 
 use serde_json::json;
 use tests::browser::Browser;
@@ -20,7 +21,7 @@ volumes:
 ";
 
 #[test]
-fn the_portal_updates_an_app_and_rolls_it_back() {
+fn app_can_be_updated_and_rolled_back_in_the_portal() {
     let Some(_lock) = lock_docker() else { return };
     let (world, browser) = (World::start(1), Browser::start());
     let release = |version: &str| {
@@ -65,7 +66,8 @@ fn the_portal_updates_an_app_and_rolls_it_back() {
         "['#earlier', '#updating'].every((part) => document.querySelector(part).hidden)",
     );
 
-    // Only the response to a deployment has its notes, so the editor must pass them to the app's page.
+    // Notes about a deployment appear only in the API's response to that deployment, so the editor must pass them on to
+    // the app's page.
     browser.open(&format!("{apps}/site/edit"));
     browser.wait(
         "the editor",

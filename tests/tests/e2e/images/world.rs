@@ -45,7 +45,8 @@ fn terminate(child: &mut Child) {
 
 /// Starts a Docker Engine without the default bridge, so its only networks are those that the node creates.
 fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
-    // Another checkout may run these tests at the same time, so the address range depends on the process.
+    // Derive the address range from the pid, because these tests may be running from another Git checkout at the same
+    // time.
     let pool = format!(
         "base=10.{}.{}.0/24,size=26",
         130 + std::process::id() % 100,
@@ -163,7 +164,7 @@ impl World {
         )
     }
 
-    /// Sends an archive to a node's API.
+    /// Uploads an image archive through a node's API.
     pub(crate) fn push(&self, node: usize, archive: Vec<u8>) -> TestResponse {
         self.client(node).send("POST", "/api/v1/images", archive)
     }

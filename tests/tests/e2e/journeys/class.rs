@@ -1,4 +1,4 @@
-//! The browsers of the teacher's journey, and the steps that every lesson repeats.
+//! The browsers used in the teacher's journey, and the steps common to every lesson.
 //!
 //! If `BRAMBLE_JOURNEY_PICTURES` names a folder, a screenshot of each step is saved there.
 
@@ -47,7 +47,7 @@ impl Classroom {
         self.teacher.wait_for_text("#title", title);
     }
 
-    /// Fills in the form for a new class, and returns its code.
+    /// Fills in the form for a new class, and returns the class's join code.
     pub(super) fn create(&self, title: &str) -> String {
         let teacher = &self.teacher;
         teacher.click("#new-title");
@@ -62,14 +62,14 @@ impl Classroom {
         teacher.text("#code")
     }
 
-    /// Scans the QR code of a class on `device`, and enters a name.
+    /// Opens a class's join link on `device`, as if from its QR code, and enters a pupil's name.
     pub(super) fn scan(&self, device: &Browser, code: &str, name: &str) {
         device.open(&format!("{}/join?code={code}", self.url));
         device.wait_for_text("h1", "Class");
         enter_name(device, name);
     }
 
-    /// Waits until the tile of the pupil with this namespace shows `text`.
+    /// Waits until a pupil's tile on the teacher's page shows `text`. The pupil is identified by `namespace`.
     pub(super) fn wait_for_tile(&self, namespace: &str, text: &str) {
         self.teacher.wait_for_text(&tile(namespace), text);
     }
@@ -81,7 +81,8 @@ impl Classroom {
         self.teacher.wait_for_text("#invitation", "This class is closed");
     }
 
-    /// Leaves the portal, because open pages would slow down the other steps, and report each power cut.
+    /// Navigates both browsers away from the portal. Open pages would slow down the other steps, and would log errors
+    /// at each power cut.
     pub(super) fn leave(&self, expected_errors: &[&str]) {
         self.teacher.assert_no_errors("the teacher", &[]);
         self.pupil.assert_no_errors("the pupils", expected_errors);

@@ -1,5 +1,5 @@
 //! Part of the teacher's journey. A pupil plays a guessing game, and the high score survives the loss of the Pi that
-//! ran it.
+//! ran the game.
 
 use serde_json::json;
 use tests::browser::{Browser, Screen};

@@ -1,4 +1,5 @@
-//! A homelab owner runs a broker as an app, connects functions to it, and recovers from a mistake and from power cuts.
+//! A homelab owner runs an MQTT broker as an app, connects functions to the broker, and recovers from a mistake and
+//! from power cuts.
 
 use std::time::Instant;
 
@@ -14,7 +15,8 @@ const RECEIVER: &str = "/api/v1/notifications/receiver";
 const BROKER_PASSWORD: &str = "violet-paper-otter";
 const PASSPHRASE: &str = "green-otter-paper-violet";
 
-/// Uses the app directly. `TOPIC TEXT` publishes a retained message, and `TOPIC` reads it.
+/// A function that connects directly to the broker app. The input `TOPIC TEXT` publishes a retained message, and
+/// `TOPIC` alone reads that message.
 const GARDEN: &str = r#"
 from paho.mqtt import publish, subscribe
 
@@ -28,7 +30,7 @@ def handle(event, context):
     return subscribe.simple(topic, **broker).payload.decode()
 "#;
 
-/// Stores each MQTT message, and counts its scheduled calls.
+/// A function that stores each MQTT message it receives, and counts how often its schedule triggers it.
 const DIARY: &str = r#"
 import bramble
 
@@ -70,7 +72,7 @@ pub(super) fn journey(target: &mut Target) {
     check_lost_pi_alerts(target);
 }
 
-/// Checks the app's data, the function that uses it, the MQTT trigger and the schedule.
+/// Checks the broker app's data, the function that connects to the broker, the MQTT trigger and the schedule.
 pub(super) fn assert_everything_works(target: &Target) {
     target.wait_for_app("mosquitto", "running");
     target.expect("garden", "notes", "water the roses");
@@ -83,7 +85,7 @@ pub(super) fn assert_everything_works(target: &Target) {
         let response = target.visitor().try_send("POST", "/function/diary", "read")?;
         (response.status == 200).then(|| response.text())
     };
-    // A sensor keeps publishing, but not so often that the calls pile up.
+    // Publish repeatedly, as a sensor would, but not so often that the triggered calls pile up.
     let mut due = Instant::now();
     target.wait("a message to reach the function", || {
         if Instant::now() >= due {
@@ -118,7 +120,7 @@ fn set_up_the_broker(target: &Target) {
 }
 
 fn restore_after_a_mistake(target: &Target) {
-    // Mosquitto saves its messages when it stops.
+    // Restart Mosquitto before the backup, because it writes its messages to disk when it stops.
     for (action, status) in [("stop", "stopped"), ("start", "running")] {
         target.send("POST", &format!("{APP}/{action}"), &Value::Null);
         target.wait_for_app("mosquitto", status);
@@ -151,7 +153,7 @@ pub(super) fn wait_for_all_nodes(target: &Target) {
 }
 
 fn survive_a_blackout(target: &mut Target) {
-    // The power fails just after this is acknowledged.
+    // Cut the power just after this deployment is acknowledged.
     target.deploy(&json!({"service": "env", "image": "bramble/env:latest"}));
     cut_the_power(target);
 }
@@ -168,7 +170,8 @@ pub(super) fn cut_the_power(target: &mut Target) {
     wait_for_all_nodes(target);
 }
 
-/// Unplugs the leader and then another Pi. Each sends exactly one alert and one all-clear.
+/// Unplugs the leader and then another Pi. Each outage must cause exactly one alert and one notification that it is
+/// resolved.
 fn check_lost_pi_alerts(target: &mut Target) {
     let Some(inbox) = target.inbox() else {
         println!("omitted: notifications, which need a server on the Pis' network");
@@ -184,7 +187,7 @@ fn check_lost_pi_alerts(target: &mut Target) {
     };
     target.send("PUT", RECEIVER, &json!({"format": "webhook", "url": inbox.url}));
     target.send("POST", &format!("{RECEIVER}/test"), &Value::Null);
-    // A slow start after the blackout may have been reported.
+    // A slow start after the power cut may have raised alerts, so wait until those are resolved.
     target.wait("three voters, and earlier problems to end", || {
         let messages = inbox.messages();
         let count = |status| {

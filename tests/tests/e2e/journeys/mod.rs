@@ -1,6 +1,8 @@
-//! Three users work on the same bramble in turn, and each leaves their setup running for the next.
+//! End-to-end user scenarios, called journeys. Three users work on the same bramble in turn, and each leaves their
+//! setup running for the next user.
 //!
-//! The gate runs these journeys on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
+//! The main test suite runs these journeys on Docker. `scripts/boot-test` runs the same code on emulated Pis (see
+//! [`target`]).
 
 mod class;
 mod events;
@@ -21,7 +23,7 @@ use serde_json::json;
 use target::Target;
 
 #[test]
-fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
+fn homelab_teacher_and_openfaas_journeys_succeed_on_one_bramble() {
     let Some(mut target) = Target::start() else {
         return;
     };

@@ -1,10 +1,10 @@
-//! Checks a namespace's network rules by their effect.
+//! Checks a namespace's network rules by opening real connections from a function.
 
 use serde_json::{Value, json};
 
 use super::target::{Target, python};
 
-/// Reports whether it can connect to the address in the request.
+/// A function that reports whether it can connect to the address given in the request.
 const PROBE: &str = r#"
 import os, socket
 
@@ -20,8 +20,8 @@ def handle(event, context):
     return f"{os.environ['ROUND']} {result}"
 "#;
 
-/// Gives one function each `bramble.egress` value in turn, and checks whether it reaches a Pi on the local network. The first
-/// response of each version must already be right.
+/// Deploys a function with each `bramble.egress` value in turn, and checks whether the function can reach a Pi on the
+/// local network. The new rules must apply from the very first call after each deployment.
 pub(super) fn assert_access(target: &Target, namespace: &str, rounds: &[(Option<&str>, &str)]) {
     let node = target.nodes().remove(0);
     let address = node["address"].as_str().unwrap().to_owned();
@@ -30,7 +30,8 @@ pub(super) fn assert_access(target: &Target, namespace: &str, rounds: &[(Option<
         probe["envVars"]["ROUND"] = json!(round.to_string());
         probe["annotations"] = egress.map_or(Value::Null, |egress| json!({"bramble.egress": egress}));
         if target.is_slow() {
-            // Each emulated card has its preferred address on a network of its own.
+            // Run the probe on the node that it connects to, because each emulated Pi's preferred address is on a
+            // separate network.
             probe["constraints"] = json!([format!("node={}", node["name"].as_str().unwrap())]);
         }
         target.send(

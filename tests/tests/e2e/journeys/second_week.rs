@@ -9,7 +9,8 @@ use super::{
 };
 use crate::portal::{beginner::paste, code::wait_for_code};
 
-/// Class 8a has a short lesson on the device that its Zoë used before, so she needs no approval.
+/// Teaches a short lesson to Class 8a. That class's Zoë uses the same device as before, so the teacher does not need to
+/// approve her.
 pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
     room.select("Class 8a");
     room.teacher.click("#reopen");
@@ -51,7 +52,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     room.wait_for_tile("zoe-b", "3 of 3 checks");
     drop(tablet);
 
-    // A late arrival gets the task, and turns out to be last week's 李.
+    // A pupil joins late as "Li" and receives the task. This turns out to be the pupil who joined as "李" last week.
     room.scan(pupil, code, "Li");
     room.wait_for_tile("li", "Not checked yet");
     wait_for_editor(pupil);
@@ -95,7 +96,7 @@ pub(super) fn end_the_term(target: &Target, room: &Classroom) {
     confirm(teacher, "#remove");
     room.wait_for_tile("zoe-2", "hello");
     pupil.wait("the way back to a class", "location.pathname === '/ui/join'");
-    // A poll for results may race with the deletion.
+    // Allow 404 errors, because the page may poll for results while the class is being deleted.
     teacher.assert_no_errors("deleting the class", &["404 (Not Found)"]);
     for path in ["activity", "functions", "namespaces", "users"] {
         let response = target.get(&format!("/api/v1/{path}")).to_string();

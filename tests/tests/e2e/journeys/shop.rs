@@ -1,9 +1,10 @@
-//! The homelab owner brings a web shop's database from another server, and undoes an update that destroys it.
+//! The homelab owner imports a web shop's database from another server, and rolls back an update that destroys the
+//! data.
 
 use super::target::Target;
 use crate::commands::operator::Operator;
 
-/// The web server reports the number of products. Its image provides the node's own Python.
+/// A web app that reports the number of products in its database. Its image contains the host's Python.
 const COMPOSE: &str = r#"services:
   web:
     image: bramble/mosquitto:latest

@@ -1,7 +1,9 @@
-//! The bramble that the journeys use. They know only its address and password, and a hook that switches its Pis' power.
+//! The bramble that the user journeys run against. A journey has only the bramble's address and password, and a hook
+//! that switches the Pis on and off.
 //!
-//! If `BRAMBLE_JOURNEY_URL` and `BRAMBLE_JOURNEY_PASSWORD` are set, they name a new bramble that the caller has started.
-//! The hook then prints `power: cut NODE` or `power: restore NODE`, and waits for a line on standard input.
+//! If `BRAMBLE_JOURNEY_URL` and `BRAMBLE_JOURNEY_PASSWORD` are set, the journeys use a fresh bramble that an external
+//! script has started. The hook then prints `power: cut NODE` or `power: restore NODE`, and waits for a line on
+//! standard input.
 
 use std::{env, io, sync::Arc, time::Duration};
 
@@ -17,14 +19,15 @@ use wait::{Check, Wait};
 
 use crate::hosts::docker::has_docker;
 
-/// Three hosts, each with its own network namespace and Docker Engine, and a laptop that knows only `bramble.local`.
+/// Three hosts, each with its own network namespace and Docker Engine, and a laptop that reaches them only through the
+/// name `bramble.local`.
 struct DockerHarness {
     avahi: Arc<Resolver>,
     bramble: Bramble,
 }
 
 pub(super) struct Target {
-    /// `None` if the caller controls the Pis.
+    /// `None` if an external script controls the Pis.
     docker: Option<DockerHarness>,
     url: String,
     pub(super) password: String,
@@ -52,12 +55,13 @@ impl Target {
         })
     }
 
-    /// Whether the Pis may be emulated.
+    /// Whether the Pis were started externally, in which case they might be emulated and therefore slow.
     pub(super) fn is_slow(&self) -> bool {
         self.docker.is_none()
     }
 
-    /// Starts a receiver of notifications on the Pis' network, unless the caller controls that network.
+    /// Starts a server on the Pis' network that receives notifications. Returns `None` if an external script controls
+    /// that network.
     pub(super) fn inbox(&self) -> Option<Inbox> {
         Some(self.docker.as_ref()?.bramble.lan.inbox())
     }
@@ -89,7 +93,7 @@ impl Target {
         self.visitor().signed_in("admin", &self.password)
     }
 
-    /// Waits until `check` succeeds. A timeout shows the latest events.
+    /// Waits until `check` succeeds. On a timeout, the failure message lists the bramble's latest events.
     #[track_caller]
     pub(super) fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
         // Poll infrequently, because emulated Pis are slow.
@@ -100,7 +104,7 @@ impl Target {
         })
     }
 
-    /// Sends an admin's request, which must succeed once the bramble has a leader.
+    /// Sends a request as admin, retrying while the bramble has no leader, and asserts that the request succeeds.
     #[track_caller]
     pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> TestResponse {
         let body = Some(body).filter(|body| !body.is_null());
@@ -137,7 +141,7 @@ impl Target {
     pub(super) fn expect(&self, function: &str, body: &str, expected: &str) {
         let path = format!("/function/{function}");
         self.wait(&format!("{function} to respond with {expected}"), || {
-            // A connection to a Pi that is still booting can hang.
+            // Use a shorter timeout, because a connection to a Pi that is still booting can hang.
             match self
                 .visitor()
                 .with_timeout(self.limit / 3)
@@ -156,7 +160,8 @@ impl Target {
         });
     }
 
-    /// Returns the page at a `.local` address. Multicast does not reach emulated cards, so they get the name only as a header.
+    /// Fetches the page at a `.local` URL. Multicast DNS does not reach emulated Pis, so for those the name is only
+    /// sent in the `Host` header.
     pub(super) fn open_by_name(&self, url: &str) -> Option<String> {
         if let Some(docker) = &self.docker {
             let arguments = ["--silent", "--noproxy", "*", "--max-time", "30", url];

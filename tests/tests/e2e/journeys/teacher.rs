@@ -1,5 +1,5 @@
-//! A teacher teaches two classes that both have a Zoë, over two weeks with a power cut between them. The pupils write
-//! code, solve a task, add a package, start a job and play a game.
+//! A teacher teaches two classes for two weeks, with a power cut between the weeks. Each class has a pupil named Zoë.
+//! The pupils write code, solve a task, add a package, start a job and play a game.
 
 use serde_json::json;
 use tests::browser::Screen;
@@ -37,7 +37,8 @@ pub(super) const ANSWER: &str = "print('Welcome!')\nname = input('Who are you? '
 /// Zoë B.'s unfinished code when the class closes.
 pub(super) const DRAFT: &str = "print('almost there')";
 
-/// A job whose workers use a package. The wheel `pathlib` must not hide Python's own module.
+/// A job whose workers import an installed package. The installed wheel named `pathlib` must not shadow the standard
+/// library's module.
 const JOB: &str = "
 import bramble, dice, pathlib
 
@@ -113,7 +114,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     room.screenshot(pupil, "pupil-first-program");
     room.wait_for_tile("zoe", "ran without errors");
 
-    // The second pupil types the code, and has the same name.
+    // The second pupil types the join code by hand, and has the same name as the first pupil.
     pupil.screen(Screen::projector(true));
     target.open(pupil, "/join");
     pupil.fill("input[name=code]", "wrong words\u{e007}");
@@ -139,7 +140,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
         "{response:?}"
     );
 
-    // A classmate's function can be called, but not read.
+    // A pupil can call a classmate's function, but cannot read its code.
     target.expect("hello.zoe", "world", "Hello, world!");
     target.open(pupil, "/ui/functions/zoe/hello/code");
     pupil.wait_for_text("main", "private");
@@ -152,7 +153,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     wait_for_editor(pupil);
     room.wait_for_tile("pupil", "No functions yet");
 
-    // Handing out a function and pausing each take one click for the whole class.
+    // The teacher can hand out a function to the whole class, or pause the whole class, with one click.
     teacher.choose("#function", "Roll dice (Python)");
     teacher.click("#copy button");
     room.wait_for_tile("pupil", "dice");
@@ -206,7 +207,7 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     teacher.wait_for_text(".cm-line.wrong", "nmae");
     room.screenshot(teacher, "teacher-helps-pupil");
 
-    // The portal now requires its session key, because the homelab owner has deployed an app.
+    // Because the homelab owner has deployed an app, the portal now requires a session key in addition to the cookie.
     target.open(teacher, "/ui/show");
     let pis = target.nodes().len();
     teacher.wait(
@@ -227,7 +228,7 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     room.screenshot(pupil, "pupil-class-closed");
 }
 
-/// Returns the class's code.
+/// Creates and teaches Class 8a, and returns its join code.
 fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
     let Classroom { teacher, pupil, .. } = room;
     teacher.click("#new-class");

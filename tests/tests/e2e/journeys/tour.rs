@@ -46,7 +46,8 @@ pub(super) fn every_page_as_every_role(target: &Target, pupil: &Browser) {
     assert!(errors.is_empty(), "{errors:#?}");
 }
 
-/// Returns the errors on all pages. The console also reports every response with an error status.
+/// Visits every page and returns the errors found. These include HTTP error responses, which the browser logs in its
+/// console.
 fn tour(target: &Target, browser: &Browser, role: &str) -> Vec<String> {
     let mut errors = Vec::new();
     for path in PAGES.iter().map(|page| page.path).chain(MORE_PAGES) {

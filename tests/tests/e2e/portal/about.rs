@@ -1,4 +1,4 @@
-//! A Pi's card on the overview: its details, devices, light and graphs.
+//! Tests a Pi's panel on the overview page, with its details, devices, status light and graphs.
 
 use serde_json::json;
 use tests::{
@@ -11,7 +11,7 @@ use super::{graphs, lights, visit::Visit};
 const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
 
 #[test]
-fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
+fn overview_shows_live_details_of_a_pi() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
     write_machine_files(
@@ -94,7 +94,7 @@ fn access_to_a_device_is_revoked(visit: &Visit) {
 }
 
 #[test]
-fn the_card_of_a_pi_controls_its_light_and_devices_and_shows_graphs() {
+fn pi_panel_offers_light_controls_device_access_and_graphs() {
     let visit = Visit::signed_in();
     lights::a_pi_is_identified_by_its_light(&visit);
     access_to_a_device_is_revoked(&visit);

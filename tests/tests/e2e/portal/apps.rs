@@ -1,4 +1,5 @@
-//! The pages for apps, and the session cookie that apps receive. These tests always use Docker.
+//! Tests the portal's app pages, and that apps cannot misuse the session cookie that browsers send them. These tests
+//! always use Docker.
 
 mod backup;
 
@@ -12,7 +13,7 @@ use super::visit::Visit;
 
 const ROUTES: &str = include_str!("../../../../controller/tests/golden/routes.txt");
 
-/// Counts its starts in a volume, and then runs a server so that it stays up.
+/// An app that records in a volume how often it has started, and then runs a server so that it does not exit.
 const COMPOSE: &str = r#"name: diary
 services:
   writer:
@@ -39,7 +40,7 @@ secrets:
     file: ./config/settings.conf
 "#;
 
-/// Requests fail while a container is being replaced or moved.
+/// Requests that are expected to fail while a container is being replaced or moved.
 const UNAVAILABLE: [&str; 1] = ["/logs?"];
 
 fn start(nodes: u16) -> Visit {
@@ -75,7 +76,7 @@ fn assert_accessible(browser: &Browser) {
 }
 
 #[test]
-fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
+fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     let visit = start(2);
     let browser = &visit.browser;
     let cookie_only = Client::new(&visit.origin).with_session("admin", &visit.demo.password);
@@ -123,7 +124,8 @@ fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
     let first = host();
     browser.click("#tab-logs");
     wait_for_text(browser, "#lines", "start 1 with blackberry and 32 characters");
-    // Images that use sudo need `NoNewPrivs` off, although Docker on a card turns it on by default.
+    // Images that use sudo need `NoNewPrivs` to be off, although the SD card's Docker configuration turns it on by
+    // default.
     wait_for_text(browser, "#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
@@ -158,7 +160,7 @@ fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
     wait_for_text(browser, "#kept", second);
     visit.assert_no_errors("managing an app", &UNAVAILABLE);
 
-    // The cookie alone is still rejected after the app has been removed.
+    // A session cookie without the session key is still rejected after the app has been removed.
     assert_eq!(cookie_only.get("/api/v1/nodes").status, 401);
     the_cookie_alone_is_refused(&visit);
     every_page_sends_the_session_key(&visit);
@@ -228,7 +230,7 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
     browser.click("dialog .bad");
     wait_for_text(browser, "#status", "Running");
     wait_for_text(browser, "#warnings", "no longer uses these volumes: data.");
-    // Each measurement redraws the table, so this finds and clicks the button in one step.
+    // The table is redrawn whenever the volumes are measured, so find and click the button in a single script.
     browser.run("document.querySelector('#volumes button').click()", Vec::new());
     browser.click("dialog .bad");
     browser.wait(
@@ -283,7 +285,7 @@ fn the_cookie_alone_is_refused(visit: &Visit) {
 
 fn every_page_sends_the_session_key(visit: &Visit) {
     let browser = &visit.browser;
-    // Tabs of the same page load the same modules.
+    // Skip paths that only select a tab, because all tabs of a page load the same JavaScript modules.
     for page in tests::portal::PAGES
         .iter()
         .filter(|page| !page.path.contains('#'))
@@ -313,7 +315,7 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     browser.wait("the sign-in page", "!!document.querySelector('.door')");
     assert_eq!(session.get("/api/v1/session").status, 401);
 
-    // Pupils get their sessions by another route.
+    // Also test a pupil's session, which comes from the join page instead of the sign-in page.
     let lesson = visit
         .demo
         .client()
@@ -336,7 +338,7 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
 }
 
 #[test]
-fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
+fn ready_made_app_can_be_deployed_by_entering_only_a_password() {
     let visit = start(1);
     let (browser, admin) = (&visit.browser, visit.demo.client());
     let lesson = admin.post_json("/api/v1/lessons", &json!({"title": "Class 7b"}));
@@ -357,7 +359,7 @@ fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
     }
     browser.click("#variable-MQTT_PASSWORD + button");
     browser.click("#namespaces .class > label");
-    // Another test may be using the usual port.
+    // Do not publish on port 1883, because another test may be using it.
     browser.click("#more summary");
     paste(
         browser,
@@ -388,7 +390,7 @@ fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
 }
 
 #[test]
-fn the_stores_grafana_gets_a_user_that_can_only_read() {
+fn grafana_setup_creates_a_read_only_user_for_metrics() {
     let visit = start(1);
     let browser = &visit.browser;
     visit.open("/ui/new-app?store=grafana");

@@ -65,7 +65,7 @@ pub(crate) fn paste(browser: &Browser, text: &str) {
 }
 
 #[test]
-fn print_input_and_turtle_programs_work_on_a_tablet() {
+fn beginner_programs_run_in_the_editor_on_a_tablet() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     browser.screen(Screen::TABLET);
@@ -132,7 +132,7 @@ def handle(req):
 "#;
 
 #[test]
-fn the_editor_shows_only_what_its_own_call_printed() {
+fn editor_does_not_show_output_from_other_callers() {
     let visit = Visit::signed_in_with_nodes(2);
     let browser = &visit.browser;
     let source = json!({"runtime": "python", "files": {"handler.py": PRINTING_HANDLER}});
@@ -169,7 +169,7 @@ fn the_editor_shows_only_what_its_own_call_printed() {
     visit.assert_no_errors("printed output", &[]);
 }
 
-/// Python code as it is typed or pasted, and as the editor stores it.
+/// Pairs of Python code: what the user types or pastes, and what the editor should store.
 const PYTHON: [(&str, &str); 12] = [
     ("print(“Hello”)", r#"print("Hello")"#),
     ("print(„Hallo“, ‚du‘)", r#"print("Hallo", 'du')"#),

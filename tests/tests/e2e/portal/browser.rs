@@ -9,7 +9,7 @@ use std::{
 use tests::{browser::Browser, hosts::Lan};
 
 #[test]
-fn browser_drops_no_requests_when_an_ip_address_is_added() {
+fn browser_drops_no_requests_when_its_host_gains_an_ip_address() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(1, "");
     let computer = &lan.hosts[0];

@@ -1,4 +1,4 @@
-//! A class of thirty on the Classes page, in the function list and on the projector.
+//! Tests how a class of thirty pupils appears on the Classes page, in the function list and on the projector.
 
 use serde_json::{Value, json};
 use tests::{
@@ -17,7 +17,7 @@ const LAPTOP: Screen = Screen {
     dark: false,
 };
 
-/// The pupils whose `hello` has a mistake, in alphabetical order.
+/// The pupils whose `hello` function has a bug, in alphabetical order.
 const FAILING: [&str; 4] = ["Ben", "Jörg", "Rosa", "Zoë"];
 
 /// A script that returns the texts of all elements that match `selector`.
@@ -46,7 +46,7 @@ fn deploy(visit: &Visit, name: &str, namespace: &str, code: &str) {
     assert_eq!(response.status, 202);
 }
 
-/// Calls a function that has a mistake until it is reported as failing.
+/// Repeatedly calls a buggy function until the bramble reports it as failing.
 fn make_failing(visit: &Visit, name: &str, namespace: &str) {
     let client = visit.demo.client();
     visit.demo.wait("the function to fail", || {
@@ -58,7 +58,7 @@ fn make_failing(visit: &Visit, name: &str, namespace: &str) {
 }
 
 #[test]
-fn a_class_of_thirty_fits_on_one_screen() {
+fn class_of_thirty_pupils_fits_on_one_screen() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(1).engine("process").start());
     let code = fill_class(&visit.demo);
     for namespace in ["ben", "jorg", "rosa", "zoe"] {
@@ -175,7 +175,8 @@ fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit,
     wait_for_texts(browser, owners, &["Zoë", "Anna", "Ben", "Jörg", "Rosa"]);
     assert!(browser.text("#rows tr").contains("nmae"));
 
-    // Reverse the order with the keyboard. The order is stored in the URL, and remembered when the URL omits it.
+    // Reverse the sort order with the keyboard. The order is stored in the URL. If a URL specifies no order, the page
+    // uses the most recent order.
     browser.run("document.querySelector('[data-sort=owner]').focus()", vec![]);
     browser.press(" ");
     let reversed = ["Rosa", "Jörg", "Ben", "Anna", "Zoë"];

@@ -1,4 +1,4 @@
-//! The editor in a class: drafts that follow a pupil, and tasks.
+//! Tests the editor's classroom features: tasks, and drafts that are available on any device a pupil uses.
 
 use serde_json::{Value, json};
 use tests::{
@@ -13,7 +13,7 @@ use super::{
     visit::Visit,
 };
 
-/// Starts a class, and returns its code.
+/// Starts a class, and returns its join code.
 fn start_class(visit: &Visit) -> String {
     let class = visit
         .demo
@@ -40,7 +40,7 @@ fn join(visit: &Visit, browser: &Browser, code: &str, path: &str) {
 }
 
 #[test]
-fn a_draft_follows_a_pupil_to_another_device() {
+fn pupil_can_continue_a_draft_on_another_device() {
     let visit = Visit::start();
     let (browser, teacher, code) = (&visit.browser, visit.demo.client(), start_class(&visit));
     let wait_for_drafts = |count: usize| {
@@ -88,7 +88,7 @@ fn a_draft_follows_a_pupil_to_another_device() {
 }
 
 #[test]
-fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
+fn pupil_can_solve_a_task_written_by_the_teacher() {
     let visit = Visit::signed_in();
     let (teacher, pupil, code) = (&visit.browser, &Browser::start(), start_class(&visit));
     visit.open("/ui/new?task");

@@ -14,7 +14,7 @@ use super::{
 /// Console errors that these tests cause on purpose.
 const EXPECTED_ERRORS: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
 
-// Keys, as WebDriver names them.
+// WebDriver key codes.
 const RELEASE: char = '\u{e000}';
 const BACKSPACE: char = '\u{e003}';
 const TAB: char = '\u{e004}';
@@ -42,7 +42,7 @@ pub(crate) fn run(visit: &Visit, text: &str) {
         .wait(text, &format!("{response}.includes({})", json!(text)));
 }
 
-/// Saves this as the code of the function `hello` from another client.
+/// Saves `code` as the source of the function `hello`, from a client other than the browser.
 fn save_from_other_client(visit: &Visit, code: &str) {
     let path = "/api/v1/functions/openfaas-fn/hello/source";
     let body = json!({"files": {"handler.py": code}});
@@ -115,7 +115,8 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     visit.assert_no_errors(lesson.language, &EXPECTED_ERRORS);
 }
 
-/// Uses only the keyboard to undo, run and leave the editor, where Tab alone indents.
+/// Checks that undoing, running and leaving the editor all work from the keyboard, even though Tab on its own indents
+/// instead of moving the focus.
 fn editor_works_with_only_the_keyboard(browser: &Browser) {
     browser.wait("Run", "document.querySelector('#send')?.checkVisibility()");
     browser.type_into(".cm-content", "?");
@@ -149,7 +150,8 @@ fn a_viewer_reads_and_runs(visit: &Visit) {
     browser.cdp("Page.removeScriptToEvaluateOnNewDocument", viewer);
 }
 
-/// When two users edit a function, the second chooses a version, and the other version stays available.
+/// When two users edit the same function, the user who saves second chooses which version to keep. The other version
+/// stays available.
 fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/hello");
@@ -261,7 +263,7 @@ fn signing_out_discards_unsaved_text(visit: &Visit) {
 }
 
 #[test]
-fn functions_are_written_run_debugged_and_edited_by_several_users() {
+fn editor_supports_writing_debugging_and_concurrent_editing() {
     let visit = Visit::signed_in();
     let [python, javascript] = &LESSONS;
     lesson(&visit, python, Screen::phone(false), "hello");
@@ -275,7 +277,7 @@ fn functions_are_written_run_debugged_and_edited_by_several_users() {
 }
 
 #[test]
-fn every_example_responds() {
+fn every_editor_example_runs_successfully() {
     let demo = Demo::start();
     let client = demo.client();
     let examples = Client::new(&demo.portal).get("/ui/examples.json").json();

@@ -9,7 +9,7 @@ use super::{
     visit::Visit,
 };
 
-/// The question in every language's starter program.
+/// The input prompt shown by the starter program in every language.
 pub(crate) const STARTER: &str = "What is your name?";
 
 const OUTPUT: &str = "document.querySelector('#console .screen').textContent";
@@ -25,7 +25,7 @@ pub(crate) fn wait_for_output(browser: &Browser, text: &str) {
     browser.wait_for_text("#console", text);
 }
 
-/// Waits for a question from a running program, and answers it.
+/// Waits until the running program shows the prompt `question`, and then types `reply`.
 pub(crate) fn reply_to_prompt(browser: &Browser, question: &str, reply: &str) {
     browser.wait_for_text("#console:has(input)", question);
     browser.type_into("#console-input", &format!("{reply}\n"));
@@ -116,7 +116,8 @@ fn output_is_coloured_text_of_limited_length(browser: &Browser) {
     assert!(browser.is_in_view("#console [style]"));
 }
 
-/// Lets the test cut the run's stream, and loses the response to the first input.
+/// A script that patches `fetch` to simulate a bad connection. The test can then abort the console's output stream, and
+/// the response to the first input request is lost.
 const UNRELIABLE: &str = "const real = fetch;
     window.fetch = async (path, options) => {
         if (/runs.*from=/.test(path)) options.signal = (window.stream = new AbortController()).signal;
@@ -211,7 +212,7 @@ button.when_pressed = led.on
 print('Ready')
 pause()";
 
-/// Sends invalid events, followed by a valid one.
+/// A program that sends invalid console events, followed by a valid one.
 const INVALID_EVENTS: &str = r#"import json, os, socket
 console = socket.socket(socket.AF_UNIX)
 console.connect(os.environ["BRAMBLE_CONSOLE"])
@@ -225,7 +226,7 @@ for event in [
 input("Sent: ")"#;
 
 #[test]
-fn drawings_and_simulated_pins_react_while_a_script_runs() {
+fn turtle_drawings_and_simulated_pins_respond_to_user_input() {
     let visit = open_starter("Python");
     let browser = &visit.browser;
     start(browser, TURTLE);
@@ -258,7 +259,7 @@ fn drawings_and_simulated_pins_react_while_a_script_runs() {
 }
 
 #[test]
-fn a_shell_script_prints_pages_is_called_over_http_and_has_a_time_limit() {
+fn shell_script_runs_in_the_console_and_over_http() {
     let visit = open_starter("Shell");
     let browser = &visit.browser;
     greet(browser);

@@ -11,7 +11,7 @@ const PAGE: &str = "/ui/functions/openfaas-fn/bell";
 const API: &str = "/api/v1/functions/openfaas-fn/bell";
 
 #[test]
-fn a_function_is_configured_without_annotations() {
+fn form_controls_configure_a_function_without_manual_annotations() {
     let visit = Visit::signed_in();
     visit.demo.deploy(json!({
         "service": "bell",
@@ -45,7 +45,7 @@ fn press_save(browser: &Browser, form: &str) {
     browser.click(&format!("#{form}-form button.primary"));
 }
 
-/// Saves a form, and returns the function afterwards.
+/// Saves a form, and returns the function's updated details from the API.
 fn save(visit: &Visit, form: &str) -> Value {
     press_save(&visit.browser, form);
     let is_saved = format!("!document.querySelector('#{form}-form button.primary')");
@@ -103,7 +103,7 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
     press_save(browser, "schedule");
     wait_for_text(browser, "#schedule-form .group > .problem", "never runs");
 
-    // The cron topic is invalid without a schedule, so it is removed too.
+    // Removing the schedule also removes the `cron-function` topic, which is invalid without a schedule.
     browser.choose(&control("schedule"), "Never");
     assert_eq!(save(visit, "schedule")["annotations"], json!({"topic": "door"}));
     browser.fill(&control("topic"), "garden/+/moisture\ngarage/#");
@@ -152,7 +152,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     assert_eq!(saved["annotations"]["bramble.egress"], "internet,192.168.1.20");
     assert_eq!(saved["replicas"], 2);
 
-    // There are unsaved edits in the list of labels and in a control when someone else saves a change.
+    // Leave unsaved edits in the label list and in a form field while another user saves a change.
     browser.click("[data-field=labels] > button");
     browser.press("room");
     let max = control("com.openfaas.scale.max");
@@ -223,7 +223,8 @@ fn the_page_is_translated_and_read_only_for_viewers(visit: &Visit) {
     let viewer = json!({"name": "vera", "role": "viewer", "password": "a long password"});
     let response = visit.demo.client().post_json("/api/v1/users", &viewer);
     assert!(response.status.is_success(), "{}", response.text());
-    // The admin's page must be closed first, or it would keep sending requests that a viewer may not make.
+    // Leave the admin's page before signing in as a viewer. Otherwise the page would keep sending requests that a
+    // viewer is not allowed to make.
     visit.open("/ui/help");
     let sign_in = "const body = new URLSearchParams({ user: 'vera', password: 'a long password' });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";

@@ -1,4 +1,4 @@
-//! A function's Data tab, and the description, options and address of a store function.
+//! Tests a function's Data tab, and the description, options and URL shown for a function from the function store.
 
 use serde_json::json;
 use tests::{
@@ -20,8 +20,9 @@ def handle(event, context):
 ";
 
 #[test]
-fn data_can_be_edited_and_store_functions_offer_their_options() {
-    // Over plain HTTP, browsers offer no Clipboard API.
+fn function_page_offers_key_value_editing_and_call_options() {
+    // Use an insecure origin, because browsers provide no Clipboard API over plain HTTP and the page must work without
+    // it.
     let visit = Visit::of(Demo::builder().nodes(1).start());
     let origin = visit.origin.replace("127.0.0.1", UNTRUSTED_HOST);
     let visit = Visit { origin, ..visit };
@@ -82,7 +83,7 @@ fn an_edited_counter_still_counts(visit: &Visit) {
     browser.fill("#data-value", "1,5");
     browser.click("#data-save");
     wait_for_text(browser, "#data-problem", "not a number");
-    // A JavaScript number would round this value.
+    // This integer would be rounded if the page parsed it as a JavaScript number.
     browser.fill("#data-value", "9007199254740993");
     save(browser, "#data-save");
     assert_eq!(call(visit), "[9007199254740994, None]");

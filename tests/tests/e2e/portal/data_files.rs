@@ -1,4 +1,4 @@
-//! Data files in the editor: dropping, viewing, editing and deleting them.
+//! Tests adding data files to the editor by drag and drop, and viewing, editing and deleting them.
 
 use serde_json::json;
 use tests::browser::Browser;
@@ -10,7 +10,7 @@ use super::{
 
 const FUNCTION: &str = "/api/v1/functions/openfaas-fn/quiz";
 
-/// Drops a file whose content is the value of a JavaScript expression.
+/// Simulates dragging a file into the editor. `content` is a JavaScript expression that produces the file's content.
 fn drop_file(browser: &Browser, name: &str, content: &str) {
     let script = format!(
         "const dataTransfer = new DataTransfer();
@@ -30,7 +30,7 @@ fn edit(handler: &str) -> Visit {
 }
 
 #[test]
-fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
+fn adding_and_deleting_data_files_preserves_unsaved_code() {
     let visit = edit("print(1)");
     let browser = &visit.browser;
     write(browser, "print('unsaved')");
@@ -67,7 +67,7 @@ fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
 }
 
 #[test]
-fn saving_in_the_editor_keeps_files_written_by_another_run() {
+fn saving_code_keeps_files_that_a_console_run_wrote_meanwhile() {
     let visit = edit("for name in 'best.txt', 'log.txt': open(name, 'w').write('42')");
     let (browser, client) = (&visit.browser, visit.demo.client());
     let source = || client.get(&format!("{FUNCTION}/source")).json();

@@ -37,7 +37,7 @@ fn save_secret(browser: &Browser, value: &str) {
 }
 
 #[test]
-fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
+fn deploy_form_updates_its_preview_as_the_user_types() {
     let visit = signed_in();
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("figlet", "figlet");
@@ -134,7 +134,7 @@ functions:
 ";
 
 #[test]
-fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
+fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop() {
     let visit = signed_in();
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("env", "env");
@@ -177,7 +177,7 @@ fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
     );
-    // A skipped function does not use up capacity for the others.
+    // A skipped function does not reduce the capacity available to the stack's other functions.
     let stack_with_skips = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
         b: {image: bramble/env}, c: {image: bramble/figlte}}";
     browser.fill("#stack-text", stack_with_skips);

@@ -28,7 +28,8 @@ fn open(visit: &Visit, runtime: &str, file: &str, code: &str) {
     wait_for_code(&visit.browser, code.lines().next().unwrap());
 }
 
-/// Pastes `code`, types its last character, and waits for exactly these suggestions.
+/// Pastes all of `code` except the last character, types that character, and waits until the editor suggests exactly
+/// `names`.
 fn assert_suggestions(browser: &Browser, code: &str, names: &str) {
     let (pasted, typed) = code.split_at(code.len() - 1);
     paste(browser, pasted);
@@ -179,7 +180,7 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
 }
 
 #[test]
-fn the_editor_autocompletes_the_runtime_apis() {
+fn editor_autocompletes_the_runtime_apis() {
     let visit = Visit::signed_in();
     suggestions_match_the_runtimes(&visit);
     suggestions_resolve_aliases_and_parameter_names(&visit);
@@ -209,7 +210,7 @@ fn code_and_output_are_visible_together(visit: &Visit, input: &str) {
     }
 }
 
-/// Runs `code`, and checks the heading and the kind of its error.
+/// Runs `code`, and checks the error heading and error type that the editor shows.
 fn assert_fails(visit: &Visit, code: &str, location: &str, kind: Option<&str>) {
     let browser = &visit.browser;
     paste(browser, code);
@@ -248,7 +249,7 @@ fn errors_on_the_function_page_link_to_their_line(visit: &Visit) {
 }
 
 #[test]
-fn the_editor_shows_output_and_errors_without_http_details() {
+fn editor_shows_output_and_errors_without_http_details() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     open(&visit, "python", "handler.py", "print('Hello')");

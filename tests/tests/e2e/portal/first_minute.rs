@@ -1,4 +1,5 @@
-//! The pages of a Pi without a controller: before it has joined, and while the controllers are off.
+//! Tests the pages that a Pi serves when it cannot reach a controller, either because it has not joined a bramble yet
+//! or because the controllers are off.
 
 use serde_json::json;
 use tests::{
@@ -58,7 +59,7 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
 }
 
 #[test]
-fn a_pi_without_a_controller_shows_its_status_and_then_redirects_to_the_portal() {
+fn pi_shows_a_status_page_until_it_can_reach_a_controller() {
     let mut table = Table::new(2, "bramble = \"class-4b\"\n");
     let [first, second] = &mut table.pis[..] else {
         unreachable!()

@@ -1,4 +1,4 @@
-//! A German browser shows the API's messages in German.
+//! Tests that the portal shows the API's messages in German if that is the browser's language.
 
 use serde_json::{Value, json};
 use tests::{
@@ -8,7 +8,7 @@ use tests::{
 
 use super::visit::Visit;
 
-/// Events as Bramble 0.6 stored them, without an id, and their translations.
+/// Event texts as Bramble 0.6 stored them, without a message id, each paired with its German translation.
 const LEGACY_EVENTS: [(&str, &str); 5] = [
     (
         "Replica r1 fails on pi-1: exits with code 1 after 3 min (2 times); last words: <b>{name}</b> was removed.",
@@ -44,7 +44,7 @@ fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
 }
 
 #[test]
-fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
+fn portal_shows_events_and_errors_in_german() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     browser.set_language("de");
@@ -67,7 +67,7 @@ fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     wait_for_text("#push ~ .problem", "keinem Pi läuft Docker");
     assert!(browser.field_value("#push input").ends_with("wrong.tar"));
 
-    // The status sentence, the details, the events and the store's description.
+    // On the function's page, the status sentence, details, events and store description must all be in German.
     visit.open("/ui/functions/openfaas-fn/env");
     wait_for_text("#sentence", "bereit");
     wait_for_text("#why", "bereit");
@@ -98,7 +98,7 @@ fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
             list("Nested.", json!("<b>{name}</b>")),
             "Hallo sagen. <b>{name}</b>",
         ),
-        // A message that contains an unknown id from a newer version stays entirely in English.
+        // If part of a message has an unknown id from a newer Bramble version, the whole message stays in English.
         (
             list("Partly unknown.", json!({"id": "examples.newer"})),
             "Partly unknown.",
@@ -107,7 +107,7 @@ fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     events.extend(LEGACY_EVENTS.map(|(english, german)| (json!({"text": english}), german)));
     assert_events_are_shown(browser, &events);
 
-    // The code field has the focus initially, and regains it after an incorrect code.
+    // The join code field has the focus initially, and gets it back after an incorrect code is entered.
     for screen in Screen::SIZES {
         browser.screen(screen);
         visit.open("/ui/join");

@@ -1,4 +1,4 @@
-//! Graphs of the last hour.
+//! Tests the portal's graphs, which cover the last hour.
 
 use serde_json::json;
 use tests::browser::Screen;

@@ -1,4 +1,4 @@
-//! The first steps, the guides with their search, and the explanations of terms.
+//! Tests of the portal's help: the first-steps list, the searchable guides and the definitions of terms.
 
 use serde_json::json;
 use tests::{
@@ -33,7 +33,7 @@ fn assert_accessible(browser: &Browser) {
 }
 
 #[test]
-fn each_role_gets_first_steps_page_guides_and_term_definitions() {
+fn each_role_sees_its_first_steps_and_can_open_help() {
     let visit = start(1);
     let browser = &visit.browser;
     visit.open("/ui/");
@@ -42,7 +42,7 @@ fn each_role_gets_first_steps_page_guides_and_term_definitions() {
     let for_admins = ["/ui/store", "/ui/new", "/ui/lessons"];
     assert_first_steps(browser, for_admins);
 
-    // The steps stay dismissed on the overview, but remain in the help.
+    // Once dismissed, the first-steps list stays hidden on the overview, but the help page still shows it.
     browser.click("#dismiss");
     browser.reload();
     assert_eq!(browser.value("document.querySelector('#newcomer').hidden"), true);
@@ -64,7 +64,7 @@ fn each_role_gets_first_steps_page_guides_and_term_definitions() {
     browser.click("#guide");
     assert_eq!(browser.text(".prose h1"), "Using container images");
 
-    // Another user of the same browser has not dismissed anything.
+    // Dismissing the first-steps list does not hide it from another user of the same browser.
     let admin = visit.demo.client();
     let viewer = json!({"name": "vera", "role": "viewer", "password": visit.demo.password});
     assert_eq!(admin.post_json("/api/v1/users", &viewer).status, 201);
@@ -100,7 +100,7 @@ fn each_role_gets_first_steps_page_guides_and_term_definitions() {
 }
 
 #[test]
-fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
+fn guides_work_without_a_session_or_a_controller() {
     let visit = start(2);
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");
@@ -157,7 +157,7 @@ fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
     visit.assert_no_errors("the guides", &[]);
     assert_eq!(demo.client().get("/ui/help/internals/portal").status, 404);
 
-    // With two Pis, the leader is the only one that votes.
+    // With two Pis, the leader is the only voting controller, so no other Pi can replace it when it is unplugged.
     let leader = demo.leader();
     let other = demo.node_names().into_iter().find(|name| *name != leader);
     let address = std::fs::read_to_string(demo.node_file(&other.unwrap(), "http")).unwrap();

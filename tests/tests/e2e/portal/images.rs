@@ -6,7 +6,7 @@ use tests::demo::Demo;
 use super::visit::Visit;
 
 #[test]
-fn an_uploaded_dockerfile_reaches_the_builder_and_its_errors_are_shown() {
+fn errors_from_building_an_uploaded_dockerfile_are_shown() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     visit.open("/ui/images");

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use super::visit::Visit;
 
-/// A script that rejects two requests like a controller during an election, and records the page's text in between.
+/// A script that makes the next two requests fail as they would during a leader election. It records the page's text
+/// between the two failures.
 const ELECTION: &str = "const real = fetch;
     window.refusals = 0;
     window.fetch = async (...request) => {

@@ -82,7 +82,7 @@ fn scaling_and_an_unplugged_pi_are_shown(visit: &Visit) {
 
 fn logs_are_followed_and_can_be_paused(visit: &Visit) {
     let browser = &visit.browser;
-    // Leave the function's page, so that the link to its logs loads it again.
+    // Leave the function's page first, so that opening its `#logs` URL loads the page again.
     visit.open("/ui/");
     let invoke = |text: &str| {
         let response = visit.demo.client().get(&format!("/function/env/{text}"));

@@ -18,7 +18,8 @@ fn invocations(visit: &Visit, function: &str) -> f64 {
 const COUNT_CALLS: &str = "window.calling = 0; const original = call;
     call = () => { calling += 1; return original().finally(() => { calling -= 1; }); };";
 
-/// Waits until no call is in progress, which happens only after a stop, and the page shows the result.
+/// Waits until all calls have finished and the page shows the final count. Press Stop first, or the page keeps sending
+/// calls.
 fn wait_for_calls(visit: &Visit) {
     let is_shown = "calling === 0 && document.querySelector('#answered').textContent === String(answered)";
     visit.browser.wait("the last calls", is_shown);
@@ -30,7 +31,7 @@ fn generate_load(visit: &Visit, calls: u64) {
     browser.click("#start");
     browser.wait(
         "the responses",
-        // The page briefly shows the figures of the previous run.
+        // Check the script's variable too, because the page briefly shows the previous run's figures.
         &format!("answered >= {calls} && Number(document.querySelector('#answered').textContent) >= {calls}"),
     );
     assert_eq!(browser.value("document.querySelector('#start').disabled"), true);
@@ -48,7 +49,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
     browser.fill("#work", "100");
     generate_load(&visit, 40);
 
-    // Calls that were in progress at the stop are still counted.
+    // Calls that were in progress when Stop was pressed are still counted.
     wait_for_calls(&visit);
     let completed = counter(&visit, "#answered");
     assert_eq!(counter(&visit, "#failed"), 0, "{:?}", browser.console());

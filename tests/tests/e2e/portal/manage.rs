@@ -9,7 +9,7 @@ use tests::{
 
 use super::{membership::sign_in, visit::Visit};
 
-/// Returns `selector` scoped to the node's board.
+/// Returns `selector`, limited to the node's tile (`.board`) on the overview.
 fn on_board(node: &str, selector: &str) -> String {
     format!(".board:has(summary[aria-label='Manage {node}']) {selector}")
 }
@@ -22,7 +22,7 @@ fn save(browser: &Browser, node: &str) {
     browser.click(&on_board(node, ".manage button.primary"));
 }
 
-/// Returns a script that evaluates `expression`, with `it` bound to an element of the node's board.
+/// Returns a script that evaluates `expression`, with the variable `it` set to `element` in the node's overview tile.
 fn board_script(node: &str, element: &str, expression: &str) -> String {
     let selector = json!(on_board(node, element));
     format!("((it) => {expression})(document.querySelector({selector}))")
@@ -55,7 +55,7 @@ fn non_leaders(visit: &Visit) -> Vec<String> {
 }
 
 #[test]
-fn nodes_are_edited_on_their_cards() {
+fn nodes_can_be_edited_on_the_overview() {
     let visit = Visit::signed_in_with_nodes(3);
     a_node_is_renamed_excluded_and_cordoned_in_one_step(&visit);
     visit.browser.reload();
@@ -138,7 +138,7 @@ fn typed_text_and_focus_survive_live_updates(visit: &Visit) {
     let nodes = visit.demo.nodes();
     let mut names: Vec<&str> = nodes.iter().map(|node| node["name"].as_str().unwrap()).collect();
     names.sort_unstable();
-    // The user edits the middle card while the other two swap places.
+    // The user edits the middle node's tile while the other two tiles swap places.
     let (first, middle, last) = (names[0], names[1], names[2]);
     open_manage_panel(browser, middle);
     browser.fill(&on_board(middle, ".manage input[name=name]"), "half-ty");
@@ -168,7 +168,7 @@ fn typed_text_and_focus_survive_live_updates(visit: &Visit) {
 }
 
 #[test]
-fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
+fn only_non_leaders_can_be_removed_after_confirmation() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -211,7 +211,7 @@ fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
 }
 
 #[test]
-fn leader_is_marked_keep_on_and_pis_can_be_shut_down_or_restarted() {
+fn pis_can_be_shut_down_and_restarted_from_the_portal() {
     let visit = Visit::of(Demo::builder().nodes(2).start());
     let browser = &visit.browser;
     visit.open("/ui/");

@@ -79,7 +79,7 @@ fn admin_admits_a_pi_and_readmits_it_after_a_card_change() {
 }
 
 #[test]
-fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
+fn pi_with_a_new_sd_card_regains_its_identity_with_one_click() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     let browser = Browser::start();
@@ -103,7 +103,7 @@ fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
 }
 
 #[test]
-fn leaving_a_bramble_for_another_one_needs_confirmation() {
+fn switching_to_another_bramble_needs_confirmation() {
     let (mut one, mut other) = (Table::new(1, KEY), Table::with_other_serials(1, KEY));
     one.power_on();
     other.power_on();

@@ -16,7 +16,7 @@ fn is_shown(selector: &str) -> String {
 }
 
 #[test]
-fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
+fn broken_page_recovers_without_losing_typed_text() {
     let visit = Visit::signed_in_with_nodes(4);
     let browser = &visit.browser;
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;

@@ -1,6 +1,6 @@
-//! The portal in a real browser, against a real demo.
+//! Tests the portal in a real browser, against a real demo.
 //!
-//! Starting a browser and a demo costs more than most checks do, so the checks of one page run as steps of one test.
+//! Starting a browser and a demo takes longer than most checks, so all checks for a page run as steps of a single test.
 
 mod about;
 mod apps;

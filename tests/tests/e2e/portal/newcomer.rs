@@ -90,7 +90,7 @@ fn new_user_deploys_calls_and_scales_a_function_on_a_phone() {
 }
 
 #[test]
-fn a_newcomer_gets_the_first_response_with_only_the_keyboard() {
+fn new_user_can_call_a_function_using_only_the_keyboard() {
     let visit = Visit::start();
     let browser = &visit.browser;
     browser.screen(Screen::TABLET);

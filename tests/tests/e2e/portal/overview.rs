@@ -1,4 +1,4 @@
-//! The overview, with four Pis and with many.
+//! Tests of the overview page, with four Pis and with a larger cluster.
 
 use serde_json::{Value, json};
 use tests::{
@@ -15,7 +15,7 @@ fn names(browser: &Browser) -> Vec<String> {
 }
 
 #[test]
-fn overview_fits_a_laptop_screen_and_load_is_reported_per_pi() {
+fn overview_of_four_pis_fits_a_laptop_screen() {
     let visit = Visit::signed_in_with_nodes(4);
     let (browser, demo) = (&visit.browser, &visit.demo);
     browser.screen(Screen::LAPTOP);
@@ -95,7 +95,7 @@ fn dangerous_actions_come_last_and_fields_look_enabled(visit: &Visit) {
 }
 
 #[test]
-fn many_pis_can_be_searched_sorted_and_expanded() {
+fn long_pi_list_can_be_searched_sorted_and_expanded() {
     let count = 9;
     let visit = Visit::signed_in_with_nodes(count);
     let (browser, demo) = (&visit.browser, &visit.demo);

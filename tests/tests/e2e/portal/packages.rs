@@ -23,7 +23,7 @@ fn upload(browser: &Browser, package: &str, content: &[u8]) {
     browser.click("#wheel-upload button");
 }
 
-/// Opens the editor, and runs the function until it fails at its import of `package`.
+/// Opens the editor, runs the function, and waits for the offer to add `package`, which the function failed to import.
 fn fails_to_import(visit: &Visit, package: &str) {
     visit.open("/ui/functions/openfaas-fn/game/code");
     wait_for_code(&visit.browser, &format!("import {package}"));
@@ -48,7 +48,7 @@ fn deploy(visit: &Visit, package: &str) {
 }
 
 #[test]
-fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
+fn editor_offers_an_uploaded_package_when_an_import_fails() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     set_index(&visit.demo, &[]);

@@ -17,8 +17,9 @@ const UNLABELLED_CONTROLS: &str = "
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
         .filter((e) => !named(e) && (e.checkVisibility() || !e.matches(':is(a, button):empty'))).map((e) => e.outerHTML);";
 
-/// The screens on which each language is checked, and whether axe runs there, which is slow. Each language gets a narrow
-/// and a wide screen and both colour schemes. German has the longer texts, so it also gets the tablet.
+/// The screens to check for each language. The flag says whether to run axe, the slow accessibility checker, on that
+/// screen. Each language gets a narrow and a wide screen and both colour schemes. German has the longer texts, so it
+/// also gets the tablet.
 const VIEWS: [(&str, &[(Screen, bool)]); 2] = [
     ("en", &[(Screen::phone(false), true), (DARK_LAPTOP, true)]),
     (
@@ -36,7 +37,7 @@ const DARK_LAPTOP: Screen = Screen {
     ..Screen::LAPTOP
 };
 
-/// Returns the problems that axe does not look for.
+/// Returns the page's problems that the axe accessibility checker does not detect.
 fn faults(browser: &Browser) -> Vec<Value> {
     let mut faults = browser
         .run(UNLABELLED_CONTROLS, Vec::new())
@@ -87,9 +88,9 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     assert!(found.is_empty(), "{found:#?}");
 
     assert!(links.len() > 10, "{links:?}");
-    // Settings links to itself over HTTPS, which this browser does not trust.
+    // Skip the settings page's HTTPS link to itself, because this browser does not trust the certificate.
     links.retain(|link| !(link.starts_with("https://127.0.0.1:") && link.ends_with("/ui/settings")));
-    // Settings also links to the bramble's `.local` name, which the demo does not publish.
+    // Skip the settings page's link to the bramble's `.local` name, because the demo does not publish that name.
     links.retain(|link| !link.contains(".local:"));
     for link in links {
         let script = "return fetch(arguments[0], { headers: { accept: 'text/html' } }).then((answer) => answer.status);";
@@ -101,8 +102,8 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     assert_eq!(browser.accessibility_violations(), [""; 0]);
 }
 
-/// A script that returns the lowest contrast ratio of any function colour, against both its text and the page
-/// background.
+/// A script that compares each colour used to mark a function with the text on that colour and with the page
+/// background. It returns the lowest contrast ratio.
 const MIN_FUNCTION_CONTRAST: &str = r"
     const light = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
         .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0.05);
@@ -118,7 +119,7 @@ const MIN_FUNCTION_CONTRAST: &str = r"
     });";
 
 #[test]
-fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
+fn chosen_theme_persists_and_has_enough_contrast() {
     let visit = Visit::start();
     let browser = &visit.browser;
     // The content security policy would block the test script's import.

@@ -6,7 +6,7 @@ use tests::demo::{Client, Demo};
 use super::visit::Visit;
 
 #[test]
-fn lesson_plans_are_linked_translated_and_printed_without_the_menu() {
+fn lesson_plans_are_translated_and_printable() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     visit.open("/ui/");

@@ -12,7 +12,7 @@ fn open(visit: &Visit, code: &str) {
     visit
         .browser
         .wait("the code", "!!document.querySelector('.cm-line span')");
-    // A test cannot look into the frame, so the pages report what they see.
+    // The test cannot inspect the preview iframe, so each previewed page reports its state in a message.
     let listen = "addEventListener('message', ({ data }) => { if (data.seen) window.seen = data.seen; });";
     visit.browser.run(listen, Vec::new());
 }
@@ -23,7 +23,8 @@ fn wait_for_report(visit: &Visit, expected: &str) {
         .wait(expected, &format!("window.seen === {}", json!(expected)));
 }
 
-/// A fragment with a style, a script and a form. Its button fills the frame, so a click on the frame submits the form.
+/// A function that returns an HTML fragment with a style, a script and a form. The form's button fills the preview
+/// iframe, so any click on the iframe submits the form.
 const FORM: &str = r#"
 from bramble import kv
 
@@ -46,7 +47,8 @@ fn the_preview_runs_styles_scripts_and_forms() {
     let browser = &visit.browser;
     open(&visit, FORM);
 
-    // The function was deployed without `handler_template`, so its fragment is text until the user changes that.
+    // The function was deployed without `handler_template`, so its HTML is shown as plain text until the user sets that
+    // variable.
     run(&visit, "<h1>call 1");
     browser.click("#untyped button");
     browser.wait(

@@ -1,11 +1,12 @@
-//! The race, the list of jobs and their limits.
+//! Tests of the race page, the job list and the job limits.
 
 use serde_json::json;
 use tests::{browser::Browser, demo::Demo};
 
 use super::visit::Visit;
 
-/// While the key `hold` is set, all items but the first few wait. The test can therefore act in the middle of a round.
+/// A function that starts a job. While the key-value entry `hold` is set, all but the job's first few items wait, so
+/// that the test can act in the middle of a race round.
 const SQUARES: &str = "import time
 import bramble
 
@@ -36,12 +37,12 @@ fn find_pi(browser: &Browser, selector: &str) -> String {
 }
 
 #[test]
-fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
+fn race_continues_after_a_pi_loses_power() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     let leader = demo.leader();
     deploy_python(demo, "squares", SQUARES);
-    // In the first race the leader keeps its power, so the page stays connected.
+    // Open the portal on the leader, which is not unplugged in the first race, so that the page stays connected.
     let address = std::fs::read_to_string(demo.node_file(&leader, "http")).unwrap();
     let origin = format!("http://{}", address.trim().trim_start_matches("http://"));
     browser.open(&format!("{origin}/ui/"));
@@ -81,7 +82,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
 
     browser.click(&format!("[aria-label='Plug in: {worker}']"));
-    // Losing a second controller is safe only when the first has caught up.
+    // Wait for the Pi that was unplugged to catch up. Only then is it safe to unplug another controller.
     demo.wait("the Pi to return", || {
         let response = demo.node_client(&worker).try_send("GET", "/api/v1/nodes", "")?;
         (response.status == 200 && demo.nodes().iter().all(|node| node["phase"] == "up")).then_some(())
@@ -111,7 +112,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
 }
 
 #[test]
-fn race_example_keeps_existing_functions_and_job_limits_are_saved() {
+fn race_example_does_not_overwrite_an_existing_function() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     deploy_python(demo, "race-amdahl", "print('mine')");

@@ -14,7 +14,7 @@ const FIGLET: &str = "/ui/functions/openfaas-fn/figlet";
 const RELEASE: char = '\u{e000}';
 const CONTROL: char = '\u{e009}';
 
-/// A script that records the vertical position of *Run* in every frame, starting with the first.
+/// A script that records the vertical position of the *Run* button in every animation frame, starting with the first.
 const WATCH_RUN: &str = "window.places = new Set();
     (function look() {
         const run = document.querySelector('#send');
@@ -126,7 +126,7 @@ fn an_unschedulable_function_shows_the_reason(visit: &Visit) {
 }
 
 #[test]
-fn one_click_shows_a_response_on_every_screen() {
+fn one_click_runs_a_function_at_every_screen_size() {
     let visit = Visit::signed_in_with_nodes(4);
     the_example_runs_once_after_deploy(&visit);
     run_button_is_visible_and_does_not_move(&visit);

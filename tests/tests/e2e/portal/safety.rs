@@ -13,7 +13,7 @@ use super::visit::Visit;
 /// A payload that sets `window.caught` if it is interpreted as HTML.
 const XSS_PAYLOAD: &str = "<img src=x onerror=\"window.caught='yes'\"><script>window.caught='yes'</script>";
 
-/// A similar payload without spaces, which reaches the log through the function's error output.
+/// Like `XSS_PAYLOAD`, but without spaces. This payload reaches the log through the function's error output.
 const LOG_PAYLOAD: &str = "<img/src=x/onerror=window.caught=1>";
 
 /// Serves `html` from another local port, and returns its URL.
@@ -46,7 +46,7 @@ fn untrusted_text_is_never_executed() {
     let client = visit.demo.client();
     assert_eq!(client.post("/function/evil", XSS_PAYLOAD).status, 200);
     assert_eq!(client.post("/function/noisy", XSS_PAYLOAD).status, 500);
-    // A name that cannot be deployed, in a link that anyone could send.
+    // No function can have this name, but anyone could send the user a link that contains it.
     let name = "%3Cscript%3Ewindow.caught%3D1%3C%2Fscript%3E%22%3E%3Cimg%20src%3Dx%3E";
     for page in [
         "/ui/",
@@ -115,7 +115,7 @@ fn untrusted_text_is_never_executed() {
     assert_eq!(browser.value("self.origin"), "null");
 }
 
-/// A function whose pages try to create a secret as the user, and which also serves harmless files.
+/// A function that serves harmless files, and malicious pages that try to create a secret with the user's session.
 const PAGES: &str = r#"
 import base64, io, wave
 

@@ -29,7 +29,8 @@ fn every_section_of_the_settings_page_works() {
     visit.open("/ui/");
     visit.sign_in();
     let steps: [fn(&Visit); 5] = [
-        // This step runs first, because restoring asks for confirmation once a setting has been changed.
+        // The backup step runs first, because a restore would ask for confirmation after another step had changed a
+        // setting.
         backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
         updates::versions_are_shown_and_an_invalid_file_is_rejected,
         lights::brightness_and_quiet_hours_are_saved,
@@ -125,7 +126,7 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
         wait_for_text(browser, "#https-status", status);
     }
 
-    // The browser keeps its cookie from HTTPS, which no page over HTTP may replace.
+    // Delete the session cookie that was set over HTTPS, because the browser does not let an HTTP page replace it.
     browser.cdp(
         "Network.deleteCookies",
         json!({"name": "bramble_session", "domain": "127.0.0.1"}),

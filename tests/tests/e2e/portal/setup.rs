@@ -1,4 +1,4 @@
-//! The offline setup page and "Add a Pi". Downloaded files are checked with the real card parser.
+//! Tests of the offline setup page and "Add a Pi". Downloaded files are checked with the real `bramble.toml` parser.
 
 use std::{
     collections::BTreeSet,
@@ -93,7 +93,7 @@ fn parse(text: &str) -> ParsedCard {
     })
 }
 
-/// Parses a file as a card does, and checks that it has no problems.
+/// Parses `bramble.toml` as a Pi does, and asserts that the parser reports no problems.
 fn parse_valid(text: &str) -> ParsedCard {
     let parsed = parse(text);
     assert_eq!(parsed.complaints, [""; 0], "{text}");
@@ -108,7 +108,7 @@ fn assert_is_secret(secret: &str, groups: usize) {
 }
 
 #[test]
-fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
+fn setup_page_creates_a_valid_settings_file() {
     let laptop = Laptop::start();
     let browser = &laptop.browser;
     browser.cdp(
@@ -142,7 +142,7 @@ fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
     assert_is_secret(&code, 2);
     assert_eq!(laptop.download("#download"), file, "every card gets the same key");
 
-    // Another class must not end up in the same bramble.
+    // A different name gets a different join key, so that another class's Pis do not join the same bramble.
     laptop.paste("bramble", "class-4c");
     let other = parse_valid(&laptop.download("#download")).node;
     assert_ne!(other.join_key.unwrap(), key);
@@ -245,7 +245,7 @@ const NETWORK_VALUES: [(&str, &[&str]); 7] = [
 ];
 
 #[test]
-fn setup_page_validates_network_settings_like_the_card_parser() {
+fn setup_page_and_pi_accept_the_same_network_settings() {
     let laptop = Laptop::start();
     let browser = &laptop.browser;
     laptop.open_setup_page();
@@ -320,7 +320,7 @@ fn setup_page_validates_network_settings_like_the_card_parser() {
 }
 
 #[test]
-fn add_pi_file_omits_the_join_key_and_admit_all_skips_unlisted_pis() {
+fn pis_can_be_added_in_bulk_without_sharing_the_join_key() {
     let mut table = Table::new(4, KEY);
     for pi in &table.pis[1..] {
         pi.edit_settings(|card| card.replace(KEY, ""));

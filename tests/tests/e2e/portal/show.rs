@@ -8,7 +8,8 @@ use tests::{
 
 use super::visit::Visit;
 
-/// A script that records in `seen` which Pis flashed for a call, and which received a moved replica.
+/// A script that records the projector's animations in `window.seen`: which Pis flashed for a call, and which Pis
+/// received a moved replica.
 const RECORD_ANIMATIONS: &str = "window.seen = { answers: [], flies: [] };
     new MutationObserver((changes) => changes.forEach(({ target, attributeName }) => {
         if (target.hasAttribute(attributeName)) seen[attributeName.slice(5)].push(target.closest('.pi').querySelector('h2').textContent);
@@ -20,7 +21,7 @@ fn wait_for_count(browser: &Browser, selector: &str, expected: usize) {
 }
 
 #[test]
-fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
+fn projector_shows_calls_and_failover() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");
@@ -70,7 +71,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
         .json();
     let shows_code = format!("document.body.innerText.includes({})", lesson["code"]);
     browser.wait("the lesson's code", &shows_code);
-    // A second class does not take the projector over.
+    // The projector keeps showing the first class when a second class is created.
     demo.client()
         .post_json("/api/v1/lessons", &json!({"title": "8a"}));
     browser.click("#share");
@@ -112,7 +113,7 @@ fn wait_for_caption(browser: &Browser, text: &str) {
 }
 
 #[test]
-fn projector_guests_see_scaling_under_load_and_leader_failover() {
+fn shared_projector_link_shows_scaling_and_leader_failover() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");
@@ -164,7 +165,7 @@ fn projector_guests_see_scaling_under_load_and_leader_failover() {
 }
 
 #[test]
-fn load_is_bounded_and_failed_calls_are_counted() {
+fn generated_traffic_is_limited_and_its_failures_are_counted() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.open("/ui/");

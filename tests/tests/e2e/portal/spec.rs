@@ -8,14 +8,14 @@ use super::visit::Visit;
 #[test]
 fn functions_are_deployed_changed_called_and_removed_with_the_forms() {
     let visit = Visit::signed_in();
-    // This step comes first because it expects an empty list at the end.
+    // This step comes first because it expects the function list to be empty when it finishes.
     a_function_is_changed_called_and_removed(&visit);
     settings_follow_other_users_changes_without_overwriting_them(&visit);
     an_invalid_form_keeps_its_input_and_shows_the_error(&visit);
     every_type_of_response_is_shown(&visit);
 }
 
-/// Adds a row to a part of the form and fills it.
+/// Adds a key-value row to the form section `part`, and fills in the row.
 fn add_row(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
     browser.click(&format!("[data-field={part}] > button"));
     browser.fill(&format!("[data-field={part}] .pairs > :last-child input"), key);

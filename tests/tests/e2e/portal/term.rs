@@ -1,4 +1,5 @@
-//! A class over a term, as the teacher and a pupil see it: created, rejoined, tidied up, closed, printed and deleted.
+//! Tests of a class over a school term, from the teacher's and a pupil's view: creating, rejoining, tidying up,
+//! closing, printing and deleting the class.
 
 use serde_json::json;
 use tests::{
@@ -109,6 +110,6 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
     teacher.wait_for_text("#what-goes", "Class 7b (1 pupil, 2 functions)");
     confirm(teacher, "#remove");
     teacher.wait_for_text("#class", "Class 8a");
-    // A poll for results may race with the deletion.
+    // The page may poll for results just after the class is deleted, and get a 404.
     visit.assert_no_errors("a term", &["404 (Not Found)"]);
 }

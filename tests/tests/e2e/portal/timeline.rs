@@ -48,7 +48,7 @@ fn deploy(visit: &Visit, local: &str, remote: &str) {
     }
 }
 
-/// Returns the labels of the steps at this depth.
+/// Returns the labels of the timeline steps at nesting level `depth`.
 fn steps(visit: &Visit, depth: usize) -> Value {
     let selector = format!(".timeline{} > div .what", " > ol > li".repeat(depth + 1));
     visit.browser.value(&format!(
@@ -57,7 +57,7 @@ fn steps(visit: &Visit, depth: usize) -> Value {
 }
 
 #[test]
-fn the_timeline_shows_hops_and_nested_calls() {
+fn timeline_shows_forwarding_between_nodes_and_nested_calls() {
     let visit = Visit::signed_in_with_nodes(2);
     let (browser, nodes) = (&visit.browser, visit.demo.node_names());
     let (local, remote) = (&nodes[0], &nodes[1]);

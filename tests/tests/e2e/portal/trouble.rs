@@ -1,11 +1,11 @@
-//! A function whose calls fail is marked, and its queued calls can be retried and deleted.
+//! Tests that the portal marks a failing function, and can retry and delete the function's queued calls.
 
 use serde_json::{Value, json};
 use tests::{classroom::python, demo::Client};
 
 use super::visit::Visit;
 
-/// Raises an error, responds with its own error, or succeeds, depending on the request's body.
+/// A handler that raises an exception, returns an error response or succeeds, depending on the request body.
 const FLAKY: &str = "def handle(event, context):
     if event.body == b'crash':
         return nmae
@@ -15,7 +15,7 @@ const FLAKY: &str = "def handle(event, context):
 ";
 
 #[test]
-fn a_failing_function_is_marked_and_its_queue_is_managed_in_bulk() {
+fn queued_calls_that_fail_can_be_retried_and_deleted_in_bulk() {
     let visit = Visit::signed_in();
     let mut flaky = python("flaky", "openfaas-fn", FLAKY);
     flaky["annotations"] = json!({"com.openfaas.retry.attempts": "2", "com.openfaas.retry.min_wait": "1h"});
@@ -125,7 +125,7 @@ fn a_pupil_can_neither_read_the_responses_nor_change_the_calls(visit: &Visit) {
 
 fn queued_calls_are_retried_and_deleted(visit: &Visit) {
     let browser = &visit.browser;
-    // The second attempt is the last.
+    // Only two attempts are allowed, so the calls fail permanently after this retry.
     browser.click("#queue-page");
     browser.click("#queue-retry");
     wait_for_text(visit, "#queue-state", "Failed (25)");

@@ -1,4 +1,4 @@
-//! A demo and a browser that visits its portal.
+//! A test fixture that combines a demo cluster with a browser for its portal.
 
 use serde_json::{Value, json};
 use tests::{
@@ -6,7 +6,7 @@ use tests::{
     demo::Demo,
 };
 
-/// A browser and the demo that it visits.
+/// A demo cluster, and a browser that visits its portal.
 pub(crate) struct Visit {
     pub(crate) browser: Browser,
     pub(crate) demo: Demo,
@@ -79,7 +79,7 @@ impl Visit {
             .wait("the portal", "!!document.querySelector('nav.main')");
     }
 
-    /// Deploys through the API and waits for a replica.
+    /// Deploys a function through the API and waits for a replica.
     pub(crate) fn deploy(&self, name: &str, image: &str) {
         self.demo
             .deploy(json!({"service": name, "image": format!("bramble/{image}:latest")}));

@@ -22,7 +22,7 @@ fn count(browser: &Browser, selector: &str) -> u64 {
 }
 
 #[test]
-fn a_warning_is_shown_on_its_pi_or_only_once_if_every_pi_has_it() {
+fn warning_shared_by_all_pis_is_shown_once_instead_of_per_pi() {
     let data = tempfile::tempdir().unwrap();
     let nodes = node_folders(data.path(), 2);
     for node in &nodes {

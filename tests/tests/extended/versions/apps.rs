@@ -1,4 +1,4 @@
-//! An app that a released version deployed, while its Pis are updated one at a time.
+//! Tests that an app deployed by an older release survives while the Pis are updated one at a time.
 
 use serde_json::{Value, json};
 use tests::{apps::Bramble, demo::program, hosts::Lan};
@@ -7,7 +7,7 @@ use super::{has_apps, released};
 
 const FILE: &str = "/api/v1/apps/diary/file?path=/data/entries";
 
-/// Deploys an app that runs as an ordinary user, and waits for this edition of it.
+/// Deploys an app that runs as a non-root user, and waits until it runs with the given `EDITION` value.
 fn deploy(bramble: &Bramble, edition: &str) {
     let compose = format!(
         "services:

@@ -26,7 +26,7 @@ def handle(event, context):
     json!({"handler.py": code})
 }
 
-/// The functions that these checks use, and the changes made so far.
+/// Checks features through a set of test functions, and remembers the changes made so far.
 pub(super) struct Features {
     labels: Vec<String>,
 }
@@ -53,7 +53,8 @@ impl Features {
         Self { labels: Vec::new() }
     }
 
-    /// Makes changes through each Pi, and checks that every Pi shows them and those of all earlier rounds.
+    /// Makes changes through each Pi, and checks that every Pi shows the changes from this round and all earlier
+    /// rounds.
     pub(super) fn exercise(&mut self, table: &Table, round: &str) {
         for (index, pi) in table.pis.iter().enumerate() {
             let label = format!("{round}-{index}");
@@ -94,7 +95,7 @@ fn call_and_queue(pi: &Pi, label: &str) {
 
 fn assert_results(pi: &Pi, label: &str) {
     assert_eq!(get(pi, &format!("{COUNTER}/kv/called-{label}"))["text"], "1");
-    // A queued call runs at least once, so only the existence of its key is certain.
+    // A queued call may run more than once, so check only that its counter key exists, not the count.
     get(pi, &format!("{COUNTER}/kv/queued-{label}"));
     let dead_letter = wait_for("the dead letter", || {
         let calls = get(pi, "/api/v1/calls?function=failing&state=failed");

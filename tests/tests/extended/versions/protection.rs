@@ -11,7 +11,7 @@ use super::{is_first_release, mixed_bramble, released, wait_until_served, wait_u
 const PASSPHRASE: &str = "green-otter-paper-violet";
 
 #[test]
-fn a_released_version_neither_serves_nor_restores_a_protected_function() {
+fn old_release_neither_serves_nor_restores_a_protected_function() {
     let table = mixed_bramble(program(), released());
     let admin = table.pis[0].admin();
     let mut door =

@@ -1,4 +1,4 @@
-//! Classes that last a term: closing, devices, merging and deleting.
+//! Tests of classes that last a school term: approving devices, and closing, merging and deleting classes.
 
 use std::{
     fs,
@@ -37,7 +37,7 @@ impl Class {
         }
     }
 
-    /// Sends a join request from `device`, with `flag` set to true.
+    /// Sends a join request from `device`, with the JSON field named by `flag` set to true.
     fn request_join(&self, nodes: &mut Nodes, device: &Client, name: &str, flag: &str) -> TestResponse {
         nodes.request_as(
             device,
@@ -62,7 +62,7 @@ impl Class {
         get(nodes, &format!("{}{path}", self.path))
     }
 
-    /// Approves or refuses all requests, and returns how many there were.
+    /// Approves or refuses all pending join requests, and returns how many there were.
     fn decide(&self, nodes: &mut Nodes, decision: &str) -> usize {
         let requests = self.get(nodes, "/requests");
         let ids: Vec<_> = requests
@@ -136,7 +136,7 @@ fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn approved_devices_survive_closing_restart_and_restore() {
+fn device_approval_survives_class_closure_restart_and_restore() {
     let mut nodes = fresh_bramble();
     let class = Class::start(&mut nodes, true);
     let visitor = nodes.visitor(0);
@@ -406,7 +406,8 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
         |nodes: &Nodes| Vec::from_iter((0..3).flat_map(|node| files_with(&nodes.folder(node), MARKER)));
     assert!(on_cards(&nodes).len() >= 3);
 
-    // One controller misses the deletion, and later receives a snapshot instead of the command.
+    // One controller is offline during the deletion, and later catches up from a snapshot instead of the delete
+    // command.
     let absent = nodes
         .up(0)
         .into_iter()

@@ -1,4 +1,4 @@
-//! The behaviour of simulated cards: discovery, joining, founding, and merging brambles.
+//! The behaviour of the simulated nodes (called cards here): discovery, and joining, founding and merging brambles.
 
 use api::{
     NodeId,
@@ -11,7 +11,7 @@ use cluster::nodes::bootstrap::{
 use super::{super::FoundingBug, CardState, Event, JOIN_TIMEOUT_MS, KEY, QUERIES_MS, World, address};
 
 impl World {
-    /// Multicasts a card's announcement twice, as mDNS does. Either copy may be lost.
+    /// Multicasts a node's announcement twice, as mDNS does. Either packet may be lost.
     pub(super) fn announce(&mut self, card: usize) {
         let Some(about) = self.sighting(card) else { return };
         for repeat in [0, 1_000] {
@@ -59,7 +59,7 @@ impl World {
         self.announce(card);
     }
 
-    /// Schedules a candidate's next decision for now, unless one is already due.
+    /// Makes a node that is searching for a bramble decide its next step now, unless a decision is already due.
     pub(super) fn wake(&mut self, card: usize) {
         self.wake_at(card, self.now);
     }
@@ -104,8 +104,8 @@ impl World {
 
     pub(super) fn decide(&mut self, card: usize) {
         let now = self.moment();
-        // A card without a key sends several join requests at once, so keep deciding until it is idle, as a real node
-        // does.
+        // A node without a join key sends several join requests at once. Like the real code, call `decide` repeatedly
+        // until there is nothing left to do.
         for _ in 0..1_000 {
             let CardState::Candidate(candidate) = &mut self.cards[card].state else {
                 return;
@@ -147,7 +147,7 @@ impl World {
         }
     }
 
-    /// Records a violation if this card must not found a bramble now.
+    /// Records a violation if this node is not allowed to create a bramble at this point.
     fn check_founding(&mut self, card: usize) {
         let is_undisturbed = self.scenario.splits == 0 && self.scenario.blocked_ms.1 == 0;
         let this = &self.cards[card];

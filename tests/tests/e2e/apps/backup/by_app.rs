@@ -1,4 +1,4 @@
-//! Restoring a single app, excluding volumes, and USB backups during which an app fails.
+//! Tests restoring a single app, leaving volumes out of a backup, and an app failing during a USB backup.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ volumes:
   media:
 ";
 
-/// Shows the content of both volumes, and the owner of the second.
+/// A shell command that prints the content of both volumes, and the owner of `/media`.
 const DESCRIBE: &str = "echo $(cat /data/page) $(ls -A /media) $(stat -c %u /media)";
 
 fn activity(bramble: &Bramble) -> String {
@@ -29,7 +29,7 @@ fn activity(bramble: &Bramble) -> String {
 }
 
 #[test]
-fn single_app_restores_as_a_copy_and_usb_backup_skips_failing_apps() {
+fn backup_and_restore_can_handle_each_app_separately() {
     let Some(bramble) = start_with_disk() else { return };
     let operator = Operator::new();
     sign_in(&operator, &bramble, 0);
@@ -48,7 +48,7 @@ fn single_app_restores_as_a_copy_and_usb_backup_skips_failing_apps() {
     back_up_to_a_stick_while_an_app_fails(&bramble, &operator);
 }
 
-/// Returns the names of a complete backup, and of one without `wiki/media`.
+/// Creates a complete backup and a backup without the volume `wiki/media`, and returns their file names.
 fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
     let back_up = |options: &str| operator.run(&format!("backup {options} --passphrase-file passphrase"));
     let mistyped = back_up(". --exclude wiki/medai");

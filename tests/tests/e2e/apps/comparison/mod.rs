@@ -1,15 +1,16 @@
-//! Runs the same projects with Docker Compose and with Bramble on one engine, and compares what their containers see.
+//! Runs the same projects with Docker Compose and with Bramble on one Docker Engine, and compares the facts observed
+//! inside their containers.
 //!
-//! Each folder here is a project. Any `prepare.sh` creates the files, owners and modes that git cannot store, and its
-//! `expected.txt` has two kinds of line:
+//! Each folder here is a project. An optional `prepare.sh` creates the files, owners and modes that git cannot store.
+//! Each project's `expected.txt` has two kinds of line:
 //!
 //! ```text
-//! both STEP SERVICE FACT: VALUE      a fact that must be true on both sides, in the step `up`, `edit` or `start`
-//! differs SERVICE FACT: REPORT       a fact that differs, and the words with which `bramble app check` reports that
+//! both STEP SERVICE FACT: VALUE      a fact that must be true with both tools, in the step `up`, `edit` or `start`
+//! differs SERVICE FACT: REPORT       a fact that differs, and the text that `bramble app check` prints about it
 //! ```
 //!
-//! After `differs`, a service can be `*`, and a fact can end with `*`. Use `may-differ` if it depends on the computer
-//! or on timing. The `expected.txt` in this folder applies to all projects.
+//! In a `differs` line, the service can be `*`, and the fact can end with `*`. Use `may-differ` if the difference
+//! depends on the computer or on timing. The `expected.txt` in this folder applies to all projects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +35,7 @@ const PROJECTS: [&str; 3] = ["mounts", "processes", "exits"];
 const COMPOSE_LABELS: [&str; 2] = ["com.docker.compose.project", "com.docker.compose.service"];
 const BRAMBLE_LABELS: [&str; 2] = ["bramble.app", "bramble.service"];
 
-/// Values by `SERVICE FACT`.
+/// The values observed in containers, keyed by `SERVICE FACT`.
 type Facts = BTreeMap<String, String>;
 
 fn read(path: &str) -> String {
@@ -76,8 +77,8 @@ impl Comparison {
         self.bramble.engine(0).docker(args)
     }
 
-    /// Returns one side's copy of a project. The copies are separate because Docker Compose's containers write to the
-    /// folder.
+    /// Returns the project folder for `side` (Docker Compose or Bramble). Each side has its own copy, because Docker
+    /// Compose's containers write to the folder.
     fn folder(&self, side: &str, project: &str) -> PathBuf {
         self.operator.home.path().join(side).join(project)
     }
@@ -177,7 +178,8 @@ impl Comparison {
         Ok(facts)
     }
 
-    /// Waits until only the expected facts differ, and returns those.
+    /// Waits until Docker Compose and Bramble differ only as `expected.txt` allows, and returns the keys of the facts
+    /// that differ.
     fn compare(&self, project: &str, step: &str) -> BTreeSet<String> {
         let required = expected(project, &format!("both {step}"));
         assert!(
@@ -228,7 +230,8 @@ impl Comparison {
     fn take_step(&self, project: &str, step: &str) {
         match step {
             "up" => self.on_both_sides(project, r#"cp "$SOURCE/compose.yaml" .; if [ -e "$SOURCE/prepare.sh" ]; then . "$SOURCE/prepare.sh"; fi"#),
-            // Writes in place, because a container does not see a mounted file that has been replaced.
+            // Overwrite the files in place, because a container would keep seeing the old content if a bind-mounted
+            // file were replaced.
             "edit" => self.on_both_sides(
                 project,
                 r#"for file in $(grep -rl draft .); do text=$(sed s/draft/final/g "$file"); echo "$text" >"$file"; done"#,
@@ -271,7 +274,7 @@ impl Comparison {
 }
 
 #[test]
-fn apps_behave_as_with_docker_compose_and_cannot_forge_addresses() {
+fn apps_run_as_under_docker_compose_but_cannot_spoof_ip_addresses() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };

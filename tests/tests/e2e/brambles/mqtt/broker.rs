@@ -12,7 +12,7 @@ use std::{
 use serde_json::json;
 use tests::{demo::wait_for, reserved::Reserved};
 
-/// A broker that sends one copy of a message for each subscription, in both versions of MQTT.
+/// A Mosquitto broker. With both MQTT 5 and 3.1.1, it delivers a message once for each matching subscription.
 pub(super) struct Broker {
     process: Child,
     /// The plain port, followed by one TLS port per certificate.
@@ -101,7 +101,7 @@ impl Broker {
         }
     }
 
-    /// Runs one of Mosquitto's clients with QoS 1, as soon as the broker accepts it.
+    /// Runs a Mosquitto command-line client with QoS 1, retrying until the broker accepts the connection.
     pub(super) fn run(&self, client: &str, arguments: &[&str]) {
         let port = self.ports[0].to_string();
         wait_for("the broker to accept a client", || {
@@ -144,7 +144,8 @@ pub(super) fn start_mqtt3_proxy(broker: u16) -> (u16, mpsc::Receiver<()>) {
     thread::spawn(move || {
         for client in listener.incoming() {
             let mut client = client.unwrap();
-            // Type, length, the name `MQTT` with its own length, and the version.
+            // Read the start of the CONNECT packet: its type, its length, the length-prefixed name `MQTT`, and the
+            // protocol version.
             let mut header = [0; 9];
             client.read_exact(&mut header).unwrap();
             if header[8] != 4 {

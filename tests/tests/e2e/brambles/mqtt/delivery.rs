@@ -21,12 +21,12 @@ def handle(event, context):
 /// How often a function has run for each message.
 type Counts = BTreeMap<String, usize>;
 
-/// A bramble whose functions count their messages.
+/// A bramble whose functions count the MQTT messages they receive.
 struct Fixture {
     demo: Demo,
     broker: Broker,
     is_mqtt3: bool,
-    /// The counts of each function when it was last checked.
+    /// Each function's message counts at the time of the last check.
     checked: Mutex<BTreeMap<String, Counts>>,
 }
 
@@ -231,8 +231,8 @@ impl Fixture {
         self.expect(&[("garden", &["dry"]), ("door", &[])]);
     }
 
-    /// Switches to a broker with a session left by version 0.6, which has a stale subscription that the bramble has no
-    /// record of.
+    /// Switches to a broker that holds a session left by Bramble 0.6. The session contains a stale subscription that
+    /// the bramble has no record of.
     fn check_inherited_session(&mut self) {
         let log = self.broker.log();
         let mut words = log.split_whitespace();
@@ -267,17 +267,17 @@ fn check_delivery(is_mqtt3: bool) {
 }
 
 #[test]
-fn each_function_runs_exactly_once_with_mqtt_5() {
+fn mqtt_5_message_triggers_each_matching_function_once() {
     check_delivery(false);
 }
 
 #[test]
-fn each_function_runs_exactly_once_with_mqtt_3() {
+fn mqtt_3_message_triggers_each_matching_function_once() {
     check_delivery(true);
 }
 
 #[test]
-fn messages_survive_deployments_and_do_not_delay_scheduled_runs() {
+fn mqtt_and_scheduled_triggers_keep_working_during_deployments() {
     let fixture = Fixture::start(1, false);
     fixture.deploy("POST", "other", "meter/+/power");
     fixture.send(
@@ -307,14 +307,14 @@ fn messages_survive_deployments_and_do_not_delay_scheduled_runs() {
 }
 
 #[test]
-fn exhausted_queue_share_drops_runs_only_in_its_namespace() {
+fn only_the_namespace_with_a_full_queue_loses_triggered_calls() {
     let fixture = Fixture::start(1, false);
     let client = fixture.demo.client();
     let change = |method: &str, path: &str, body: serde_json::Value| {
         let response = client.send(method, path, body.to_string());
         assert!(response.status.is_success(), "{}", response.text());
     };
-    // Status 200 triggers a retry, so the first call stays in the queue.
+    // Configure status 200 to trigger a retry, so that the first call stays in the queue.
     let deploy = |name: &str, key: &str, trigger: &str| {
         let annotations =
             json!({key: trigger, "com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});

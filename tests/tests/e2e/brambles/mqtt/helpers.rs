@@ -5,8 +5,8 @@ use tests::demo::Demo;
 
 use super::{Broker, set_secret, start_mqtt3_proxy, trigger};
 
-/// Calls the function named in the query, or publishes the body to the topic in the query. When triggered by a message,
-/// it republishes to the same topic.
+/// A handler that calls the function named in the query string, or publishes the request body to the topic named there.
+/// When triggered by an MQTT message, it republishes to the same topic.
 const HANDLER: &str = r#"
 import bramble
 
@@ -85,7 +85,7 @@ fn functions_can_call_each_other_up_to_a_depth_limit() {
 }
 
 #[test]
-fn functions_publish_once_their_namespace_has_a_prefix() {
+fn function_can_publish_only_if_its_namespace_has_a_topic_prefix() {
     let (demo, broker) = (start(), Broker::start(&[]));
     let client = demo.client();
     let source = ("python", "handler.py", HANDLER);

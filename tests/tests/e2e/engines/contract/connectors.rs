@@ -1,4 +1,4 @@
-//! Requests exactly as the external OpenFaaS connectors send them.
+//! Tests the exact requests that external OpenFaaS connectors send.
 
 use serde_json::{Value, json};
 use tests::demo::Client;
@@ -46,7 +46,7 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
 }
 
 #[test]
-fn a_function_does_not_run_twice_because_of_a_cron_connector() {
+fn cron_connector_calls_are_ignored_to_avoid_duplicate_runs() {
     let demo = super::start_with_env();
     let client = demo.client();
     let annotations = json!({"topic": "cron-function", "schedule": "@yearly"});

@@ -12,7 +12,7 @@ use tests::demo::{Client, Demo};
 use super::start_with_env;
 
 #[test]
-fn a_function_and_its_caller_see_the_same_call_id_and_start_time() {
+fn function_and_caller_see_the_same_call_id_and_start_time() {
     let demo = start_with_env();
     let client = Client::new(&demo.portal);
     for path in ["/function/env", "/function/env.openfaas-fn/a%20b/%2Fc?x=%20y"] {
@@ -35,7 +35,7 @@ fn a_function_and_its_caller_see_the_same_call_id_and_start_time() {
 }
 
 #[test]
-fn an_invocation_may_have_a_megabyte_of_headers() {
+fn gateway_accepts_up_to_one_megabyte_of_request_headers() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "load-page", "image": "bramble/load-page:latest"}));
     // Test both the node that hosts the replica and the node that forwards to it.
@@ -90,7 +90,7 @@ fn invocations_are_counted() {
 }
 
 #[test]
-fn a_functions_page_cannot_act_as_the_signed_in_user() {
+fn html_served_by_a_function_cannot_act_as_the_signed_in_user() {
     let demo = Demo::builder().nodes(1).start();
     let evil =
         "<script>fetch('/system/functions',{method:'DELETE',body:'{\"functionName\":\"page\"}'})</script>";

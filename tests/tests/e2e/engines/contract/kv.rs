@@ -1,4 +1,4 @@
-//! The key-value store, as a function uses it inside its container, or as a process.
+//! Tests the key-value store from inside a function, which runs either in a container or as a plain process.
 
 use serde_json::json;
 use tests::demo::Demo;

@@ -25,7 +25,7 @@ fn start_with_env() -> Demo {
 }
 
 #[test]
-fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
+fn deployment_json_has_case_insensitive_keys_and_a_size_limit() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let functions = "/system/functions";
@@ -44,7 +44,7 @@ fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
 }
 
 #[test]
-fn a_function_responds_throughout_an_update() {
+fn function_keeps_responding_during_an_update() {
     let demo = start_with_env();
     let client = demo.client();
     for round in 0..3 {
@@ -63,7 +63,7 @@ fn a_function_responds_throughout_an_update() {
 }
 
 #[test]
-fn managing_requires_signing_in_and_invoking_does_not() {
+fn management_api_requires_sign_in_but_function_calls_do_not() {
     let demo = start_with_env();
     let anonymous = Client::new(&demo.portal);
     for path in [

@@ -4,7 +4,7 @@ use serde_json::json;
 use tests::demo::{Client, Demo};
 
 #[test]
-fn a_dead_letter_can_be_read_retried_and_deleted() {
+fn dead_letter_can_be_read_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     // With this policy, status 200 counts as a failure.
@@ -42,7 +42,7 @@ fn a_dead_letter_can_be_read_retried_and_deleted() {
 }
 
 #[test]
-fn a_call_that_cannot_be_queued_is_refused_with_the_reason() {
+fn invalid_async_call_is_rejected_with_a_reason() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let refused = |response: tests::http_client::TestResponse| (response.status.as_u16(), response.text());
@@ -69,12 +69,12 @@ fn a_call_that_cannot_be_queued_is_refused_with_the_reason() {
     assert_eq!(client.send("DELETE", "/async-function/nobodys", "").status, 404);
     let stranger = Client::new(&demo.portal);
     assert_eq!(stranger.send("DELETE", "/async-function/x", "").status, 401);
-    // As in OpenFaaS, a call can be queued before its function exists, which connectors rely on.
+    // As in OpenFaaS, a call can be queued before its function exists. Connectors rely on this behaviour.
     assert_eq!(stranger.post("/async-function/later", "").status, 202);
 }
 
 #[test]
-fn a_function_with_a_schedule_runs_automatically() {
+fn scheduled_function_runs_automatically() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
     let function = |schedule: &str| {

@@ -1,4 +1,4 @@
-//! The store and the templates, as official clients read them.
+//! Tests reading the function store and the templates the way official OpenFaaS clients do.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use tests::demo::{Client, Demo};
 use super::start_with_env;
 
 #[test]
-fn store_is_public_and_compatible_with_official_clients() {
+fn function_store_is_public_and_compatible_with_openfaas_clients() {
     let demo = Demo::builder().nodes(2).start();
     for name in demo.node_names() {
         let address = std::fs::read_to_string(demo.node_file(&name, "http")).expect("the node is running");
@@ -95,7 +95,7 @@ fn assert_templates_can_be_pulled(address: &str) {
 const NEED_INTERNET: [&str; 2] = ["certinfo", "nslookup"];
 
 #[test]
-fn every_store_function_responds_to_its_example_as_described() {
+fn every_store_example_returns_its_documented_response() {
     let demo = start_with_env();
     let store = demo.client().get("/store.json").json();
     let functions = store["functions"].as_array().expect("a list");
@@ -106,9 +106,10 @@ fn every_store_function_responds_to_its_example_as_described() {
         if NEED_INTERNET.contains(&name) {
             continue;
         }
-        // The request that official clients send for a store entry, with another name because other tests run here too.
+        // Deploy the store entry as official clients do, but under a different name to avoid clashes with other tests.
         let service = format!("store-{name}");
-        // Virtual Pis have no devices, so a function with this annotation could not be placed.
+        // Remove the `bramble.devices` annotation. Virtual Pis have no devices, so no node could run a function that
+        // requests one.
         let mut annotations = entry["annotations"].clone();
         if let Some(annotations) = annotations.as_object_mut() {
             annotations.remove("bramble.devices");
@@ -132,7 +133,7 @@ fn every_store_function_responds_to_its_example_as_described() {
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// Sends a function its example and describes how the response differs from the documented one.
+/// Sends a function's example request, and describes any difference from the documented response.
 fn example_mismatch(client: &Client, service: &str, example: &Value) -> Option<String> {
     let text = |field: &str| example[field].as_str().unwrap_or_default();
     let query = match text("query") {

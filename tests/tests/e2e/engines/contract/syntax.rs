@@ -1,4 +1,4 @@
-//! Requests that HTTP libraries refuse to send, and headers that reverse proxies rely on.
+//! Tests unusual requests that HTTP libraries refuse to send, and the response headers that reverse proxies rely on.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _, Write as _},
@@ -24,7 +24,7 @@ fn response(demo: &Demo, request: &str) -> String {
 }
 
 #[test]
-fn any_query_reaches_a_function_directly_and_through_the_queue() {
+fn unescaped_query_string_is_preserved_in_direct_and_queued_calls() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
@@ -76,7 +76,7 @@ fn missing_duplicate_or_invalid_host_header_returns_400() {
 }
 
 #[test]
-fn streams_disable_proxy_buffering_and_responses_are_sandboxed() {
+fn api_responses_have_the_right_proxy_buffering_and_csp_headers() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let credentials = STANDARD.encode(format!("admin:{}", demo.password));

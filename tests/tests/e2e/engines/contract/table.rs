@@ -1,23 +1,25 @@
-//! Runs the tables of requests and expected responses beside this file. `table.txt` describes their format.
+//! Runs the test tables stored next to this file, which list requests and their expected responses. `table.txt`
+//! describes the format.
 
 use std::{fs, time::Duration};
 
 use serde_json::Value;
 use tests::demo::{Client, Demo, STEP_TIMEOUT, TestResponse, engine};
 
-/// Sections 1, 2, 4 and 6 of the contract.
+/// Requests and expected responses for sections 1 (management API), 2 (invocations), 4 (function environment) and 6
+/// (metrics) of the OpenFaaS API contract.
 const TABLE: &str = include_str!("table.txt");
 
-/// The requests of upstream's conformance suite for each namespace, here called `$NS`.
+/// The requests that OpenFaaS's conformance suite sends for each namespace. `$NS` is a placeholder for the namespace.
 const CONFORMANCE: &str = include_str!("conformance.txt");
 
 #[test]
-fn every_row_of_the_contract_gets_the_expected_response() {
+fn every_request_in_the_contract_table_gets_the_expected_response() {
     run_table(&Demo::builder().nodes(3).start(), TABLE);
 }
 
 #[test]
-fn the_conformance_suite_passes_in_the_default_namespace() {
+fn openfaas_conformance_suite_passes_in_the_default_namespace() {
     run_table(
         &Demo::builder().nodes(3).start(),
         &CONFORMANCE.replace("$NS", "openfaas-fn"),

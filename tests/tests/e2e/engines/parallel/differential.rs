@@ -15,7 +15,8 @@ fn exact_editor() -> Editor {
     Editor::with_variables("python", "handler.py", &json!({"map_mode": "exact"}))
 }
 
-/// Runs the programs whose mode starts with `mode`, once with each `map`.
+/// Runs each program in `programs.txt` whose mode starts with `mode`, once with `bramble.map` and once with the
+/// built-in `map`, and compares the output.
 fn compare(editor: &Editor, mode: &str) {
     let programs = include_str!("programs.txt").split("\n== ").skip(1);
     let mut failures = Vec::new();
@@ -38,17 +39,17 @@ fn compare(editor: &Editor, mode: &str) {
 }
 
 #[test]
-fn programs_agree_with_the_built_in_map_in_exact_mode() {
+fn exact_mode_gives_the_same_results_as_built_in_map() {
     compare(&exact_editor(), "");
 }
 
 #[test]
-fn programs_with_plain_values_agree_with_the_built_in_map_by_default() {
+fn default_mode_matches_built_in_map_for_plain_values() {
     compare(&Editor::new("python", "handler.py"), "any");
 }
 
 #[test]
-fn random_functions_and_items_agree_with_the_built_in_map() {
+fn random_jobs_give_the_same_results_as_built_in_map() {
     let (editor, files) = (
         exact_editor(),
         json!({"handler.py": include_str!("random_maps.py")}),

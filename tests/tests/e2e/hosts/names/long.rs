@@ -1,4 +1,5 @@
-//! Every network layout with every resolver, and conflicts over the name.
+//! Tests `bramble.local` with every combination of network layout and resolver, and with other devices that claim the
+//! same name.
 
 use std::{thread, time::Duration};
 
@@ -23,20 +24,20 @@ macro_rules! recovers {
 }
 
 recovers! {
-    the_name_survives_an_unplugged_leader: UNPLUGGED,
-    the_name_survives_a_leader_that_shuts_down: SHUT_DOWN,
-    the_name_survives_the_loss_of_two_of_three_pis: TWO_OF_THREE,
-    the_name_survives_the_loss_of_the_leader_of_two: ONE_OF_TWO,
-    the_name_works_with_fixed_and_link_local_addresses: FIXED_ADDRESSES,
-    a_pi_without_a_lease_joins_and_does_not_publish_the_name: NO_LEASE,
-    the_name_works_on_bridges: BRIDGES,
-    the_name_moves_to_a_pis_other_connection: CABLE_PULLED,
-    the_name_follows_a_new_address: NEW_ADDRESS,
-    the_name_works_on_a_network_without_the_leader: PRIVATE_SWITCH,
+    mdns_name_works_after_the_leader_is_unplugged: UNPLUGGED,
+    mdns_name_works_after_the_leader_shuts_down: SHUT_DOWN,
+    mdns_name_works_after_two_of_three_pis_are_unplugged: TWO_OF_THREE,
+    mdns_name_works_after_a_two_pi_bramble_loses_its_leader: ONE_OF_TWO,
+    mdns_name_works_with_fixed_and_link_local_addresses: FIXED_ADDRESSES,
+    pi_without_a_dhcp_lease_joins_but_does_not_publish_the_mdns_name: NO_LEASE,
+    mdns_name_works_on_bridge_interfaces: BRIDGES,
+    mdns_name_fails_over_between_ethernet_and_wifi: CABLE_PULLED,
+    mdns_name_works_after_an_ip_address_change: NEW_ADDRESS,
+    mdns_name_works_on_a_network_that_only_followers_are_on: PRIVATE_SWITCH,
 }
 
 #[test]
-fn a_second_bramble_takes_the_next_name_and_keeps_it() {
+fn second_bramble_permanently_takes_a_numbered_mdns_name() {
     let Some(mut lan) = start_bramble(1) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     lan.add(1, OTHER_CARD);
@@ -64,7 +65,7 @@ fn a_second_bramble_takes_the_next_name_and_keeps_it() {
 }
 
 #[test]
-fn name_conflict_between_two_new_brambles_renames_exactly_one() {
+fn only_one_of_two_new_brambles_is_renamed_after_a_name_conflict() {
     let Some(mut lan) = start_bramble(1) else { return };
     lan.add(1, OTHER_CARD);
     lan.block_port(1, true);
@@ -88,7 +89,7 @@ fn name_conflict_between_two_new_brambles_renames_exactly_one() {
 }
 
 #[test]
-fn a_computer_called_bramble_keeps_its_name() {
+fn new_bramble_avoids_an_mdns_name_that_another_computer_uses() {
     let Some(mut lan) = Lan::create() else { return };
     let computer = lan.resolver(Software::Avahi, "bramble");
     lan.add(1, CARD);
@@ -145,7 +146,8 @@ fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
     lan.wait("the second Pi to join", FOUNDING_TIMEOUT, |lan| {
         !lan.hosts[1].name_on_screen().is_empty()
     });
-    // No event shows that a node has found no conflict. Confirming one takes about four seconds.
+    // Wait for a fixed time, because no event signals the absence of a name conflict. A node takes about four seconds
+    // to confirm a conflict.
     thread::sleep(Duration::from_secs(12));
     for host in &lan.hosts[..2] {
         assert!(!host.log().contains("name is in use"), "{}", host.log());
@@ -154,7 +156,7 @@ fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
 }
 
 #[test]
-fn the_node_list_and_qr_codes_prefer_the_lan_to_a_vpn() {
+fn node_list_and_qr_codes_prefer_lan_addresses_to_vpn_addresses() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(1, CARD);
     // A tun device has a carrier only while a program holds it open.
@@ -168,7 +170,7 @@ fn the_node_list_and_qr_codes_prefer_the_lan_to_a_vpn() {
         lan.hosts[0].run("ip link show tailscale0").contains("LOWER_UP")
     });
     lan.hosts[0].power_on_alone();
-    // This compares the addresses in the node list with those on the LAN.
+    // This wait also checks that the node list shows each host's LAN address.
     lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     let laptop = lan.resolver(Software::Avahi, "laptop");
     let url = "http://bramble.local:8080/ui/address.json";

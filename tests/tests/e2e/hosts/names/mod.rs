@@ -1,4 +1,4 @@
-//! The names of a bramble and its nodes, as other computers on the network see them.
+//! Tests the `.local` names of a bramble and its nodes, as other computers on the network resolve them.
 
 mod long;
 
@@ -9,7 +9,7 @@ use tests::hosts::{Lan, Software, recovery};
 
 use super::{CARD, TIMEOUT, start_bramble};
 
-/// Waits until this host, and no other, responds to `name`.
+/// Waits until `name` resolves to this host's address and no other.
 fn wait_for_owner(lan: &Lan, name: &str, host: usize) {
     lan.wait(&format!("host {host} to respond to {name}"), TIMEOUT, |lan| {
         let addresses: Vec<Ipv4Addr> = lan.resolve(name).iter().map(|answer| answer.address).collect();
@@ -37,7 +37,7 @@ fn wait_for_warning(lan: &Lan, host: usize, text: &str) {
     });
 }
 
-/// Sets the name at `path`, retrying until the bramble accepts the change.
+/// Sets a name through the API endpoint `path`, retrying until the bramble accepts the change.
 fn set_name(lan: &Lan, host: usize, path: &str, name: &str) {
     lan.wait(path, TIMEOUT, |lan| {
         let response = lan.hosts[host]
@@ -51,13 +51,14 @@ fn set_name(lan: &Lan, host: usize, path: &str, name: &str) {
 }
 
 #[test]
-fn avahi_resolves_the_name_after_the_leader_is_unplugged() {
-    // avahi has one cache per IP version. With both, the IPv4 cache can hide a stale address in the other.
+fn avahi_resolves_the_mdns_name_after_the_leader_is_unplugged() {
+    // Query over IPv6 only. avahi has one cache per IP version, and the IPv4 cache could hide a stale address in the
+    // IPv6 cache.
     recovery::UNPLUGGED.run(Software::AvahiOverIpv6);
 }
 
 #[test]
-fn the_interfaces_setting_limits_where_the_name_is_published() {
+fn mdns_name_is_published_only_on_the_configured_interfaces() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(1, &format!("{CARD}interfaces = [\"eth0\"]\n"));
     lan.add_wifi(0);
@@ -67,7 +68,7 @@ fn the_interfaces_setting_limits_where_the_name_is_published() {
 }
 
 #[test]
-fn changed_names_survive_a_restart_without_a_leader() {
+fn restarted_node_publishes_changed_mdns_names_even_with_no_leader() {
     let Some(mut lan) = start_bramble(2) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     let old = lan.hosts[1].name().unwrap();
