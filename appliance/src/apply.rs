@@ -36,7 +36,8 @@ use crate::{
 /// The name of `bramble.toml` after an editor has appended its own extension.
 pub const MISNAMED: &str = "bramble.toml.txt";
 
-/// The temporary name of a new `bramble.toml`. After a power cut, this may be the only copy.
+/// The temporary name that `bramble.toml` has while it is being written. After a power cut, only the temporary file may
+/// exist.
 pub const UNFINISHED: &str = "bramble.toml.new";
 
 /// The Pi's own address when it acts as a Wi-Fi access point.
@@ -46,19 +47,21 @@ pub const ACCESS_POINT_ADDRESS: &str = "10.86.0.1";
 /// routers.
 const DEFAULT_CONTAINER_BLOCK: [u8; 2] = [10, 203];
 
-/// The /16 range of [`ACCESS_POINT_ADDRESS`]. Containers on an access point must not use it.
+/// The /16 range of [`ACCESS_POINT_ADDRESS`]. Containers must not use this range on a Pi that acts as an access point.
 const ACCESS_POINT_BLOCK: [u8; 2] = [10, 86];
 
 /// Maximum size of a settings file. Callers of [`apply`] read one byte more, so that an oversized file is detected.
 pub const MAX_FILE_BYTES: usize = 64 * 1024;
 
-/// Maximum number of Wi-Fi networks. Deriving more keys would slow down the boot of a small Pi.
+/// Maximum number of Wi-Fi networks. A key is derived from each network's password, so more networks would slow down a
+/// small Pi's boot.
 const MAX_NETWORKS: usize = 16;
 
 /// Maximum number of problems to list, so that they fit on a screen.
 const MAX_COMPLAINTS: usize = 8;
 
-/// The notice about curly quotes. The parser accepts them, so the portal does not show this notice.
+/// The notice about curly quotes in `bramble.toml`. The portal omits this notice, because the parser accepts such
+/// quotes.
 const CURLY_QUOTES: &str =
     "bramble.toml: the file contains curly quotes; replace them with straight quotes in a plain text editor";
 
@@ -70,9 +73,10 @@ pub const HOSTS: &str = "run/bramble/hosts";
 pub struct CardInput {
     /// The contents of the card's files, by lower-case name.
     pub files: BTreeMap<String, Vec<u8>>,
-    /// The errors of unreadable files, by lower-case name.
+    /// The read error of each unreadable file, keyed by lower-case file name.
     pub unreadable: BTreeMap<String, String>,
-    /// The board's serial number, or a substitute. The default host name is derived from it.
+    /// The board's serial number, or another identifier if it has none. The default host name is derived from this
+    /// value.
     pub serial: String,
     /// The name that the node last used; empty before its first start.
     pub node_name: String,
@@ -85,7 +89,7 @@ pub struct CardInput {
 pub struct SettingsFile {
     /// The file's contents, or an empty string if there is no file.
     pub text: String,
-    /// Warnings about text that was lost or guessed. Each is a sentence that includes the fix.
+    /// Warnings about parts of the file that were lost or had to be guessed. Each is a sentence that includes the fix.
     pub warnings: Vec<String>,
     /// Notices about harmless irregularities, one sentence each.
     pub notices: Vec<String>,
@@ -98,7 +102,7 @@ pub struct ParsedCard {
     pub node: file::Settings,
     /// The system's settings, without invalid ones.
     pub card: Card,
-    /// The lines that the node reads, as they were written.
+    /// The unmodified lines of `bramble.toml` that hold the node's settings.
     pub node_text: String,
     /// The problems found on the card. Each is a sentence that includes the fix.
     pub complaints: Vec<String>,
@@ -113,7 +117,7 @@ pub struct Applied {
     pub links: BTreeMap<String, String>,
     /// The problems found on the card. Each is a sentence that includes the fix.
     pub complaints: Vec<String>,
-    /// The portal's name, before `.local`.
+    /// The portal's host name, without the `.local` suffix.
     pub portal: String,
     /// The Wi-Fi networks to join.
     pub wifi: Vec<Wifi>,
@@ -134,7 +138,7 @@ pub struct Applied {
 }
 
 impl Applied {
-    /// Returns the mistakes that the node reports in the portal and the self-test, one per line.
+    /// Returns the settings problems, one per line, for the node to report in the portal and the self-test.
     pub fn problems_for_node(&self) -> String {
         let mistakes = self
             .complaints
@@ -220,8 +224,8 @@ pub fn read(input: &CardInput) -> ParsedCard {
     }
 }
 
-/// Replaces the names of certificate files with their content. A Wi-Fi network whose server cannot be verified is not
-/// joined.
+/// Replaces each certificate file name in `card` with that file's content. A Wi-Fi network is not joined if its
+/// authentication server cannot be verified.
 fn load_certificates(card: &mut Card, input: &CardInput, complaints: &mut Vec<String>) {
     let mut load = |setting: &str, certificate: &mut Certificate| {
         let loaded = certificate.load(&input.files);
@@ -313,7 +317,7 @@ pub fn apply(input: &CardInput) -> Applied {
         links,
         complaints,
         portal,
-        // An access point joins no network.
+        // A Pi that acts as an access point does not join other Wi-Fi networks.
         wifi: if card.access_point.is_some() {
             Vec::new()
         } else {
@@ -443,7 +447,8 @@ fn hosts(hostname: &str, portal: &str, access_point: bool) -> String {
     text
 }
 
-/// Returns Docker's `daemon.json`: this card's addresses and proxy, followed by the options that the tests also use.
+/// Returns Docker's `daemon.json`: the container address range and proxy from the card, followed by the fixed options
+/// from `docker.json`, which the tests also use.
 fn docker_config(block: [u8; 2], proxies: &str) -> String {
     let [first, second] = block;
     let shared = include_str!("../docker.json").trim_start_matches("{\n");

@@ -25,7 +25,7 @@ pub use reader::read;
 pub use values::ssh_keys;
 pub use wifi::{Enterprise, EnterpriseFields, Method, Wifi};
 
-/// The card's settings for the system. `None` and empty mean "not set".
+/// The operating system settings from the SD card. `None` and empty lists mean "not set".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
     /// Wi-Fi networks to join. The first suitable one in range is used.

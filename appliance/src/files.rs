@@ -93,7 +93,7 @@ pub const MASKED: &[&str] = &[
     "sshd-keygen.service",
     "e2scrub_all.timer",
     "e2scrub_reap.service",
-    // The MQTT broker runs as an app, which needs the same port.
+    // Bramble runs the MQTT broker as an app, and this service would occupy the app's port.
     "mosquitto.service",
     "systemd-networkd-wait-online.service",
     "wpa_supplicant.service",

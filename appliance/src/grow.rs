@@ -1,6 +1,6 @@
 //! Computes a partition table whose last partition fills the card.
 
-/// The minimum gain that justifies rewriting the table: 64 MiB, in sectors.
+/// The partition table is rewritten only if the partition would grow by at least this many sectors (64 MiB).
 const MIN_GROWTH_SECTORS: u32 = 64 * 2048;
 
 /// The byte offset of the partition entries in the first sector.
@@ -10,8 +10,8 @@ const ENTRY_BYTES: usize = 16;
 /// The number of the data partition, which is the last of the four.
 pub const PARTITION: usize = 4;
 
-/// Returns the first sector with the data partition grown to fill a card of `sectors` sectors, or `None` if there is
-/// nothing to gain or the table is not ours.
+/// Returns the first sector with the data partition grown to fill a card of `sectors` sectors. Returns `None` if there
+/// is too little room to grow, or if the partition table is not that of a Bramble image.
 pub fn grow_table(first_sector: &[u8; 512], sectors: u64) -> Option<[u8; 512]> {
     if first_sector[510..] != [0x55, 0xaa] {
         return None;
@@ -19,7 +19,8 @@ pub fn grow_table(first_sector: &[u8; 512], sectors: u64) -> Option<[u8; 512]> {
     let read_u32 = |offset: usize| Some(u32::from_le_bytes(*first_sector[offset..].first_chunk()?));
     let last = ENTRIES_OFFSET + (PARTITION - 1) * ENTRY_BYTES;
     let (start, length) = (read_u32(last + 8)?, read_u32(last + 12)?);
-    // Growing must not overwrite a partition that someone has moved behind it.
+    // Do not grow the data partition if someone has moved another partition after it, because that one would be
+    // overwritten.
     let mut others = (ENTRIES_OFFSET..last).step_by(ENTRY_BYTES);
     if others.any(|entry| read_u32(entry + 8) >= Some(start)) {
         return None;
@@ -48,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_partition_grows_to_the_end_of_the_card_once() {
+    fn last_partition_grows_to_fill_the_card() {
         let grown_once = grow_table(&table(1_000_000, 200_000), 31_116_288).unwrap();
         assert_eq!(grown_once, table(1_000_000, 31_116_288 / 2048 * 2048 - 1_000_000));
         assert_eq!(grow_table(&grown_once, 31_116_288), None);

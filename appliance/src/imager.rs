@@ -6,8 +6,8 @@
 //! - `firstrun`: the script `firstrun.sh`, which is parsed but never run.
 //!
 //! Only Wi-Fi, the country, the time zone and SSH keys are used. The host name is ignored because all cards written
-//! with the same settings would share it, and user accounts because the appliance has none. Invalid content does not
-//! affect other settings, and error messages never quote a possible secret.
+//! with the same settings would share it. User accounts are ignored because the appliance has none. Invalid content
+//! does not affect other settings, and error messages never quote a possible secret.
 
 mod cloud;
 mod firstrun;
@@ -122,7 +122,7 @@ impl ImagerSettings {
     }
 }
 
-/// Returns a network's password, or `None` if it is absent or empty, as Imager writes it for open networks.
+/// Returns a network's password, or `None` if it is absent or empty. Imager writes an empty password for open networks.
 fn password(value: &Tree) -> Result<Option<String>, String> {
     match value {
         Tree::Null => Ok(None),

@@ -31,7 +31,7 @@ use appliance::{
 const CARD: &str = "/boot/firmware";
 /// The status file that is copied to the card. `bramble-note.path` watches the same path.
 const NOTE: &str = "/run/bramble/status.txt";
-/// The name that the node last used.
+/// The file that holds the node's last used name.
 const NODE_NAME: &str = "/var/lib/bramble/name";
 /// Directory of the system's time zones.
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
@@ -189,7 +189,8 @@ fn grow_data_partition() -> io::Result<()> {
         file.write_all_at(&table, 0)?;
         file.sync_all()?;
     }
-    // Resize even if the table was already correct, because a power cut may have interrupted an earlier run.
+    // Resize the file system even if the partition table was already correct, because a power cut may have interrupted
+    // an earlier run.
     run(
         "partx",
         &[
@@ -229,8 +230,8 @@ fn copy_status_to_card() -> io::Result<()> {
     )
 }
 
-/// Runs `write`, remounting a read-only card as writable only for that time. If the card stayed writable, every power
-/// cut would leave it marked as dirty, and computers would offer to repair it.
+/// Runs `write`. If the card is read-only, remounts it as writable just for the duration of the write. If the card
+/// stayed writable, every power cut would leave it marked as dirty, and computers would offer to repair it.
 fn with_writable_card(
     write: impl Fn() -> io::Result<()>,
     mount: impl Fn(&str) -> io::Result<()>,

@@ -12,14 +12,14 @@ use appliance::apply::Applied;
 
 use crate::make_parent;
 
-/// The list of the files that were written last time.
+/// The file that lists the configuration files written by the previous run.
 const WRITTEN: &str = "run/bramble/applied";
 
-/// The mistakes on the card, which the node reads beside its settings.
+/// The file that lists the problems in the card's settings. The node reads it along with its settings file.
 const PROBLEMS: &str = "run/bramble/bramble.problems";
 
-/// Writes the files below `root`, and removes those of settings that no longer exist. A file that cannot be written
-/// does not prevent the others.
+/// Writes the configuration files below `root`, and removes the files of settings that no longer exist. If one file
+/// cannot be written, the others are still written.
 pub(crate) fn write(root: &Path, applied: &Applied) -> io::Result<()> {
     let before = fs::read_to_string(root.join(WRITTEN)).unwrap_or_default();
     for path in before.lines().filter(|path| !applied.files.contains_key(*path)) {
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_setting_leaves_no_file_behind() {
+    fn removing_a_setting_deletes_its_generated_file() {
         let root = tempfile::tempdir().unwrap();
         let settings = b"[card]\ntime_servers = \"ntp.example.org\"\n".to_vec();
         let found = CardInput {

@@ -40,8 +40,8 @@ pub struct Wifi {
     pub works: bool,
     /// The reasons why no network was joined, from [`join::explain`].
     pub problems: Vec<String>,
-    /// The number of devices on the network that this Pi creates. It is shown only on the screen, so that the card is not
-    /// written to whenever it changes.
+    /// The number of devices connected to this Pi's access point. The count appears only on the screen, because
+    /// including it in the status file would cause a write to the card at every change.
     pub clients: Option<usize>,
 }
 
@@ -63,7 +63,7 @@ pub struct Status {
     pub board: String,
     /// Host name.
     pub hostname: String,
-    /// The portal's name, before `.local`.
+    /// The portal's host name, without the `.local` suffix.
     pub portal: String,
     /// The node's notes about the portal's name, such as a conflict.
     pub name_notes: Vec<String>,
@@ -84,7 +84,8 @@ pub struct Status {
 }
 
 impl Status {
-    /// Applies the node's file about the bramble's name: the current name, then one note per line.
+    /// Sets the portal's name from `file`, a text that the node writes. Its first line is the bramble's current name,
+    /// and each further line is a note about that name.
     pub fn with_name(mut self, file: &str) -> Self {
         let mut lines = file.lines();
         if let Some(name) = lines.next().filter(|name| api::names::is_host_name(name)) {
@@ -118,7 +119,7 @@ impl Status {
         for address in &self.addresses {
             _ = writeln!(text, "  {}", url(address.ip));
         }
-        // Also shown with a cable, which may be connected only temporarily.
+        // Show Wi-Fi problems even while an Ethernet cable is connected, because the cable may be temporary.
         let problems = self.name_notes.iter().cloned().chain(self.wifi_notes());
         for note in problems.chain(self.fixed.as_ref().map(ToString::to_string)) {
             _ = writeln!(text, "\n{}", wrap(&note));
@@ -179,7 +180,7 @@ impl Status {
         if !self.screen_message.is_empty() {
             _ = writeln!(text, "\n{}", sanitise(&self.screen_message));
         }
-        // agetty interprets backslashes. The earlier text is cleared.
+        // Clear the previous screen, and escape backslashes because agetty interprets them.
         text = format!("{CLEAR}{}", text.replace('\\', "\\\\"));
         if let Some(address) = self.addresses.first()
             && let Ok(code) = QrCode::new(url(address.ip))
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn text_lists_portal_addresses_and_card_problems() {
+    fn status_text_shows_portal_addresses_and_card_problems() {
         assert_eq!(
             status().text(),
             "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_that_the_node_uses_replaces_the_one_on_the_card() {
+    fn portal_name_from_the_node_overrides_the_configured_name() {
         let text = status()
             .with_name("class-4b-2\nThe name class-4b.local was in use.\n")
             .text();
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_join_is_reported_while_a_cable_is_connected() {
+    fn wifi_failure_is_reported_even_with_a_cable_connected() {
         let mut both = status();
         both.wifi.networks = vec!["School".to_owned()];
         both.wifi.works = true;
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_access_point_states_its_limit_and_counts_devices_only_on_the_screen() {
+    fn access_point_client_count_appears_only_on_the_screen() {
         let with = |clients| {
             let mut status = status();
             (status.wifi.access_point, status.wifi.works) = (Some("Class 4b".to_owned()), true);
@@ -341,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn container_range_overlap_is_reported_with_a_free_range() {
+    fn container_range_overlap_warning_suggests_a_free_range() {
         let text_for = |ip, prefix| {
             let addresses = vec![cable(ip, prefix)];
             Status {
@@ -353,7 +354,7 @@ mod tests {
         for (ip, prefix, free) in [
             ([10, 203, 1, 20], 24, "10.77.0.0/16"),
             ([10, 202, 1, 20], 15, "10.77.0.0/16"),
-            // Schools have large networks.
+            // A school's network can be as large as a /8.
             ([10, 1, 2, 3], 8, "172.29.0.0/16"),
         ] {
             let text = text_for(ip, prefix);

@@ -13,16 +13,17 @@ use update::system::{Installer, KEY_FILE, kernel_option};
 
 use crate::{CARD, make_parent, run, settings::link};
 
-/// The key that came with the system.
+/// The public key for verifying updates that ships with the system.
 const BUILT_IN_KEY: &str = "/usr/lib/bramble/update.pub";
 
 /// The time that a new system has to become healthy. The kernel option `bramble.trial=SECONDS` overrides it.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-/// The interval at which a trial is checked.
+/// The interval between checks of whether the new system has passed its trial period.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The time limit for recording a failed trial. The card may be the reason for the failure.
+/// The time limit for recording that a new system failed its trial. The write could hang, because a faulty SD card may
+/// have caused the failure.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Installs the update verification key under `root`. Uses `update.pub` from the `card` if it exists, and the built-in
@@ -31,7 +32,7 @@ pub(crate) fn provide_key(card: &Path, root: &Path) -> io::Result<()> {
     let key = root.join(KEY_FILE);
     match fs::read(card.join("update.pub")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => link(&key, BUILT_IN_KEY),
-        // An unreadable key must not make the Pi trust a different one.
+        // If the card's key is unreadable, fail instead of falling back to the built-in key.
         card_key => make_parent(&key).and_then(|()| fs::write(&key, card_key?)),
     }
 }
@@ -46,7 +47,8 @@ fn installer() -> io::Result<Installer> {
 }
 
 fn remount(writable: bool) -> io::Result<()> {
-    // With `sync`, every block of a kernel would rewrite the allocation table. The installer syncs explicitly.
+    // Mount with `async`, because with `sync`, each block written for a kernel image would rewrite the FAT allocation
+    // table. The installer syncs explicitly.
     let options = if writable {
         "remount,rw,async"
     } else {
@@ -55,7 +57,7 @@ fn remount(writable: bool) -> io::Result<()> {
     run("mount", &["--options-source", "mtab", "-o", options, CARD])
 }
 
-/// Records the result of the last reboot, and publishes the card's status for the node.
+/// Records the result of the last reboot, and publishes the system update status for the node to read.
 pub(crate) fn boot() -> io::Result<()> {
     installer()?.boot().map_err(io::Error::other)
 }
@@ -65,8 +67,8 @@ pub(crate) fn serve() -> io::Result<()> {
     installer()?.serve().map_err(io::Error::other)
 }
 
-/// Waits until the running system is the default. If that takes too long, exits with the code that makes
-/// `bramble-trial.service` reboot.
+/// Waits until the running system has passed its trial and become the default. If that takes too long, exits with the
+/// code that makes `bramble-trial.service` reboot.
 pub(crate) fn watch_trial() -> io::Result<()> {
     let (installer, started) = (installer()?, Instant::now());
     let cmdline = fs::read_to_string("/proc/cmdline")?;
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_on_the_card_replaces_the_built_in_one() {
+    fn update_key_on_the_card_overrides_the_built_in_key() {
         let provided = |prepare: fn(&Path)| {
             let (card, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
             prepare(&card.path().join("update.pub"));

@@ -1,4 +1,4 @@
-//! The `watch` command of `bramble-firstboot`: keeps the status text up to date on the screen and in a note.
+//! The `watch` command of `bramble-firstboot`: keeps the status text up to date on the screen and in a status file.
 
 mod network;
 mod supplicant;

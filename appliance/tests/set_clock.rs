@@ -31,7 +31,7 @@ fn run(request: &str) -> Option<u64> {
 }
 
 #[test]
-fn the_clock_service_adds_the_uptime_and_rejects_invalid_requests() {
+fn clock_is_set_to_the_requested_boot_time_plus_uptime() {
     let booted = 1_800_000_000_007;
     let before = uptime_ms();
     let time = run(&booted.to_string()).unwrap();

@@ -1,14 +1,15 @@
 //! Warns about kernel options that the firmware does not read.
 //!
-//! Most Raspberry Pi guides say to edit `cmdline.txt` at the top of the card, but a card with system slots has one in
-//! each slot's folder.
+//! Most Raspberry Pi guides say to edit `cmdline.txt` in the card's root folder, but a card with A/B system slots uses
+//! a separate `cmdline.txt` in each slot's folder.
 
 use super::CardInput;
 
 /// The files that [`ignored`] examines.
 pub(super) const NAMES: [&str; 2] = ["config.txt", "cmdline.txt"];
 
-/// The prefixes of the options that Raspberry Pi Imager adds. Its other files hold the same settings.
+/// The prefixes of the kernel options that Raspberry Pi Imager adds. They need no warning, because Imager writes the
+/// same settings to other files too.
 const IMAGER: [&str; 4] = [
     "systemd.run",
     "systemd.unit=kernel-command-line.target",
@@ -48,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn options_at_the_top_of_a_card_with_slots_are_reported() {
+    fn top_level_cmdline_txt_is_reported_on_cards_with_system_slots() {
         let [complaint] = &complaints("arm_64bit=1\r\nos_prefix=b/\r\n", "usbcore.autosuspend=-1\n")[..]
         else {
             panic!("expected one complaint");
@@ -57,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn imagers_options_and_cards_without_slots_are_not_reported() {
+    fn no_warning_for_imager_options_or_cards_without_system_slots() {
         let imager = " cfg80211.ieee80211_regdom=GB systemd.run=/boot/firstrun.sh systemd.run_success_action=reboot \
                       systemd.unit=kernel-command-line.target";
         assert_eq!(complaints("os_prefix=a/\n", imager), [""; 0]);

@@ -16,7 +16,8 @@ pub(super) fn is_copy(name: &str) -> bool {
     name.starts_with("bramble") && is_toml && !is_ours || name == "bramble.txt"
 }
 
-/// Returns why a file with this lower-case name is ignored, if its owner probably meant it to hold the settings.
+/// If the user probably meant the file `name` (in lower case) to hold the settings, returns the reason why the file is
+/// ignored.
 pub(super) fn ignore_reason(name: &str) -> Option<String> {
     // macOS and Word keep helper files with these prefixes.
     if !name.contains("bramble") || name.starts_with(['.', '~']) || name.contains("bramble-status") {
@@ -32,8 +33,8 @@ pub(super) fn ignore_reason(name: &str) -> Option<String> {
         .then(|| format!("{name} is ignored because of its name: rename it to bramble.toml, or remove it"))
 }
 
-/// Returns the name of the file to read, and lists the others in `report`. A copy is used only if the `primary` file
-/// has no settings and no other copy contradicts it.
+/// Returns the name of the settings file to read, and lists the ignored files in `report`. A renamed copy is used only
+/// if the `primary` file has no settings and all copies agree.
 pub(super) fn choose<'a>(input: &'a CardInput, primary: &'a str, report: &mut SettingsFile) -> &'a str {
     let names = || {
         input
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn rich_text_and_prefixed_copies_are_reported() {
+    fn rich_text_files_and_prefixed_file_names_are_reported() {
         for (name, text, cause) in [
             ("bramble.toml.rtf", GARDEN, "is rich text"),
             ("bramble.rtf", GARDEN, "is rich text"),
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_never_overrides_settings_in_bramble_toml() {
+    fn renamed_copy_never_overrides_bramble_toml() {
         let parsed = card(&[
             ("bramble.toml", "bramble = \"attic\""),
             ("bramble (1).toml", GARDEN),
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn several_copies_are_used_only_if_they_agree() {
+    fn multiple_copies_of_bramble_toml_are_used_only_if_they_agree() {
         let with = |second| {
             card(&[
                 ("bramble.toml", TEMPLATE),

@@ -11,7 +11,7 @@ use sha1::{Digest, Sha1};
 use super::CardInput;
 use crate::card::{Card, Certificate, FixedAddress, Network, is_mac};
 
-/// The directory of additional certificate authorities. Docker's unit has the same path.
+/// The directory of additional certificate authorities. Docker's systemd unit refers to the same path.
 const AUTHORITIES: &str = "run/bramble/authorities";
 
 /// The system's certificate authorities.
@@ -20,7 +20,7 @@ pub(super) const SYSTEM_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt"
 const CABLE: &str = include_str!("../../files/usr/lib/systemd/network/80-bramble.network");
 const WIFI: &str = include_str!("../../files/usr/lib/systemd/network/81-bramble-wifi.network");
 
-/// A fixed address that applies to this Pi, provided that it has the interface.
+/// A fixed address for one network interface. It applies only if this Pi has that interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
     /// The interface's name or MAC address.
@@ -29,12 +29,13 @@ pub struct Assignment {
     pub address: FixedAddress,
 }
 
-/// Returns the assignments for the Pi with these `names`; the first that matches an interface is used. MAC addresses
-/// are left for networkd to match, because interfaces may appear after the card has been applied.
+/// Returns the fixed-address assignments for the Pi with these `names`. Each interface uses the first assignment that
+/// matches it. MAC addresses are left for networkd to match, because interfaces may appear after the card's settings
+/// have been applied.
 pub(super) fn assignments(card: &Card, serial: &str, names: &[&str]) -> Vec<Assignment> {
     let listed = &card.network.addresses;
     let serial = serial.to_ascii_lowercase();
-    // Labels and the bootloader show only the last eight digits.
+    // Match a suffix, because printed labels and the bootloader show only the serial number's last eight digits.
     let by_serial = listed
         .iter()
         .find(|(pi, _)| pi.len() >= 8 && serial.ends_with(pi.as_str()));
@@ -105,8 +106,9 @@ fn common(network: &Network, serial: &str, is_wifi: bool) -> String {
     text
 }
 
-/// Returns the configuration for a fixed address. It extends the default one, so that mDNS and the link-local address
-/// keep working. networkd checks that the address is free, so a copied card cannot take it from another Pi.
+/// Returns the networkd configuration for a fixed address. It extends the default configuration, so that mDNS and the
+/// link-local address keep working. networkd checks that the address is free, so a Pi with a cloned card cannot take
+/// another Pi's address.
 fn fixed(network: &Network, Assignment { interface, address }: &Assignment, serial: &str) -> String {
     let (base, matched, metric) = match interface.as_str() {
         "eth0" => (CABLE, "Name=eth0".to_owned(), 100),
@@ -131,7 +133,8 @@ fn digest(serial: &str, purpose: &str) -> [u8; 20] {
     Sha1::digest(format!("{purpose} {serial}")).into()
 }
 
-/// Returns the link-local address to try first. By default it depends on the machine ID, which changes at each boot.
+/// Returns a stable link-local address to try first. networkd's own choice would depend on the machine ID, which
+/// changes at each boot.
 fn link_local(serial: &str, is_wifi: bool) -> Ipv4Addr {
     let [third, fourth, ..] = digest(serial, if is_wifi { "wifi" } else { "cable" });
     // RFC 3927 reserves the first and last 256 addresses.
@@ -156,7 +159,8 @@ pub(super) fn environment(network: &Network) -> String {
         );
     }
     if network.proxy_ca.is_some() {
-        // Setting either variable turns off the default locations.
+        // List the system's certificates too, because setting either variable disables the default certificate
+        // locations.
         _ = writeln!(
             text,
             "SSL_CERT_FILE={SYSTEM_AUTHORITIES}\nSSL_CERT_DIR=/{AUTHORITIES}"

@@ -194,7 +194,7 @@ fn editor_backup_files_are_not_read() {
 }
 
 #[test]
-fn read_merges_bramble_toml_with_imager_files() {
+fn bramble_toml_is_merged_with_imager_files() {
     let files = [
         ("bramble.toml", "bramble = \"garden\"\n[card]\ncountry = \"GB\"\n"),
         (

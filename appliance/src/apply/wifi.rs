@@ -1,7 +1,7 @@
 //! Writes the configuration of `wpa_supplicant`.
 //!
-//! It rejects the whole file if one block is invalid, so names and passwords are written in hexadecimal and never as
-//! the user typed them.
+//! `wpa_supplicant` rejects the whole file if one block is invalid, so network names and passwords are written in
+//! hexadecimal and never as the user typed them.
 
 use std::fmt::Write as _;
 
@@ -62,7 +62,7 @@ fn block(wifi: &Wifi, lines: &str) -> String {
     format!("network={{\n  ssid={}\n{lines}}}\n", hex(&wifi.ssid))
 }
 
-/// Returns the ways to join a network, in order of preference.
+/// Returns the `wpa_supplicant` security settings to try for a network, in order of preference.
 fn security(wifi: &Wifi, number: usize) -> Vec<String> {
     let Some(password) = &wifi.password else {
         return vec!["  key_mgmt=NONE\n".to_owned()];
@@ -77,7 +77,8 @@ fn security(wifi: &Wifi, number: usize) -> Vec<String> {
     } else {
         format!("WPA-PSK-SHA256 SAE\n  sae_password={password}")
     };
-    // WPA2 is preferred where a network offers both, because some of the Pis' firmware announces WPA3 but fails with it.
+    // Prefer WPA2 if a network offers both WPA2 and WPA3, because some Pi firmware advertises WPA3 support that does
+    // not work.
     vec![
         format!("  key_mgmt=WPA-PSK\n  psk={key}\n"),
         format!("  key_mgmt={protected}\n  psk={key}\n  ieee80211w=2\n"),
@@ -95,8 +96,9 @@ fn eap(enterprise: &Enterprise, password: &str, number: usize) -> String {
         Certificate::System => SYSTEM_AUTHORITIES.to_owned(),
         _ => format!("/{}", authority_path(number)),
     };
-    // The certificate's dates are not checked, because the Pi cannot set its clock until it has joined. Without
-    // `mschapv2_retry=0`, a wrong password would lead to a prompt for another instead of a failure.
+    // The certificate's dates are not checked, because the Pi cannot set its clock until it has joined the network.
+    // Without `mschapv2_retry=0`, `wpa_supplicant` would prompt for a new password instead of failing when the password
+    // is wrong.
     let mut text = format!(
         "  key_mgmt=WPA-EAP WPA-EAP-SHA256\n  eap={outer}\n  phase1=\"tls_disable_time_checks=1\"\n  \
          phase2=\"auth={inner} mschapv2_retry=0\"\n  identity={}\n  password={password}\n  ca_cert=\"{ca}\"\n  \
@@ -167,7 +169,8 @@ mod tests {
         );
     }
 
-    /// Returns the configuration, if there is one, and the complaints for a network with these fields.
+    /// Applies a Wi-Fi setting with the given TOML `fields`. Returns the generated configuration, if any, and the
+    /// reported problems.
     fn configured(fields: &str) -> (Option<String>, String) {
         let settings = format!("[card]\nwifi = {{ ssid = \"A\", {fields} }}\n");
         let files = [
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hashed_password_is_not_offered_for_wpa3() {
+    fn hashed_password_disables_wpa3() {
         let text = configured(&format!("password = \"{}\"", "ab".repeat(32)))
             .0
             .unwrap();

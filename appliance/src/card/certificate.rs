@@ -1,4 +1,4 @@
-//! Reads the certificates of certificate authorities, from `bramble.toml` or from a file beside it.
+//! Reads CA certificates, from `bramble.toml` or from a file beside it.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ impl Certificate {
         !name.starts_with("._") && EXTENSIONS.iter().any(|extension| name.ends_with(extension))
     }
 
-    /// Parses the value of a setting.
+    /// Parses a certificate setting: `system`, PEM text or a file name.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         match text.trim() {
             "system" => Ok(Self::System),
@@ -100,7 +100,7 @@ fn pem(der: &[u8]) -> String {
     format!("{BEGIN}\n{}\n{END}\n", lines.join("\n"))
 }
 
-/// Whether `der` has the outline of a certificate: a sequence of the signed data, an algorithm and a signature.
+/// Whether `der` has the outer structure of a certificate: a sequence of the signed data, an algorithm and a signature.
 fn is_certificate(der: &[u8]) -> bool {
     const SEQUENCE: u8 = 0x30;
     const BIT_STRING: u8 = 0x03;
@@ -113,7 +113,8 @@ fn is_certificate(der: &[u8]) -> bool {
     rest.is_some_and(<[u8]>::is_empty)
 }
 
-/// Splits `der` into the content of its first element, which must have this `tag`, and the bytes after it.
+/// Returns the content of the first DER element in `der`, and the bytes after that element. The element must have the
+/// given `tag`.
 fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (length, rest) = match der.strip_prefix(&[tag])? {
         [length @ 0..=0x7f, rest @ ..] | [0x81, length, rest @ ..] => (u16::from(*length), rest),

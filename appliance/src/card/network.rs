@@ -14,11 +14,12 @@ use super::Certificate;
 pub struct Network {
     /// NTP servers, by name or address.
     pub time_servers: Vec<String>,
-    /// The fixed address of the Pi that starts from this card, unless `addresses` lists that Pi.
+    /// The fixed address of the Pi that boots from this card. An entry for that Pi in `addresses` takes precedence.
     pub address: Option<FixedAddress>,
-    /// Fixed addresses by the Pi's lower-case name, serial number or MAC address.
+    /// Fixed addresses for individual Pis. Each Pi is identified by its name, serial number or MAC address, in lower
+    /// case.
     pub addresses: Vec<(String, FixedAddress)>,
-    /// The router for fixed addresses.
+    /// The default gateway for Pis with a fixed address.
     pub gateway: Option<Ipv4Addr>,
     /// DNS servers, which replace those from DHCP.
     pub dns_servers: Vec<IpAddr>,
@@ -85,7 +86,7 @@ impl fmt::Display for FixedAddress {
 }
 
 impl Network {
-    /// Applies a setting, or one item of a list.
+    /// Sets `key` to `text`, or appends `text` if the setting is a list.
     ///
     /// # Errors
     /// If the value is invalid. The message includes the fix, but not the setting's name.
@@ -150,8 +151,8 @@ impl Network {
         Ok(())
     }
 
-    /// Returns the problems between settings, each with the key to correct. `is_written` reports whether the file
-    /// has a key, so that an invalid value is not also reported as missing.
+    /// Returns the conflicts between settings, each with the key that the user should correct. `is_written` reports
+    /// whether the file contains a key, so that an invalid value is not also reported as missing.
     pub(super) fn conflicts(&self, is_written: impl Fn(&str) -> bool) -> Vec<(&'static str, String)> {
         let mut conflicts = Vec::new();
         if let Some(gateway) = self.gateway {

@@ -125,7 +125,7 @@ impl Reader {
         }
     }
 
-    /// Reads the entries in the order of the file, so that the first Pi keeps an address that is listed twice.
+    /// Reads the `addresses` table in file order, so that an address that is listed twice goes to the Pi listed first.
     fn addresses(&mut self, section: &Section<'_>, entries: &DeTable<'_>) {
         let mut entries: Vec<_> = entries.iter().collect();
         entries.sort_by_key(|(pi, _)| pi.span().start);

@@ -6,7 +6,8 @@ use super::{values::TEST_KEY, *};
 
 const FULL: &str = "bramble = \"class-4b\"\n\n[card]\nwifi = [{ ssid = \"School\", password = \"long enough\" }]\ncountry = \"gb\"\ntime_zone = \"Europe/London\"\nssh_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp teacher\"]\ncontainer_addresses = \"10.217.0.0/16\"\n";
 
-/// Parses a whole file, and returns the card settings, the card problems and the node problems.
+/// Parses a whole `bramble.toml`. Returns the `[card]` settings, the problems in those settings, and the problems in
+/// the node's settings.
 fn parse(text: &str) -> (Card, Vec<String>, Vec<String>) {
     let (node, card) = split(text);
     let (read, complaints) = read(&card);
@@ -62,7 +63,7 @@ fn variants_of_the_card_header_are_accepted() {
 }
 
 #[test]
-fn dotted_card_keys_and_subtables_are_card_settings() {
+fn card_settings_can_be_written_as_dotted_keys_or_subtables() {
     let text = "bramble = \"x1\"\ncard.country = \"DE\"\n\n[[card.wifi]]\nssid = \"A\"\npassword = \"long enough\"\n\n[[card.wifi]] # at home\nssid = \"B\"\n\n[card.access_point]\nssid = \"Class\"\npassword = \"long enough\"\ntime_zone = \"Europe/Berlin\"\n";
     let (card, card_errors, node_errors) = parse(text);
     assert_eq!((card_errors, node_errors), (Vec::new(), Vec::new()));
@@ -93,7 +94,7 @@ fn card_settings_above_the_header_are_applied_with_a_warning() {
 }
 
 #[test]
-fn a_top_level_ssid_is_reported_with_the_correct_syntax() {
+fn error_for_a_top_level_ssid_shows_the_correct_syntax() {
     let (_, card_errors, node_errors) = parse("ssid = \"School\"\npassword = \"correct horse\"\n");
     assert_eq!(node_errors, [""; 0]);
     assert_eq!(card_errors.len(), 2);

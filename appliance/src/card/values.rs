@@ -31,7 +31,8 @@ pub(crate) fn country(text: &str) -> Result<String, String> {
 
 /// Validates a time zone name, ensuring that it cannot escape the zoneinfo directory.
 pub(crate) fn time_zone(text: &str) -> Result<String, String> {
-    // These files are in the zoneinfo directory but are not zones. `localtime` links back to this setting.
+    // These files are in the zoneinfo directory but are not time zones. `localtime` points back to the configured zone,
+    // so choosing it would create a symlink loop.
     const NON_ZONE_FILES: [&str; 3] = ["localtime", "posixrules", "leapseconds"];
     let is_valid_part = |part: &str| {
         !part.is_empty()
@@ -57,7 +58,8 @@ pub(crate) fn private_block(text: &str) -> Option<[u8; 2]> {
     (private && parts.next().is_none()).then_some([first, second])
 }
 
-/// Parses `text` in the `authorized_keys` format. Returns the valid keys, and the distinct errors for the other lines.
+/// Parses `text` in the `authorized_keys` format. Returns the valid keys, and the errors for invalid lines without
+/// duplicates.
 pub fn ssh_keys(text: &str) -> (Vec<String>, Vec<String>) {
     if text.contains("PRIVATE KEY") {
         let message = "ssh_keys: this is a private key, which must never leave your computer: remove it and \

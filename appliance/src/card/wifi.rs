@@ -1,4 +1,4 @@
-//! The settings of a Wi-Fi network, and their checks.
+//! Defines and validates the settings of a Wi-Fi network.
 
 use api::settings::{
     file::{parts::NETWORK_KEYS, sections::BACKSLASH_FIX},
@@ -16,7 +16,8 @@ const MAX_CREDENTIAL_BYTES: usize = 253;
 pub struct Wifi {
     /// The network's name.
     pub ssid: Vec<u8>,
-    /// `None` for an open network. Without 802.1X, it has 8 to 63 characters or is a hash of 64 hexadecimal digits.
+    /// The password, or `None` for an open network. Unless the network uses 802.1X, the password has 8 to 63 characters
+    /// or is a hash of 64 hexadecimal digits.
     pub password: Option<String>,
     /// Whether the network does not broadcast its name.
     pub hidden: bool,
@@ -29,13 +30,13 @@ pub struct Wifi {
 pub struct Enterprise {
     /// The user name.
     pub identity: String,
-    /// The name that is sent before the connection is encrypted.
+    /// The placeholder user name that is sent before the connection is encrypted.
     pub anonymous_identity: Option<String>,
     /// The authority that signed the authentication server's certificate.
     pub ca: Certificate,
-    /// The name in that certificate, or a domain that contains it.
+    /// The name in the authentication server's certificate, or a parent domain of that name.
     pub server_name: String,
-    /// `None` accepts PEAP and TTLS, both with MSCHAPv2.
+    /// The authentication method. `None` allows PEAP and TTLS, both with MSCHAPv2.
     pub method: Option<Method>,
 }
 

@@ -1,5 +1,6 @@
 //! Parses `user-data` and `network-config` as cloud-init and netplan do, except for escapes such as `\xc3`. Since
-//! 2.0.10, Imager uses one for each non-ASCII byte of an SSID, whereas YAML treats each as a whole character.
+//! 2.0.10, Imager writes one escape for each non-ASCII byte of an SSID, whereas YAML would read each escape as a whole
+//! character.
 
 use super::{ImagerSettings, password};
 use crate::tree::Tree;
@@ -14,7 +15,8 @@ pub(super) fn user_data(text: &str) -> ImagerSettings {
     };
     let mut found = ImagerSettings::default();
     found.time_zone(root.get("timezone").text());
-    // Keys can be at the top level, under `user`, or under each of `users`. A user may also be just a name.
+    // SSH keys can be at the top level, under `user`, or under each entry of `users`. A user entry may also be a plain
+    // name without keys.
     let users = root.get("users").items().iter();
     for owner in [&root, root.get("user")].into_iter().chain(users) {
         found.ssh_keys(owner.get("ssh_authorized_keys"));
@@ -56,14 +58,14 @@ fn ssid_bytes(name: &str, file: &str) -> Vec<u8> {
         .unwrap_or_else(|| name.as_bytes().to_vec())
 }
 
-/// Returns a network's password, or `None` if it is open. Unsupported authentication is an error, so that it never
-/// results in an open network.
+/// Returns a network's password, or `None` if the network is open. An unsupported authentication method is an error, so
+/// that such a network is never treated as open.
 fn wifi_password(point: &Tree) -> Result<Option<String>, String> {
     let Tree::Table(fields) = point else {
         return Err(MISSING_PASSWORD.to_owned());
     };
     let auth = point.get("auth");
-    // A truncated file may contain only the name.
+    // A truncated file may contain the `password` or `auth` key without its value.
     if fields.get("password") == Some(&Tree::Null) || fields.get("auth") == Some(&Tree::Null) {
         return Err(MISSING_PASSWORD.to_owned());
     }

@@ -1,7 +1,7 @@
 //! Parses `firstrun.sh`, the first-boot script from Imager 1.x (and from 2.x for some images). The script is never run,
-//! because it modifies the read-only root and users that do not exist.
+//! because it would modify the read-only root file system and user accounts that do not exist.
 //!
-//! It contains each setting twice: as a call to `imager_custom`, and as a fallback that writes a file.
+//! The script contains each setting twice: as a call to `imager_custom`, and as a fallback that writes a file.
 
 use api::text::unhex;
 
@@ -60,7 +60,8 @@ fn parse_call(found: &mut ImagerSettings, words: &[String]) {
     }
 }
 
-/// Fills in settings that no `imager_custom` call provided, from the files that the script would write.
+/// Reads the files that the script would write as a fallback, and uses them for any settings that no `imager_custom`
+/// call provided.
 fn parse_fallback(found: &mut ImagerSettings, text: &str) {
     if let Some(lines) = shell::heredoc(text, "wpa_supplicant.conf") {
         parse_supplicant(found, &lines);

@@ -18,7 +18,8 @@ pub(super) fn read(text: &str) -> ImagerSettings {
         found.errors.push(format!("line {line} cannot be read"));
     }
     let headers: Vec<usize> = table.get_ref().values().map(|value| value.span().start).collect();
-    // A syntax error discards its whole table, because partial settings could describe a different network.
+    // Discard the whole TOML table if it contains a syntax error, because partial settings could describe a different
+    // network.
     let part = |name: &str| {
         let Some(value) = table.get_ref().get(name) else {
             return Tree::Null;

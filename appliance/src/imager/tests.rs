@@ -65,7 +65,7 @@ fn custom_toml_and_rpi_preseed_toml_are_parsed() {
 }
 
 #[test]
-fn firstrun_scripts_are_parsed_with_and_without_helper_calls() {
+fn firstrun_scripts_are_parsed_with_and_without_imager_custom_calls() {
     let scripts = [
         include_str!("tests/1.8/firstrun.sh"),
         include_str!("tests/2.0/firstrun.sh"),
@@ -130,7 +130,7 @@ fn ssids_with_quotes_are_parsed_in_both_escape_styles() {
 }
 
 #[test]
-fn a_truncated_script_yields_no_partial_network() {
+fn incomplete_network_in_a_truncated_script_is_ignored() {
     let script = include_str!("tests/1.8/firstrun.sh");
     let call = script.find("imager_custom set_wlan").unwrap();
     for end in [call + 30, call + 38, call + 42] {
@@ -160,7 +160,7 @@ fn networks_without_a_password_are_open() {
 }
 
 #[test]
-fn a_truncated_network_config_yields_no_open_network() {
+fn truncated_network_config_is_not_read_as_an_open_network() {
     let whole = "network:\n  wifis:\n    wlan0:\n      access-points:\n        \"SchoolNet\":\n          password: \"otter paper\"\n";
     let ssid_end = whole.find("\"SchoolNet\":").unwrap() + "\"SchoolNet\":".len();
     for end in 0..whole.trim_end().len() {
@@ -176,7 +176,7 @@ fn a_truncated_network_config_yields_no_open_network() {
 }
 
 #[test]
-fn a_truncated_preseed_file_yields_no_open_network() {
+fn truncated_preseed_file_is_not_read_as_an_open_network() {
     for (name, rest, networks) in [
         ("rpi-preseed.toml", "", 0),
         ("custom.toml", "", 0),
@@ -199,7 +199,7 @@ fn a_truncated_preseed_file_yields_no_open_network() {
 }
 
 #[test]
-fn unsupported_authentication_yields_no_open_network() {
+fn unsupported_authentication_is_not_read_as_an_open_network() {
     let network = |auth: &str| {
         let auth: String = auth.lines().map(|line| format!("            {line}\n")).collect();
         format!("wifis:\n  wlan0:\n      access-points:\n        \"Home\":\n          auth:\n{auth}")
@@ -285,7 +285,7 @@ fn an_ssh_key_with_a_colon_in_its_comment_is_accepted() {
 }
 
 #[test]
-fn a_syntax_error_discards_only_its_own_table() {
+fn syntax_error_discards_only_the_affected_toml_table() {
     let (card, complaints) = read(&[(
         "custom.toml",
         "[locale]\ntimezone = \"Europe/Berlin\"\n[wlan]\nssid = \"Home\"\npassw",

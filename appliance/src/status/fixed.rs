@@ -19,7 +19,7 @@ pub struct Interface {
 /// The reason why this Pi does not have a fixed address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Another device responded to the duplicate check.
+    /// Duplicate address detection found that another device uses the address.
     InUse(Ipv4Addr),
     /// The address is meant for an interface that this Pi does not have.
     NoInterface(Assignment),
@@ -30,14 +30,15 @@ pub enum Problem {
     },
 }
 
-/// Returns the assignment that networkd applies to `interface`.
+/// Returns the fixed-address assignment that networkd applies to `interface`.
 pub fn assigned<'a>(assignments: &'a [Assignment], interface: &Interface) -> Option<&'a Assignment> {
     assignments
         .iter()
         .find(|assignment| assignment.interface == interface.name || assignment.interface == interface.mac)
 }
 
-/// Compares the card's fixed addresses with the actual ones. Call it only if the card sets any.
+/// Compares the fixed addresses configured on the card with this Pi's actual addresses. Call this only if the card
+/// configures a fixed address.
 pub fn check(
     assignments: &[Assignment],
     interfaces: &[Interface],
@@ -94,7 +95,7 @@ mod tests {
     use crate::card::FixedAddress;
 
     #[test]
-    fn a_fixed_address_that_is_not_used_is_explained() {
+    fn status_explains_why_a_fixed_address_is_not_in_use() {
         let (own, other) = ("b8:27:eb:00:00:01", "b8:27:eb:00:00:02");
         for (interface, is_settled, actual, expected) in [
             ("eth0", true, [10, 0, 0, 5], None),

@@ -12,7 +12,7 @@ use api::text::unhex;
 
 use crate::card::Wifi;
 
-/// The cause of a failed attempt.
+/// The reason why an attempt to join a Wi-Fi network failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Failure {
     /// The access point refused the Pi or did not respond, without a reason that users can act on.
@@ -21,32 +21,34 @@ enum Failure {
     NeedsProtectedFrames,
     WrongPassword,
     WrongAccount,
-    /// The authentication server ended the exchange before a method was agreed.
+    /// The authentication server ended the exchange before both sides had agreed on an 802.1X method.
     NoMethod,
     Tls,
     Untrusted,
-    /// The server's certificate is trusted, but has this subject.
+    /// The server's certificate is trusted, but is for a different server name. Holds the certificate's subject.
     WrongServer(String),
 }
 
 /// The events received from `wpa_supplicant` so far.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The network of the current attempt.
+    /// The name of the network that the Pi is trying to join.
     ssid: Vec<u8>,
     /// Whether the current attempt has agreed on an 802.1X method.
     has_method: bool,
-    /// Whether the current attempt has a specific cause. Its later errors are only consequences.
+    /// Whether a specific cause of failure is already known for the current attempt. Later errors in the same attempt
+    /// are only consequences of that cause.
     has_cause: bool,
     has_scanned: bool,
     failures: BTreeMap<Vec<u8>, Failure>,
 }
 
 impl History {
-    /// Records an event, given without its `<3>` prefix.
+    /// Records a `wpa_supplicant` event. `event` must not include the priority prefix, such as `<3>`.
     pub fn record(&mut self, event: &str) {
         let (name, rest) = event.split_once(' ').unwrap_or((event, ""));
-        // Numbers precede any text that comes from the network.
+        // Use the first match for `key`. The real numeric fields come before any text supplied by the network, which
+        // could imitate them.
         let number = |key: &str| -> Option<u16> {
             rest.split(' ')
                 .find_map(|word| word.strip_prefix(key))?
@@ -78,7 +80,8 @@ impl History {
             "AUTH-REJECT" | "ASSOC-REJECT" => match number("status_code=") {
                 Some(17) => Failure::Full,
                 Some(31) => Failure::NeedsProtectedFrames,
-                // The second step of SAE proves the password.
+                // The second step of SAE (WPA3 authentication) verifies the password, so a rejection there means that
+                // the password is wrong.
                 _ if number("auth_type=") == Some(3) && number("auth_transaction=") == Some(2) => {
                     Failure::WrongPassword
                 }

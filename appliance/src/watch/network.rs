@@ -26,7 +26,7 @@ const WIFI: &str = "wlan0";
 /// The time that a connected interface is given to get its address.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// The observations that are kept between checks.
+/// Tracks the network's state from one check to the next.
 pub(super) struct Observer {
     supplicant: Supplicant,
     radio: Radio,
@@ -61,7 +61,7 @@ impl Observer {
         if !applied.wifi.is_empty() {
             match self.supplicant.radio() {
                 Ok(radio) => self.radio = radio,
-                // Keep the previous state if the reply is just slow.
+                // Keep the previous radio state if `wpa_supplicant` is merely slow to reply.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => self.radio = Radio::Unavailable,
             }
@@ -82,7 +82,7 @@ impl Observer {
                 .as_ref()
                 .and_then(|_| self.supplicant.clients().ok()),
         };
-        // The access point always has its own address.
+        // Skip the Wi-Fi interface in access point mode, where it always uses the access point's built-in address.
         interfaces.retain(|interface| interface.name != WIFI || applied.access_point.is_none());
         let problem = if applied.lists_addresses || !applied.assignments.is_empty() {
             fixed::check(&applied.assignments, &interfaces, addresses, &serial())
@@ -112,7 +112,8 @@ impl Observer {
                     .trim()
                     .to_owned()
             };
-            // Some drivers report the state as unknown. Wi-Fi is dormant until it has authenticated.
+            // Do not require `operstate` to be "up", because some drivers report "unknown". A Wi-Fi interface reports
+            // "dormant" until it has authenticated.
             let is_connected = read("carrier") == "1" && read("operstate") != "dormant";
             let since = is_connected.then(|| before.get(&name).copied().unwrap_or_else(Instant::now));
             self.connected.extend(since.map(|since| (name.clone(), since)));
@@ -126,7 +127,7 @@ impl Observer {
     }
 }
 
-/// Writes or removes a file in memory that the node reads.
+/// Writes `content` to an in-memory file for the node to read, or removes the file if `content` is `None`.
 fn publish(path: &str, content: Option<String>) {
     let path = Path::new("/").join(path);
     if fs::read_to_string(&path).ok() == content {

@@ -33,7 +33,7 @@ impl Supplicant {
         }
     }
 
-    /// Records events for `duration`. `wpa_supplicant` stops sending them to a client that does not read them.
+    /// Reads and records events for `duration`. Events must be read regularly, or `wpa_supplicant` stops sending them.
     pub(super) fn listen(&mut self, duration: Duration) {
         let deadline = Instant::now() + duration;
         // Replies that arrive after their time limit are discarded here.
@@ -41,7 +41,7 @@ impl Supplicant {
         thread::sleep(deadline.saturating_duration_since(Instant::now()));
     }
 
-    /// Returns the state of a radio that joins networks.
+    /// Returns the state of the Wi-Fi radio in client mode.
     pub(super) fn radio(&mut self) -> io::Result<Radio> {
         let status = self.request("STATUS")?;
         if field(&status, "wpa_state") == Some("COMPLETED") {
@@ -49,7 +49,8 @@ impl Supplicant {
                 field(&status, "ssid").unwrap_or_default(),
             )));
         }
-        // SCAN_RESULTS is cut off after 4 KiB, which is too little in a school. The mask selects ID, flags and name.
+        // Query access points one at a time, because SCAN_RESULTS is truncated at 4 KiB and a school has too many for
+        // that. The mask selects the ID, flags and name.
         let mut seen = Vec::new();
         let mut reply = self.request("BSS FIRST MASK=0x1801")?;
         while let Some(id) = field(&reply, "id").filter(|_| seen.len() < MAX_ENTRIES) {
@@ -108,7 +109,8 @@ impl Supplicant {
     /// Waits until `deadline` for a message. Returns a reply, or records an event and returns `None`.
     fn receive(&mut self, deadline: Instant) -> io::Result<Option<String>> {
         let socket = self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?;
-        // A timeout of zero is an error, which ends the wait.
+        // Once the deadline has passed, the timeout is zero. `set_read_timeout` rejects that with an error, which ends
+        // the wait.
         socket.set_read_timeout(Some(deadline.saturating_duration_since(Instant::now())))?;
         let mut bytes = [0; 4096];
         let length = socket.recv(&mut bytes)?;
@@ -137,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn interleaved_events_are_recorded_and_lists_are_read_in_full() {
+    fn replies_and_interleaved_events_are_both_processed() {
         let run = tempfile::tempdir().unwrap();
         fs::create_dir(run.path().join("wifi")).unwrap();
         let path = run.path().join("wifi/wlan0");

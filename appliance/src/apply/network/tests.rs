@@ -28,7 +28,7 @@ fn assert_has(applied: &Applied, path: &str, parts: &[&str]) {
 }
 
 #[test]
-fn one_file_gives_each_pi_its_own_address() {
+fn shared_settings_file_gives_each_pi_its_own_address() {
     let settings = "gateway = \"10.0.0.1\"\n[card.addresses]\nABCD0001 = \"10.0.0.11/24\"\npi-0002 = \"10.0.0.12/24\"\n\
                     B8-27-EB-00-00-03 = \"10.0.0.13/24\"";
     for (serial, own) in [
@@ -56,7 +56,7 @@ fn one_file_gives_each_pi_its_own_address() {
 }
 
 #[test]
-fn a_fixed_address_is_checked_for_duplicates_and_keeps_mdns_and_link_local() {
+fn fixed_address_config_enables_duplicate_detection_and_mdns() {
     let applied = apply_settings(
         "1",
         "address = \"10.0.0.11/24\"\ngateway = \"10.0.0.1\"\nwifi = { ssid = \"A\" }",
@@ -74,7 +74,7 @@ fn a_fixed_address_is_checked_for_duplicates_and_keeps_mdns_and_link_local() {
 }
 
 #[test]
-fn time_and_dns_servers_also_apply_with_dhcp() {
+fn configured_ntp_and_dns_servers_also_apply_with_dhcp() {
     let applied = apply_settings(
         "1",
         "time_servers = [\"ntp.example.org\", \"fd00::1\"]\ndns_servers = \"10.0.0.2\"",
@@ -128,7 +128,7 @@ fn each_mistake_is_reported_once_with_its_fix() {
 }
 
 #[test]
-fn docker_and_the_node_use_the_proxy_and_its_authority() {
+fn docker_and_the_node_use_the_proxy_and_its_ca_certificate() {
     for ca in [
         "\"School.CRT\"".to_owned(),
         format!("\"\"\"\n{TEST_CERTIFICATE}\"\"\""),
@@ -173,7 +173,7 @@ fn only_root_can_read_the_proxy_password() {
 }
 
 #[test]
-fn addresses_derived_from_the_serial_number_are_valid_and_differ() {
+fn addresses_derived_from_serial_numbers_are_valid_and_unique() {
     let serials: Vec<String> = (0..20)
         .map(|number| format!("10000000abcd{number:04x}"))
         .collect();

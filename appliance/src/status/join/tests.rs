@@ -1,4 +1,4 @@
-//! Tests the reasons for failed joins, with events in the format of `wpa_supplicant` 2.10.
+//! Tests the explanations of why joining a Wi-Fi network failed, using events in the format of `wpa_supplicant` 2.10.
 
 use super::*;
 use crate::card::EnterpriseFields;
@@ -50,7 +50,7 @@ fn history_of(events: &[&str]) -> History {
 }
 
 #[test]
-fn scan_results_show_what_a_network_needs() {
+fn security_mismatches_are_detected_from_scan_results() {
     let (open, typed, hashed) = (personal(""), personal("long enough"), personal(&"ab".repeat(32)));
     let enterprise = enterprise();
     for (wifi, flags, supports_wpa3, expected) in [
@@ -90,7 +90,7 @@ fn scan_results_show_what_a_network_needs() {
 }
 
 #[test]
-fn events_show_why_an_attempt_failed() {
+fn failure_reason_is_derived_from_wpa_supplicant_events() {
     let sae = "CTRL-EVENT-AUTH-REJECT 02:00:00:00:01:00 auth_type=3 auth_transaction=2 status_code=1";
     let untrusted = "CTRL-EVENT-EAP-TLS-CERT-ERROR reason=1 depth=0 subject='/CN=a reason=9 b' err='self-signed certificate'";
     let name = "CTRL-EVENT-EAP-TLS-CERT-ERROR reason=9 depth=0 subject='/CN=radius.example.net' err='Domain suffix mismatch'";
