@@ -1,4 +1,4 @@
-//! The top level of a Compose file, and the rules that span its services.
+//! Parses the top level of a Compose file, and checks the rules that involve several services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
         let node = services.get(name)?;
         reader.refuse(node.get("depends_on").unwrap_or(node), cycle());
     }
-    // The leader stores the model and sends it to a node.
+    // Limit the model's size, because the leader has to store it and send it to a node.
     if serde_json::to_vec(&model).map_or(true, |json| json.len() > 2 * MAX_PROJECT_BYTES) {
         reader.refuse(&Node::default(), too_large());
     }
@@ -199,7 +199,7 @@ fn no_services() -> Message {
     )
 }
 
-/// Returns the services whose profile is active, merged with those that they extend.
+/// Returns the services whose profile is active. Each is merged with the services that it `extends`.
 fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str, Node> {
     let mut active = BTreeMap::new();
     let Some(services) = root.get("services") else {

@@ -1,5 +1,5 @@
-//! Differences from Docker Compose that are not tied to a line of the file. The end-to-end test `apps::comparison`
-//! fails on any difference that neither this list nor a finding reports.
+//! Lists the differences from Docker Compose that are not tied to a line of the Compose file. The end-to-end test
+//! `apps::comparison` fails if it sees a difference that is reported neither here nor in a finding for a line.
 
 use api::{
     Reason,

@@ -5,7 +5,7 @@ use api::message;
 use crate::{reader::Reader, yaml::Node};
 
 impl Reader<'_> {
-    /// Returns the variables in a file, which `at` refers to.
+    /// Parses the variables in an env `file`. Errors are reported at `at`, the Compose setting that names the file.
     pub(crate) fn variables_in(&mut self, at: &Node, file: &[u8]) -> Vec<(String, String)> {
         self.dotenv(at, &text::decode_verbatim(file).0)
             .unwrap_or_else(|line| {
@@ -31,7 +31,8 @@ impl Reader<'_> {
                 None => self.variable(at, name),
             };
             let Some(value) = value else { continue };
-            // Later lines can refer to this one, but the project's variables take precedence.
+            // Let later lines of the env file refer to this variable, unless the project defines a variable of the same
+            // name.
             if !self.values.contains_key(name) || defined_here.binary_search(&name).is_ok() {
                 if let Err(index) = defined_here.binary_search(&name) {
                     defined_here.insert(index, name);
@@ -46,7 +47,8 @@ impl Reader<'_> {
         Ok(variables)
     }
 
-    /// Expands a value. Findings do not name its variables, because text after a `$` may be part of a password.
+    /// Expands the variables in `template` without naming them in any finding, because text after a `$` may be part of
+    /// a password.
     fn expand_privately(&mut self, at: &Node, template: &str) -> Option<String> {
         let braced = template.contains("${");
         let is_unset = |rest: &str| {

@@ -1,4 +1,4 @@
-//! `extends`, for services in the same file.
+//! Resolves the `extends` key between services in the same Compose file.
 
 use api::message;
 
@@ -7,7 +7,7 @@ use crate::{
     yaml::{Map, Node, Value},
 };
 
-/// The maximum length of a chain of services.
+/// The maximum length of a chain of services that extend each other.
 const MAX_CHAIN: usize = 8;
 
 /// Returns `service` merged with the services that it extends.
@@ -76,7 +76,7 @@ fn merge(key: &str, mut base: Node, mut overlay: Node) -> Node {
     overlay
 }
 
-/// Converts the short form of a setting to its mapping.
+/// Converts a setting from Compose's short syntax (a list or string) to the equivalent mapping.
 fn to_map(key: &str, node: &mut Node) {
     let entry = |item: &Node| {
         let text = item.as_str()?;

@@ -1,4 +1,5 @@
-//! Decides what each mount becomes. This needs all services, because they can share a folder.
+//! Converts the mounts in a Compose file to volumes or uploaded files. All services are considered together, because
+//! they can share a folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +50,7 @@ pub(crate) struct Request {
 
 #[derive(Default)]
 pub(crate) struct Volumes {
-    /// The top-level volumes, and the host folder of those that are bound to one.
+    /// The top-level volumes by name. The value is the host folder that the volume is bound to, if any.
     declared: BTreeMap<String, Option<String>>,
     pub(crate) requests: Vec<Request>,
 }
@@ -115,7 +116,8 @@ impl Volumes {
             }
             add(model, &request.service, &request.target, source);
         }
-        // A service that mounts a folder also sees the folders in it that are volumes of their own.
+        // If a subfolder of a mounted folder has become a separate volume, mount that volume too, so that the service
+        // still sees the subfolder.
         let inner: BTreeSet<_> = folders.iter().map(|(_, path, name)| (*path, name)).collect();
         for (request, outer, _) in &folders {
             for (rest, name) in inner
@@ -216,7 +218,8 @@ impl Volumes {
                     ),
                 );
             }
-            // Docker cannot create a mount point in a read-only folder, so these must exist.
+            // Preserve empty subfolders with placeholder files. They may be mount points, which Docker cannot create
+            // inside a read-only folder.
             let placeholders = empty_folders.iter().map(|name| format!("{name}/.keep"));
             files.extend(placeholders.map(|name| (name, File::default())));
             return Some(file.map_or(MountSource::Folder(files), MountSource::File));
@@ -303,7 +306,8 @@ fn is_allowed(reader: &mut Reader, request: &Request, path: &str, is_written: bo
                 ),
             )
         }
-        // If no service writes to the folder, the app expects the host's content.
+        // Allow a program's folder under /etc only if a service writes to it. Otherwise, the app expects the host's
+        // files there.
         _ if is_written && paths::is_own_settings(path) => return true,
         _ if reads_logs || paths::is_system(path) => reader.refuse(
             at,
@@ -343,7 +347,8 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
     Some(paths::normalise(reader.text(device)?))
 }
 
-/// Returns the ids in a numeric `user`, or else in `PUID` and `PGID`, which many images switch to. The default group is 0.
+/// Returns the service's user and group IDs. They come from a numeric `user` setting, or else from the `PUID` and
+/// `PGID` variables, which many images use to choose their user. The default group is 0.
 fn owner(service: &Service) -> Option<(u32, u32)> {
     let variable = |name| service.environment.get(name).map(String::as_str);
     let (user, group) = match service.user.as_deref() {
@@ -353,7 +358,8 @@ fn owner(service: &Service) -> Option<(u32, u32)> {
     Some((user.parse().ok()?, group.parse().unwrap_or(0))).filter(|(user, _)| *user != 0)
 }
 
-/// Returns the volume name for a path. Changing this would give existing apps empty volumes when they are next deployed.
+/// Returns the volume name for a host path. Changing the naming scheme would give existing apps empty volumes at their
+/// next deployment.
 fn volume_name(path: &str) -> String {
     let last = path.rsplit('/').next().unwrap_or(path);
     let words: Vec<_> = last

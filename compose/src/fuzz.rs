@@ -10,7 +10,7 @@ use crate::paths;
 /// Reads `project`, and returns whether it is accepted.
 ///
 /// # Panics
-/// If it is refused without a reason, or its model is not safe for a node to use.
+/// If the project is rejected without a reason, or if the resulting model is not safe for a node to use.
 pub fn is_accepted(project: &Project) -> bool {
     let reading = crate::read(None, project);
     let findings = reading.check.findings;

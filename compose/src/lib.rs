@@ -1,17 +1,17 @@
-//! Reads Compose files (docs/apps/compose.md), and holds the ready-made apps. It does no I/O.
+//! Reads Compose files (docs/apps/compose.md), and holds the ready-made apps. This crate does no I/O.
 //!
 //! ```text
-//!   yaml                 text to a tree with line numbers
-//!   variables, dotenv    interpolation
-//!   extends              merging services
-//!   app, service/        the tree to a model
-//!   folders              host folders to volumes
-//!   differences          from Docker Compose, beyond those of single lines
-//!   reader, values       findings, and the types of values
+//!   yaml                 parses text into a tree with line numbers
+//!   variables, dotenv    interpolate variables
+//!   extends              merges services
+//!   app, service/        convert the tree to a model
+//!   folders              converts host folders to volumes
+//!   differences          lists differences from Docker Compose that concern no single line
+//!   reader, values       collect findings, and parse typed values
 //! ```
 //!
-//! It has its own tree instead of typed structures, because every key needs a line number, and reading continues after
-//! an error.
+//! The crate uses its own tree instead of typed structures, because every key needs a line number, and reading
+//! continues after an error.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
@@ -43,9 +43,9 @@ pub const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 /// The result of reading a project.
 #[derive(Debug, Default)]
 pub struct Reading {
-    /// The findings for users.
+    /// The errors, warnings and other check results to show to the user.
     pub check: AppCheck,
-    /// The app, if `check.accepted`.
+    /// The parsed app, or `None` if `check.accepted` is false.
     pub model: Option<Model>,
 }
 
@@ -54,7 +54,8 @@ pub fn read(name: Option<&str>, project: &Project) -> Reading {
     read_from_folder(name, project, &|_| false)
 }
 
-/// Like [`read`], but also refuses each relative path for which `leads_outside` finds a link that leaves the project's folder.
+/// Like [`read`], but also rejects relative paths that leave the project's folder through a symlink. The callback
+/// `leads_outside` identifies such paths.
 pub fn read_from_folder(
     name: Option<&str>,
     project: &Project,

@@ -22,7 +22,8 @@ const SYSTEM: [&str; 18] = [
     "/var/run",
 ];
 
-/// Removes empty, `.` and, where possible, `..` parts. The Compose file's own folder becomes `.`.
+/// Removes empty and `.` components from `path`, and resolves `..` where possible. The Compose file's own folder
+/// becomes `.`.
 pub(crate) fn normalise(path: &str) -> String {
     let (absolute, mut parts) = (path.starts_with('/'), Vec::new());
     for part in path.split('/') {
@@ -49,7 +50,7 @@ pub(crate) fn is_inside(path: &str) -> bool {
         && path.split('/').all(is_part)
 }
 
-/// Returns the rest of `path` if it is below `folder`. Both are normalised.
+/// Returns `path` relative to `folder`, or `None` if it is not below `folder`. Both arguments must be normalised.
 pub(crate) fn below<'a>(folder: &str, path: &'a str) -> Option<&'a str> {
     if folder == "." {
         return is_inside(path).then_some(path);
@@ -57,7 +58,8 @@ pub(crate) fn below<'a>(folder: &str, path: &'a str) -> Option<&'a str> {
     path.strip_prefix(folder)?.strip_prefix('/')
 }
 
-/// Whether a normalised path is, contains or is part of a system folder. Enough `..` parts reach the root from anywhere.
+/// Whether a normalised path overlaps a system folder. A path that starts with `../../` is treated as absolute, because
+/// enough `..` components reach the root from anywhere.
 pub(crate) fn is_system(path: &str) -> bool {
     let climbed = path.trim_start_matches("~/").strip_prefix("../../");
     let path = climbed.map_or_else(|| path.to_owned(), |rest| normalise(&format!("/{rest}")));
@@ -65,8 +67,8 @@ pub(crate) fn is_system(path: &str) -> bool {
     matches!(path.as_str(), "/" | "/root" | "/var/log") || SYSTEM.iter().any(overlaps)
 }
 
-/// Whether a normalised path is a program's own folder under `/etc`, such as `/etc/ntfy`. A volume can replace that, but not
-/// something that describes the host.
+/// Whether a normalised path is a program's own folder under `/etc`, such as `/etc/ntfy`. A volume can stand in for
+/// such a folder, but not for an entry that describes the host, such as `/etc/hostname`.
 pub(crate) fn is_own_settings(path: &str) -> bool {
     const HOST_ENTRIES: &str = "TZ alternatives apparmor apt bramble ca-certificates cni containerd containers cron crontab dbus-1 debian_version default docker environment fonts fstab group gshadow hostname hosts init iptables issue kubernetes ld libvirt locale localtime lsb-release machine-id modprobe modules mtab netplan network NetworkManager nsswitch os-release pam passwd pki profile rancher resolv security selinux shadow ssh ssl subgid subuid sudoers sysconfig sysctl systemd timezone udev X11";
     let name = below("/etc", path).and_then(|rest| rest.split(['/', '.']).next());

@@ -11,7 +11,8 @@ use api::{
 
 use crate::{paths, yaml::Node};
 
-/// The memory that a project may expand to through aliases, variables, `extends` and files that are used repeatedly.
+/// The maximum size of a project in memory, in bytes, after expanding aliases, variables, `extends` and files that are
+/// used repeatedly.
 pub(crate) const BUDGET: usize = 3 << 20;
 
 /// The maximum number of findings with the same verdict.
@@ -87,7 +88,7 @@ impl<'a> Reader<'a> {
         self.report(at, Verdict::Changed, reason);
     }
 
-    /// Ignores a key that is harmless to leave out.
+    /// Reports a Compose key as ignored. Use this for keys that an app works without.
     pub(crate) fn no_effect(&mut self, at: &Node) {
         self.ignore(
             at,
@@ -95,7 +96,7 @@ impl<'a> Reader<'a> {
         );
     }
 
-    /// Refuses a key without which the app would not work as intended.
+    /// Rejects an unsupported Compose key. Use this if ignoring the key would stop the app from working as intended.
     pub(crate) fn unsupported(&mut self, at: &Node) {
         self.refuse(
             at,
@@ -137,7 +138,8 @@ impl<'a> Reader<'a> {
         (self.spent <= BUDGET).then_some(())
     }
 
-    /// Returns the file that `at` names, and reports it if it is required but was not sent.
+    /// Returns the project file that the setting `at` names. Reports an error if the file is `required` but was not
+    /// uploaded.
     pub(crate) fn file(&mut self, at: &Node, required: bool) -> Option<&'a File> {
         let path = paths::normalise(self.text(at)?);
         if !paths::is_inside(&path) {
@@ -160,8 +162,8 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Rejects a link that leaves the folder, because a downloaded project could use it to read any of the user's
-    /// files.
+    /// Rejects a path with a symlink that leaves the project's folder, because a downloaded project could use such a
+    /// link to read any of the user's files.
     pub(crate) fn stays_inside(&mut self, at: &Node, path: &str) -> Option<()> {
         if !(self.leads_outside)(path) {
             return Some(());

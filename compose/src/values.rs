@@ -1,4 +1,5 @@
-//! Parses typed values. If a value has the wrong type, each method reports it and returns `None` or an empty result.
+//! Parses typed values. If a value has the wrong type, the method that reads it records an error and returns `None` or
+//! an empty result.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -68,7 +69,7 @@ impl Reader<'_> {
     }
 
     pub(crate) fn millis(&mut self, at: &Node) -> Option<u64> {
-        // Docker counts nanoseconds in 63 bits.
+        // The duration must fit Docker's representation, a 63-bit count of nanoseconds.
         let fits = |millis: &u64| *millis < 1 << 43;
         self.parsed(at, "1m30s", |text| {
             u64::try_from(text::duration::parse(text)?.as_millis())
@@ -107,7 +108,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads a list, or a single scalar in its place.
+    /// Reads a list. A single scalar is treated as a list of one item.
     pub(crate) fn one_or_more<'n>(&mut self, at: &'n Node) -> &'n [Node] {
         if at.as_str().is_some() {
             std::slice::from_ref(at)
@@ -132,7 +133,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the settings in a mapping, without extensions. Empty ones are reported and left out.
+    /// Returns the settings in a mapping, without `x-` extension keys. Settings that have no value are reported and
+    /// left out.
     pub(crate) fn settings<'n>(&mut self, at: &'n Node) -> Vec<(&'n str, &'n Node)> {
         let mut entries = self.entries(at);
         entries.retain(|(key, _)| !key.starts_with("x-"));
@@ -143,7 +145,7 @@ impl Reader<'_> {
         entries
     }
 
-    /// If `at` is a mapping, refuses its keys that are not `known`.
+    /// If `at` is a mapping, rejects every key that is not listed in `known`.
     pub(crate) fn only_keys(&mut self, at: &Node, known: &[&str]) {
         if at.is_map() {
             for (key, node) in self.settings(at) {
@@ -185,7 +187,8 @@ impl Reader<'_> {
             .collect()
     }
 
-    /// Reads variables for a container or a build. A name without a value takes the project's value, if there is one.
+    /// Reads variables for a container or a build. A variable listed without a value inherits the project variable of
+    /// the same name, if there is one.
     pub(crate) fn environment(&mut self, at: &Node) -> BTreeMap<String, Option<String>> {
         let mut variables = BTreeMap::new();
         for (node, name, value) in self.pairs(at) {
@@ -239,8 +242,8 @@ fn scaled(number: &str, unit: u64) -> Option<u64> {
     u64::try_from(digits.checked_mul(unit.into())? / divisor).ok()
 }
 
-/// Splits a command into words as Compose does. Also returns whether it reached the end, rather than a shell's operator.
-/// Returns `None` if a quote is left open.
+/// Splits a command into words as Compose does, stopping at any shell operator. The returned flag is false if an
+/// operator cut the command short. Returns `None` if a quote is left open.
 pub(crate) fn words(command: &str) -> Option<(Vec<String>, bool)> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     let mut chars = command.chars();

@@ -10,11 +10,11 @@ use crate::{
     yaml::{Node, Value},
 };
 
-/// The maximum nesting of defaults.
+/// The maximum nesting depth of default values, as in `${A:-${B:-x}}`.
 const MAX_DEPTH: usize = 8;
 
 impl Reader<'_> {
-    /// Interpolates every scalar in `node`, and gives each node its key.
+    /// Interpolates every scalar in `node`, and sets each YAML node's key path, such as `services.db.image`.
     pub(crate) fn interpolate(&mut self, node: &mut Node, key: String) -> Option<()> {
         node.key = key;
         self.spend(node, node.key.len())?;
@@ -30,7 +30,8 @@ impl Reader<'_> {
             Value::Map(map) => {
                 for (name, child) in map {
                     match node.key.as_str() {
-                        // Extensions take effect only through aliases, which are copies.
+                        // Skip top-level `x-` keys. They take effect only through YAML aliases, and each alias is a
+                        // copy that is interpolated where it is used.
                         "" if name.starts_with("x-") => {}
                         "" => self.interpolate(child, name.clone())?,
                         // A service's labels are ignored, so their variables need no values.

@@ -7,7 +7,7 @@ use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
 use crate::reader::{BUDGET, too_large};
 
-/// The maximum nesting. It bounds every recursion over the tree.
+/// The maximum nesting depth of the YAML tree. This also limits the depth of all recursive code that walks the tree.
 const MAX_DEPTH: usize = 24;
 
 /// A value in the file.
@@ -17,7 +17,7 @@ pub(crate) struct Node {
     pub(crate) line: u32,
     /// The key path, such as `services.db.image`. Set during interpolation.
     pub(crate) key: String,
-    /// A scalar before interpolation, which is safe to show.
+    /// The scalar's text before interpolation. It contains no variable values, so it is safe to show in messages.
     pub(crate) written: String,
     pub(crate) value: Value,
 }
@@ -26,7 +26,7 @@ pub(crate) struct Node {
 pub(crate) enum Value {
     #[default]
     Null,
-    /// A scalar that could not be interpolated. This has been reported.
+    /// A scalar that could not be interpolated. The error has already been reported.
     Unknown,
     Text(String),
     List(Vec<Node>),
@@ -66,7 +66,7 @@ impl Node {
         }
     }
 
-    /// Estimates the memory that a copy needs.
+    /// Estimates the memory, in bytes, that a clone of this YAML node needs.
     pub(crate) fn bytes(&self) -> usize {
         let own = match &self.value {
             Value::Text(text) => text.len(),
@@ -166,7 +166,8 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
             }
             _ => continue,
         };
-        // Each level counts its content again, which also covers the copies for anchors.
+        // Nested content is counted again at every enclosing level. This overestimate also covers the copies that are
+        // stored for YAML anchors.
         bytes += node.bytes();
         if bytes > 2 * BUDGET {
             return Err((line, too_large()));
@@ -236,7 +237,8 @@ fn mapping(items: Vec<Node>) -> Result<Map, Problem> {
     Ok(map)
 }
 
-/// Returns the first line with a typical side effect of copying from a web page or a chat.
+/// Returns the number of the first line with an artefact of pasting from a web page or a chat, such as a code fence or
+/// a non-breaking space.
 pub(crate) fn paste_damage(text: &str) -> Option<u32> {
     let is_damaged = |line: &str| {
         line.starts_with("```")

@@ -30,7 +30,7 @@ pub(crate) struct Scope<'a> {
     /// The names of the active services.
     pub(crate) services: BTreeSet<&'a str>,
     pub(crate) volumes: Volumes,
-    /// Pairs of a service name and an alias from another service's `links`.
+    /// (service name, alias) pairs, collected from the `links` settings of other services.
     pub(crate) links: Vec<(String, String)>,
     pub(crate) ports: BTreeSet<(u16, Protocol)>,
     pub(crate) port_count: usize,
@@ -39,7 +39,7 @@ pub(crate) struct Scope<'a> {
 pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node) -> Service {
     let mut service = Service::default();
     let s = &mut service;
-    // The keys are sorted, so `env_file` comes before `environment`, which overrides it.
+    // The keys are sorted, so `env_file` is read first and `environment` can override its variables.
     for (key, node) in reader.settings(at) {
         match key {
             _ if is_set_in_deploy(at, key) => overridden(reader, node),
@@ -75,7 +75,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "networks" => network::memberships(reader, scope, node, s),
             "network_mode" => network::mode(reader, scope, node, s),
             "ports" => s.ports = ports::read(reader, scope, node),
-            // All ports are open within the app.
+            // `expose` has no effect, because an app's services can already reach all of each other's ports.
             "expose" => _ = reader.strings(node),
 
             "volumes" => mounts::volumes(reader, scope, name, node, s),
@@ -137,7 +137,8 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
     }
     image::read(reader, scope.app, name, at, s);
     if at.get("container_name").is_none() {
-        // Some files use the names that Compose 1 and 2 give the container.
+        // Add the container names that Compose 1 and 2 would generate as aliases, because some Compose files use them
+        // as host names.
         let names = ['_', '-'].map(|separator| format!("{}{separator}{name}{separator}1", scope.app));
         s.aliases
             .extend(names.into_iter().filter(|name| paths::is_name(name)));
@@ -158,7 +159,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
     service
 }
 
-/// Whether `deploy` has its own form of the service's setting `key`.
+/// Whether the service's `deploy` section contains the equivalent of the setting `key`.
 fn is_set_in_deploy(service: &Node, key: &str) -> bool {
     let path = match key {
         "restart" => "deploy.restart_policy",

@@ -57,7 +57,8 @@ fn host_network() -> Message {
     )
 }
 
-/// Reports a network that the file does not declare. App stores declare theirs elsewhere.
+/// Reports a network that the Compose file uses but does not declare. This happens in files from app stores, which
+/// declare their networks elsewhere.
 fn undeclared(reader: &mut Reader, scope: &Scope, at: &Node, name: &str) {
     match name {
         _ if scope

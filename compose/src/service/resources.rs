@@ -77,7 +77,7 @@ pub(super) fn ulimits(reader: &mut Reader, at: &Node, service: &mut Service) {
     const NAMES: &str = "core cpu data fsize locks memlock msgqueue nofile nproc rss rttime sigpending stack";
     for (name, node) in reader.settings(at) {
         if matches!(name, "rtprio" | "nice") {
-            // A higher priority could starve the node.
+            // Ignore these limits, because a service with a raised priority could starve the node of CPU time.
             reader.no_effect(node);
         } else if NAMES.split(' ').any(|known| known == name) {
             reader.only_keys(node, &["soft", "hard"]);

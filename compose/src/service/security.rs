@@ -6,7 +6,7 @@ use api::{Devices, apps::Service, message, nodes::devices::Device};
 
 use crate::{paths, reader::Reader, yaml::Node};
 
-/// The capabilities whose effect ends at the container's boundary, or at the app's network in the case of `NET_RAW`.
+/// The Linux capabilities that affect only the container or, in the case of `NET_RAW`, only the app's network.
 const CONTAINED: [&str; 16] = [
     "AUDIT_WRITE",
     "CHOWN",
@@ -26,7 +26,7 @@ const CONTAINED: [&str; 16] = [
     "SYS_CHROOT",
 ];
 
-/// Capabilities that are not granted, but that most programs work without.
+/// Capabilities that Bramble does not grant. Most programs that request them still work.
 const WITHHELD: [&str; 3] = ["MKNOD", "SYS_NICE", "SYS_RESOURCE"];
 
 pub(super) fn capability(name: &str) -> String {

@@ -44,7 +44,8 @@ fn canonical(project: &Project) -> Value {
     serde_json::from_str(&text.replace(folder.path().to_str().unwrap(), ".")).unwrap()
 }
 
-/// Compose's output has no short forms, variables or inheritance left, so it must give the same model.
+/// Asserts that `project` and its `docker compose config` output parse to the same model. That output has all short
+/// syntax, variables and inheritance already expanded.
 fn assert_same(project: &Project) -> Value {
     let canonical = canonical(project);
     let expanded = Project {
@@ -62,7 +63,7 @@ fn assert_same(project: &Project) -> Value {
 
 #[test]
 #[ignore = "needs docker-compose, which scripts/tool installs"]
-fn docker_compose_reads_our_files_the_same_way() {
+fn parser_agrees_with_docker_compose() {
     let project = project(COMPOSE, &FILES);
     let (expected, actual) = (assert_same(&project), model(&project));
     for (name, service) in &actual.services {

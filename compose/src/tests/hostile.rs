@@ -6,7 +6,7 @@ use super::*;
 use crate::fuzz;
 
 #[test]
-fn expansion_is_bounded_on_a_small_stack() {
+fn deep_nesting_and_expansion_bombs_do_not_exhaust_stack_or_memory() {
     let chain = |count, line: &dyn Fn(usize) -> String| (1..count).map(line).collect::<String>();
     let large = "x".repeat(200_000);
     let projects = [
@@ -53,7 +53,7 @@ fn expansion_is_bounded_on_a_small_stack() {
 }
 
 #[test]
-fn a_damaged_file_gives_findings_or_a_valid_model() {
+fn corrupted_file_yields_either_errors_or_a_valid_model() {
     const FRAGMENTS: [&str; 16] = [
         "$", "${", "}", ":", "../", "/", "é", "\n", " ", "- ", "*", "&", "'", "[", "0", "~",
     ];

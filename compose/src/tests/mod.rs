@@ -50,7 +50,7 @@ fn verdicts(project: &Project) -> Vec<(u32, Verdict)> {
 }
 
 #[test]
-fn store_entries_need_a_password_and_nothing_else() {
+fn store_apps_require_only_a_password() {
     let entries = store::entries();
     assert_eq!(entries.len(), 6);
     for mut entry in entries {

@@ -58,7 +58,7 @@ fn uploaded_files_become_volumes_only_if_writable() {
 }
 
 #[test]
-fn driver_options_and_file_names_cannot_reach_the_host() {
+fn driver_options_and_file_names_cannot_expose_host_files() {
     for options in [
         "{type: none, o: bind, device: /etc}",
         "{type: ext4, device: /dev/sda1}",
@@ -76,7 +76,7 @@ fn driver_options_and_file_names_cannot_reach_the_host() {
 }
 
 #[test]
-fn empty_folders_are_kept_and_cannot_leave_the_project() {
+fn empty_folders_are_preserved_only_inside_the_project() {
     let compose = web("volumes: ['./a:/a', './b:/b:ro']");
     let mut project = project(&compose, &[("b/file", "")]);
     project.empty_folders = ["a/x/y", "b/z"].map(str::to_owned).into();
@@ -93,7 +93,7 @@ fn empty_folders_are_kept_and_cannot_leave_the_project() {
 }
 
 #[test]
-fn puid_and_pgid_own_a_new_folder_unless_the_service_has_a_user() {
+fn volume_owner_falls_back_to_puid_and_pgid() {
     for (user, owner) in [("", (7, 8)), ("user: 5:6", (5, 6))] {
         let compose = web(&format!(
             "volumes: [./data:/data]\n    environment: [PUID=7, PGID=8]\n    {user}"

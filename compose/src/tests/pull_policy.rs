@@ -5,7 +5,7 @@ use api::apps::PullPolicy;
 use super::*;
 
 #[test]
-fn a_pull_policy_is_honoured_or_reported() {
+fn pull_policy_is_applied_if_supported_and_reported_otherwise() {
     let with = |value: &str| project(&web(&format!("pull_policy: {value}")), &[]);
     for (value, policy) in [
         ("always", PullPolicy::Always),

@@ -1,4 +1,4 @@
-//! Tests findings and variables.
+//! Tests how problems in a Compose file are reported, and how variables are interpolated.
 
 use Verdict::{Changed, Ignored, Missing, Refused};
 
@@ -176,7 +176,7 @@ fn findings_never_reveal_variable_values() {
 }
 
 #[test]
-fn profiles_choose_services() {
+fn services_in_inactive_profiles_are_omitted() {
     let compose = web("profiles: [debug]") + "  db:\n    build: ./db\n";
     let services = model(&project(&compose, &[])).services;
     assert_eq!(
@@ -209,7 +209,7 @@ fn copy_and_paste_artefacts_are_reported() {
 }
 
 #[test]
-fn a_service_adds_to_the_env_files_that_it_inherits() {
+fn extends_merges_the_env_files_of_both_services() {
     let compose = web("env_file: a.env") + "  more:\n    extends: web\n    env_file: b.env\n";
     let model = model(&project(&compose, &[("a.env", "A=1"), ("b.env", "B=2")]));
     assert!(model.services["more"].environment.keys().eq(["A", "B"]));
