@@ -29,7 +29,7 @@ pub enum UpdateError {
     },
     /// The card is too full.
     NoSpace {
-        /// The megabytes needed for the file and its programs.
+        /// The megabytes needed for the update file and the programs unpacked from it.
         needed_mb: u64,
         /// Free megabytes.
         free_mb: u64,

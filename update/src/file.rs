@@ -55,7 +55,7 @@ const KEY_PREFIX: [u8; 12] = [
 pub struct UpdateKey(Result<[u8; 32], Message>);
 
 impl UpdateKey {
-    /// Reads a public key as openssl writes it (PEM). Without a valid one, all updates are refused.
+    /// Reads a public key in OpenSSL's PEM format. If the key is missing or invalid, all updates are rejected.
     pub fn read(path: &Path) -> Self {
         let key = fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into());
         Self(key.and_then(|pem| {
@@ -75,10 +75,10 @@ impl UpdateKey {
         der.strip_prefix(&KEY_PREFIX)?.try_into().ok()
     }
 
-    /// Parses the manifest in `text`.
+    /// Verifies and parses the manifest in `text`.
     ///
     /// # Errors
-    /// Fails unless this key signed it.
+    /// Fails unless the manifest was signed with this key.
     pub fn check(&self, text: &[u8], signature: &[u8]) -> Result<Manifest, UpdateError> {
         let key = self
             .0
@@ -105,7 +105,7 @@ pub struct Signed {
 /// Returns the unverified id of the update file that starts with `head`.
 pub fn peek(head: &[u8]) -> Option<UpdateId> {
     let mut text = Vec::new();
-    // The error is expected, because `head` ends in the middle of the archive.
+    // Ignore the read error, which is expected because `head` ends in the middle of the archive.
     _ = GzDecoder::new(head)
         .take(TAR_HEADER_BYTES as u64 * 2)
         .read_to_end(&mut text);
@@ -153,13 +153,15 @@ fn read_head(entries: &mut Entries<'_, Packed>, key: &UpdateKey) -> Result<Signe
 /// Fails if the file is not an update that `key` signed.
 pub fn read_manifest(path: &Path, key: &UpdateKey) -> Result<Manifest, UpdateError> {
     let mut archive = open(path)?;
-    // Reads raw entries, here and below. Otherwise, unsigned file names of any length would be loaded into memory.
+    // Read raw tar entries, here and in `unpack`. Otherwise, file names of any length would be loaded into memory
+    // before they are verified.
     let mut entries = archive.entries()?.raw(true);
     Ok(read_head(&mut entries, key)?.manifest)
 }
 
-/// Verifies a whole update file. For each file in it, `target` receives the manifest, the path and the size, and may
-/// return a destination for the contents. The written files must not be used unless this function succeeds.
+/// Verifies and unpacks a whole update file. For each file in the archive, `target` is called with the manifest, the
+/// path and the size, and may return a destination for the contents. The written files must not be used unless this
+/// function succeeds.
 ///
 /// # Errors
 /// Fails if the update differs from what `key` signed, or if a destination cannot be written.
@@ -204,7 +206,7 @@ pub fn sha256(mut data: impl Read) -> Result<String, UpdateError> {
     copy(&mut data, None)
 }
 
-/// Copies data to a file, if one is given. Returns its SHA-256 in hexadecimal.
+/// Returns the SHA-256 of the data in hexadecimal, and also copies the data to the file `to`, if given.
 fn copy(from: &mut impl Read, mut to: Option<&mut File>) -> Result<String, UpdateError> {
     let (mut sum, mut chunk, mut unsynced) = (Context::new(&SHA256), Vec::new(), 0);
     loop {
@@ -233,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_id_of_a_long_file_is_read_from_its_first_bytes() {
+    fn update_id_is_read_from_the_first_bytes_of_a_large_file() {
         let long: String = (0..50_000).map(|number| format!("{number} ")).collect();
         for (file, id) in [
             (UpdateFile::new("0.6.0", &long), "0.6.0"),

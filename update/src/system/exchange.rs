@@ -1,5 +1,7 @@
-//! The files through which the node and the installer communicate. A program update makes the node newer than the
-//! installer, and a rollback makes the installer older than its record, so fields may only be added.
+//! The files through which the node and the installer communicate.
+//!
+//! Fields may only be added, because different versions read and write these files. After a program update, the node is
+//! newer than the installer. After a rollback, an older installer reads the record that a newer one wrote.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -22,11 +24,11 @@ use super::Slot;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    /// Write an update to the inactive slot.
+    /// Write an update to the inactive system slot.
     Install(Install),
-    /// Start the system that was just written at the next reboot, for that boot only.
+    /// At the next reboot only, boot the newly written system.
     Try,
-    /// Make the system on trial the default.
+    /// Accept the system that is on trial, and boot it by default from now on.
     Commit,
 }
 
@@ -38,11 +40,11 @@ impl Versioned for Request {
 /// The details of [`Request::Install`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Install {
-    /// The number of the update in the bramble.
+    /// The number that identifies this update within the bramble.
     pub update: u64,
     /// The new system's version.
     pub version: Version,
-    /// The version of the node's program, which runs again after a rollback.
+    /// The version of the node's current program. This version would run again after a rollback.
     pub program: Version,
     /// The update file.
     pub file: PathBuf,
@@ -52,32 +54,32 @@ pub struct Install {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// The slot is being written.
+    /// The new system is being written to its slot.
     Writing,
-    /// The slot is written and verified.
+    /// The new system has been written to its slot and verified.
     Staged,
-    /// The Pi is rebooting into the slot.
+    /// The Pi is rebooting into the new system.
     Trying,
     /// The new system has started its trial.
     Started,
     /// The new system did not become healthy in time.
     TimedOut,
-    /// The attempt is over. Unknown phases are read as this one.
+    /// The attempt has failed. Unknown phases are also read as `Failed`.
     #[default]
     Failed,
 }
 
-/// The record of an unfinished or failed update. It is stored in `/var`, which both systems share.
+/// The record of an unfinished or failed update. It is stored in `/var`, which the old and new systems share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// The node's request.
     pub install: Install,
     /// The slot for the new system.
     pub slot: Slot,
-    /// The progress.
+    /// How far the update has progressed.
     #[serde(default)]
     pub phase: Phase,
-    /// The reason for the failure, as a clause.
+    /// The reason for the failure, worded so that it can be embedded in a sentence.
     #[serde(flatten, with = "i18n::problem")]
     problem: Option<Message>,
 }
@@ -117,17 +119,17 @@ impl Attempt {
     }
 }
 
-/// The state of the card, which the installer publishes at boot and after each change.
+/// The card's system update status. The installer publishes it at boot and after each change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// The version of the default system. During a trial, that is the previous one.
+    /// The version of the system that boots by default. While a new system is on trial, this is still the old version.
     pub version: Version,
     /// The architecture of the card.
     pub architecture: Architecture,
-    /// The trial, if the running system is not the default.
+    /// The system on trial. Set only if the running system is not the one that boots by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<Trial>,
-    /// The latest update, unless it succeeded.
+    /// The latest update attempt, or `None` if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt: Option<Attempt>,
 }
@@ -137,7 +139,7 @@ impl Versioned for Status {
     const VERSION: u32 = 1;
 }
 
-/// A system on trial.
+/// A newly installed system that is running, but has not yet been accepted as the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// The system's version.
@@ -146,12 +148,13 @@ pub struct Trial {
     pub program: Version,
 }
 
-/// The folder in `/run` that holds the request and the status. The installer locks it while it handles a request.
+/// The folder in `/run` that holds the node's request and the installer's status. The installer locks the folder while
+/// handling a request.
 #[derive(Clone, Debug)]
 pub struct Exchange(PathBuf);
 
 impl Exchange {
-    /// Returns the exchange of the machine whose file system is at `root`.
+    /// Returns the exchange folder of the machine whose file system is at `root`.
     pub fn of(root: &Path) -> Self {
         Self(root.join("run/bramble-system"))
     }
@@ -174,13 +177,14 @@ impl Exchange {
         self.0.join("request").exists()
     }
 
-    /// Returns whether the installer is handling a request. To miss no request, call [`Self::is_pending`] first.
+    /// Returns whether the installer is handling a request. Call [`Self::is_pending`] first. In the opposite order,
+    /// both checks would miss a request that the installer takes in between.
     pub fn is_busy(&self) -> bool {
         File::open(&self.0)
             .is_ok_and(|folder| matches!(folder.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
-    /// Takes the waiting request, if it is valid. The exchange is busy until the returned file is dropped.
+    /// Takes the pending request, if it is valid. The exchange folder stays locked until the returned file is dropped.
     pub(super) fn take(&self) -> io::Result<(File, Option<Request>)> {
         let lock = File::open(&self.0)?;
         lock.lock()?;
@@ -218,7 +222,7 @@ mod tests {
         assert_eq!(String::from_utf8(encode(&value)).unwrap(), text);
     }
 
-    /// Cards in use write these examples, so they must never change.
+    /// Deployed Pis write files in exactly these formats, so these examples must never change.
     #[test]
     fn file_formats_are_stable() {
         let install = r#"{"update":7,"version":"0.8.0","program":"0.7.1","file":"/var/x.update"}"#;

@@ -1,4 +1,5 @@
-//! Carries out the steps of a system update. It runs with privileges, so it verifies everything that the node sends.
+//! Carries out the steps of a system update. The installer runs with privileges, so it verifies everything that the
+//! node sends.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -33,7 +34,7 @@ const RECORD: &str = "var/lib/bramble-system/attempt";
 /// The file in which systemd stores the value of `systemctl reboot --reboot-argument`.
 const REBOOT_ARGUMENT: &str = "run/systemd/reboot-param";
 
-/// The root file system in an update.
+/// The file name of the root file system image in an update.
 const ROOT: &str = "root.squashfs";
 
 /// The files without which no system can start.
@@ -67,7 +68,8 @@ impl Writable {
 
 impl Drop for Writable {
     fn drop(&mut self) {
-        // The data is already synced, and the next boot mounts the partition read-only in any case.
+        // Ignore a failed remount. The data is already synced, and the next boot mounts the partition read-only in any
+        // case.
         _ = (self.remount)(false);
     }
 }
@@ -82,7 +84,8 @@ pub struct Installer {
 }
 
 impl Installer {
-    /// Opens the card of the machine whose file system is at `root`. Returns `None` if it has no slots.
+    /// Returns the installer for the machine whose file system is at `root`, or `None` if that machine's card has no
+    /// A/B system slots.
     pub fn open(root: &Path, architecture: Architecture, remount: Remount) -> Option<Self> {
         Some(Self {
             running: System::parse(&fs::read_to_string(root.join("proc/cmdline")).ok()?)?,
@@ -95,7 +98,7 @@ impl Installer {
     /// Records the result of the last reboot, and publishes the status for the node.
     ///
     /// # Errors
-    /// Fails if the record or the status cannot be written.
+    /// Fails if the attempt record or the status file cannot be written.
     pub fn boot(&self) -> Result<(), UpdateError> {
         self.handle(Event::Boot)
     }
@@ -114,10 +117,10 @@ impl Installer {
         self.card().is_on_trial()
     }
 
-    /// Records that the trial has run out of time. The caller must then reboot.
+    /// Records that the new system's trial has timed out. The caller must then reboot.
     ///
     /// # Errors
-    /// Fails if the record cannot be written.
+    /// Fails if the attempt record cannot be written.
     pub fn time_out(&self) -> Result<(), UpdateError> {
         self.handle(Event::Timeout)
     }
@@ -205,7 +208,8 @@ impl Installer {
             }
             Step::RequestTryboot => fs::write(self.root.join(REBOOT_ARGUMENT), "0 tryboot\n")?,
             Step::SetDefault(slot) => {
-                // FAT cannot replace a file atomically, but changing one byte leaves either value after a power cut.
+                // FAT cannot replace a file atomically, so overwrite only the slot's letter. After a power cut, that
+                // single byte is either the old or the new letter.
                 let _partition = self.writable()?;
                 let (_, _, offset) = self.config()?;
                 let config = OpenOptions::new()
@@ -253,7 +257,7 @@ impl Installer {
         let (mut partition, mut written) = (None, Vec::new());
         unpack(&install.file, &self.key(), |manifest, path, size| {
             if written.is_empty() {
-                // The node could have replaced the file since it was checked.
+                // Check the manifest again, because the node could have replaced the update file since the first check.
                 self.check(manifest, install)?;
             }
             let sum = manifest.files[path].clone();
@@ -261,7 +265,8 @@ impl Installer {
                 written.push((device.clone(), size, sum));
                 return open_slot(&device, size).map(Some);
             };
-            // The root comes first, so the boot partition stays read-only for most of the time.
+            // Make the boot partition writable only now. The root image comes first in the update, so the boot
+            // partition stays read-only for most of the installation.
             if partition.is_none() {
                 partition = Some(self.writable()?);
                 ignore_missing(fs::remove_dir_all(&folder))?;
@@ -290,7 +295,7 @@ impl Installer {
             .try_for_each(|(path, size, sum)| read_back(path, *size, sum))
     }
 
-    /// Returns the contents of `config.txt`, the default slot, and the offset of its letter.
+    /// Returns the contents of `config.txt`, the default slot, and the byte offset of that slot's letter in the file.
     fn config(&self) -> Result<(Vec<u8>, Slot, usize), UpdateError> {
         let config = fs::read(self.boot_file("config.txt"))?;
         let (slot, offset) = selected(&config).ok_or_else(|| {
@@ -326,7 +331,8 @@ impl Installer {
     }
 }
 
-/// Returns the path within a slot's folder for a path in an update, unless it could lead elsewhere.
+/// Converts a `boot/…` path from an update to a path within a slot's folder. Returns `None` if the path could escape
+/// that folder.
 fn boot_name(path: &str) -> Option<&str> {
     let is_plain = |part: &str| {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-+,".contains(&byte);
@@ -339,7 +345,7 @@ fn boot_name(path: &str) -> Option<&str> {
 
 /// Opens a slot's partition to write `size` bytes.
 fn open_slot(device: &Path, size: u64) -> Result<File, UpdateError> {
-    // With O_EXCL, the kernel refuses a partition that is mounted.
+    // With O_EXCL, the kernel refuses to open a partition that is mounted.
     let exclusive = OFlags::EXCL.bits().cast_signed();
     let mut file = OpenOptions::new()
         .write(true)

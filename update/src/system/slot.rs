@@ -1,9 +1,10 @@
-//! Reads and edits the slot in `config.txt` and in kernel command lines. Does no I/O.
+//! Reads and changes which system slot `config.txt` and kernel command lines select. Does no I/O.
 
 use api::updates::Version;
 use serde::{Deserialize, Serialize};
 
-/// One of the two places for a system. Each has a root partition, and a folder on the boot partition.
+/// One of the card's two (A/B) locations for an operating system. Each slot has a root partition, and a folder on the
+/// boot partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Slot {
@@ -64,7 +65,7 @@ impl System {
         })
     }
 
-    /// Adapts a command line from an update, so that it starts `version` from `slot` on this system's disk.
+    /// Rewrites the kernel command line from an update, so that it boots `version` from `slot` on this system's disk.
     pub(super) fn adapt(&self, cmdline: &str, slot: Slot, version: Version) -> String {
         let is_replaced =
             |option: &&str| option.starts_with("root=") || option.starts_with("bramble.system=");
@@ -81,8 +82,8 @@ impl System {
     }
 }
 
-/// Returns the slot that `config.txt` selects, and the offset of its letter. Returns `None` unless the file has exactly
-/// one `os_prefix` line, and that line names a slot.
+/// Returns the slot that `config.txt` selects, and the byte offset of the slot's letter. Returns `None` unless the file
+/// has exactly one `os_prefix` line, and that line names a slot.
 pub(super) fn selected(config: &[u8]) -> Option<(Slot, usize)> {
     const SETTING: &[u8] = b"os_prefix=";
     let mut end = 0;
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slot_letter_is_found_only_in_a_single_valid_line() {
+    fn slot_selection_requires_exactly_one_valid_os_prefix_line() {
         assert_eq!(selected(b"os_prefix=a/"), Some((Slot::A, 10)));
         assert_eq!(
             selected(b"#os_prefix=a/\r\n os_prefix=b/\r\n"),
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_line_is_adapted_to_the_running_disk() {
+    fn kernel_command_line_is_rewritten_for_the_boot_disk() {
         let running = System::parse("ro root=PARTUUID=0badcafe-03 bramble.system=0.7.0\n").unwrap();
         assert_eq!(
             (running.slot, running.version),

@@ -1,7 +1,7 @@
 //! Plans the steps of a system update. Does no I/O.
 //!
-//! The power may fail after any step. The default slot is therefore never written, and changes only in the step that
-//! commits a healthy system.
+//! The power may fail after any step, so no step writes to the slot that boots by default. The other slot becomes the
+//! default only in the step that commits a healthy system.
 
 use api::{message, updates::Version};
 
@@ -20,8 +20,8 @@ pub(super) struct Card {
 }
 
 impl Card {
-    /// Returns whether a reboot would start the other slot. Falls back to the record if the new system cannot read
-    /// `config.txt`.
+    /// Returns whether a reboot would start the other slot. Uses the saved attempt record instead of `config.txt` if
+    /// the new system cannot read that file.
     pub(super) fn is_on_trial(&self) -> bool {
         match self.default {
             Some(default) => default != self.running,
@@ -44,24 +44,24 @@ pub(super) enum Event {
     Timeout,
 }
 
-/// One action. If it fails, the following ones are skipped.
+/// One action of the installer. If a step fails, the remaining steps are skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Saves the record.
+    /// Saves the record of the update attempt.
     Record(Attempt),
-    /// Deletes the record.
+    /// Deletes the record of the update attempt.
     DeleteRecord,
     /// Checks the update's signature and manifest.
     Check(Install),
     /// Removes `tryboot.txt` and the reboot argument, so that nothing can start a partly written slot.
     RemoveTryboot,
-    /// Writes the root and the boot files, and reads them back.
+    /// Writes the root file system and the boot files to the slot, and verifies them by reading them back.
     WriteSlot(Slot, Install),
     /// Writes `tryboot.txt` as a copy of `config.txt` that selects this slot.
     WriteTryboot(Slot),
     /// Makes the next reboot use `tryboot.txt`.
     RequestTryboot,
-    /// Overwrites the slot's letter in `config.txt`.
+    /// Makes this slot the default by overwriting the slot letter in `config.txt`.
     SetDefault(Slot),
 }
 
@@ -85,7 +85,7 @@ pub(super) fn plan(card: &Card, event: Event) -> Vec<Step> {
             }
             steps
         }
-        // During a trial, the inactive slot holds the system to roll back to.
+        // Ignore install requests during a trial, because the inactive slot then holds the system to roll back to.
         (Event::Request(Request::Install(_) | Request::Try), true)
         | (Event::Request(Request::Commit) | Event::Timeout, false) => Vec::new(),
     }
@@ -112,13 +112,13 @@ fn install(card: &Card, request: Install) -> Vec<Step> {
     ]
 }
 
-/// Concludes an attempt after the default system has booted.
+/// Returns the step that closes an update attempt after the default system has booted.
 fn conclude(card: &Card, attempt: &Attempt) -> Option<Step> {
     let (version, old) = (attempt.install.version, card.version);
     let problem = match attempt.phase {
-        // The power failed just after the commit.
+        // The update was committed, but the power failed before its record was deleted.
         _ if attempt.slot == card.running => return Some(Step::DeleteRecord),
-        // The node still has its update order, so it will repeat the request.
+        // The node is still instructed to update, so it will send the install request again.
         Phase::Writing | Phase::Staged => return Some(Step::DeleteRecord),
         Phase::Failed => return None,
         Phase::Trying => message!(

@@ -12,7 +12,7 @@ thread_local! {
     static REMOUNTS: RefCell<Vec<bool>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A Pi whose card consists of ordinary files.
+/// A fake Pi, whose SD card is simulated by files in a temporary directory.
 struct Pi(TempDir);
 
 impl Pi {
@@ -66,7 +66,7 @@ impl Pi {
         self.send(&request).attempt.unwrap()
     }
 
-    /// Installs a valid update, and requests its trial.
+    /// Installs a valid update, and requests a trial boot of the new system.
     fn prepare(&self, version: &str) {
         let file = UpdateFile::system(version, "arm64", &format!("root {version}"));
         assert_eq!(self.install(version, &file.pack()).phase, Phase::Staged);
@@ -81,7 +81,7 @@ impl Pi {
         fs::read_to_string(self.path(path)).unwrap()
     }
 
-    /// Returns the files that start the system in slot a.
+    /// Returns the contents of the files that are needed to boot slot A.
     fn slot_a(&self) -> [String; 3] {
         [
             "dev/bramble/system-a",
@@ -93,7 +93,7 @@ impl Pi {
 }
 
 #[test]
-fn updates_alternate_slots_and_become_default_on_commit() {
+fn update_goes_to_the_inactive_slot_and_becomes_default_on_commit() {
     let pi = Pi::new();
     let before = pi.slot_a();
     fs::create_dir(pi.path("boot/firmware/b")).unwrap();
@@ -164,7 +164,7 @@ fn rollback_reason_is_reported() {
 }
 
 #[test]
-fn the_installer_writes_nothing_for_an_untrusted_old_or_unsuitable_system() {
+fn installer_rejects_invalid_updates_before_writing_anything() {
     let system = |version| UpdateFile::system(version, "arm64", "root");
     let renamed = |to| system("0.8.0").with_file_renamed("boot/overlays/rpi-poe.dtbo", to);
     for (version, file, reason) in [
@@ -222,7 +222,7 @@ fn altered_or_truncated_system_is_never_booted() {
 }
 
 #[test]
-fn failed_write_cancels_the_pending_trial() {
+fn failed_install_cancels_a_pending_trial_boot() {
     let pi = Pi::new();
     pi.prepare("0.8.0");
     pi.install(
@@ -235,7 +235,7 @@ fn failed_write_cancels_the_pending_trial() {
 }
 
 #[test]
-fn read_back_detects_corruption() {
+fn verification_after_writing_detects_corruption() {
     let pi = Pi::new();
     let device = pi.path("dev/bramble/system-b");
     read_back(&device, 3, &sha256(&b"---"[..]).unwrap()).unwrap();
@@ -244,7 +244,7 @@ fn read_back_detects_corruption() {
 }
 
 #[test]
-fn an_edited_config_or_an_unwritable_record_is_reported_to_the_node() {
+fn invalid_config_txt_and_write_errors_are_reported_to_the_node() {
     let file = UpdateFile::system("0.8.0", "arm64", "root").pack();
     let pi = Pi::new();
     fs::write(

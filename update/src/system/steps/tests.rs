@@ -12,7 +12,7 @@ enum Outcome {
 /// A model of a Pi whose power fails after a given number of steps.
 struct Pi {
     card: Card,
-    /// The system in each slot, or `None` while it is incomplete.
+    /// The version of the system in each slot, or `None` while a slot is only partly written.
     slots: [Option<Version>; 2],
     tryboot: Option<Slot>,
     tryboot_requested: bool,
@@ -39,7 +39,7 @@ impl Pi {
                 attempt: None,
             },
             slots: [Some(Version::parse_or_zero("0.7.0")); 2],
-            // Left by an earlier update.
+            // Simulates a `tryboot.txt` left over from an earlier update.
             tryboot: Some(slot.other()),
             tryboot_requested: false,
             steps_until_cut,
@@ -88,7 +88,7 @@ impl Pi {
         Some(self.card.attempt.as_ref()?.problem()?.to_string())
     }
 
-    /// Acts like a node with an order to update, until the update has succeeded or failed.
+    /// Sends the requests that a node sends during an update, until the update has succeeded or failed.
     fn update(&mut self, outcome: Outcome) -> Option<()> {
         if self.card.version == Version::parse_or_zero("0.8.0") || self.problem().is_some() {
             return Some(());
@@ -139,7 +139,8 @@ fn power_cut_at_any_step_ends_in_success_or_a_reported_rollback() {
                 );
                 updated.push(pi.card.running != old);
             }
-            // A good update survives every cut except those between the request to try it and the commit.
+            // A healthy update succeeds despite a power cut, unless the cut falls between the `Try` request and the
+            // commit.
             let failures = updated.iter().filter(|updated| !**updated).count();
             assert_eq!(
                 failures,
@@ -169,7 +170,7 @@ fn the_default_slot_is_never_written_during_a_trial() {
 }
 
 #[test]
-fn a_power_cut_during_the_trial_is_reported_as_such() {
+fn power_cut_during_the_trial_boot_is_reported_as_power_loss() {
     let mut pi = on_trial();
     pi.boot(true).unwrap();
     assert!(pi.problem().unwrap().contains("lost power"));
