@@ -22,23 +22,24 @@ pub struct NodeConfig {
     pub program: Program,
     /// The settings from the card.
     pub settings: Settings,
-    /// The problems found in those settings.
+    /// The problems found in the card's settings.
     pub settings_problems: Vec<String>,
     /// The addresses for HTTP. Defaults to port 8080 on all addresses.
     pub http: Vec<SocketAddr>,
     /// The address for Prometheus. Defaults to port 8082 on all addresses, unless `http` lists addresses.
     pub metrics: Option<SocketAddr>,
-    /// The address for other nodes. Defaults to port 7443 on all addresses.
+    /// The address on which to listen for other nodes. Defaults to port 7443 on all addresses.
     pub node_port: Option<SocketAddr>,
     /// The addresses of other nodes, in addition to those in the settings.
     pub peers: Vec<Peer>,
     /// The network that connects the members.
     pub network: Network,
-    /// The threads for ordinary invocations. Defaults to the node's own runtime.
+    /// The dedicated threads that serve function calls on the fast path. Defaults to the node's own runtime.
     pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
-    /// Whether all nodes start at once on one machine, so that founding does not wait for others.
+    /// Whether to found a bramble without waiting for other nodes to appear. Used when all nodes start at once on one
+    /// machine.
     pub fast_start: bool,
     /// The board that a virtual Pi imitates.
     pub virtual_board: Option<VirtualBoard>,
@@ -54,9 +55,9 @@ pub struct NodeConfig {
     pub engine: EngineConfig,
     /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// The functions in the store.
+    /// The ready-made functions in the function store.
     pub catalogue: Catalogue,
-    /// The admin password, which is set whenever this node is the leader.
+    /// An admin password that this node applies whenever it is the leader.
     pub admin_password: Option<String>,
 }
 

@@ -1,6 +1,6 @@
-//! Runs the self-test on this machine without a running node or a leader.
+//! Runs the self-test on this machine, without needing a running node or a leader.
 //!
-//! It only reads the node's files, because a node may be using them.
+//! The test never modifies the node's files, because a running node may be using them.
 
 use std::{
     fs,
@@ -34,7 +34,7 @@ pub struct LocalNode {
     pub state: PathBuf,
     /// The settings from `bramble.toml`.
     pub settings: Settings,
-    /// The problems found in those settings.
+    /// The problems found in `bramble.toml`.
     pub settings_problems: Vec<String>,
     /// The root of the machine's file system, normally `/`.
     pub root: PathBuf,
@@ -42,7 +42,7 @@ pub struct LocalNode {
     pub builtin_dir: PathBuf,
 }
 
-/// A completed test whose light is still blinking.
+/// A completed self-test. The status light keeps blinking, so that the user can confirm that it works.
 #[derive(Debug)]
 pub struct LocalTest {
     facts: Facts,
@@ -50,7 +50,7 @@ pub struct LocalTest {
 }
 
 impl LocalNode {
-    /// Returns the node's last used name, falling back to the configured name and then to the board's.
+    /// Returns the node's last used name. Falls back to the configured name, and then to a name derived from the board.
     pub fn name(&self) -> String {
         let saved = fs::read_to_string(self.state.join("name")).ok();
         let saved = saved
@@ -69,7 +69,7 @@ impl LocalNode {
         let id = NodeKey::load(&home.identity_dir()).ok().map(|key| key.id());
         let lights = (!is_node_running(&self.root)).then(|| {
             let mut wanted = lights::select(&[], &self.settings.lights);
-            // This light would draw over the report.
+            // Skip the status light that is drawn in the terminal, because it would overwrite the report.
             wanted.retain(|light| *light != LightConfig::Terminal);
             Lights::start(wanted, &self.root)
         });
@@ -97,8 +97,8 @@ impl LocalNode {
         }
     }
 
-    /// Connects to the controllers that the node knew when it joined, and to the peers in its settings. They are
-    /// identified by the end of their id or their position in the list, which keeps addresses out of the report.
+    /// Connects to the controllers that the node knew when it joined, and to the peers in its settings. To keep
+    /// addresses out of the report, each is labelled with the end of its node id or its position in the peer list.
     async fn contact_peers(&self, home: &NodeDirectory, own_id: Option<NodeId>) -> Vec<PeerTest> {
         let membership = Membership::read(&home.membership_file());
         let controllers = membership
@@ -118,12 +118,13 @@ impl LocalNode {
 }
 
 impl LocalTest {
-    /// Returns whether the user should be asked if the light is blinking.
+    /// Returns whether the user still has to confirm that the status light is blinking.
     pub fn is_light_unconfirmed(&self) -> bool {
         report(&self.facts).light_unconfirmed
     }
 
-    /// Releases the light, and returns the report. `blinked` is the user's answer, if there is one.
+    /// Turns the status light off, and returns the report. `blinked` is whether the user saw the light blink, if they
+    /// answered.
     pub async fn finish(mut self, blinked: Option<bool>) -> Report {
         turn_off(self.lights).await;
         if let LightTest::Blinked { seen, .. } = &mut self.facts.light {

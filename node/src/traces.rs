@@ -7,13 +7,13 @@ use anyhow::Result;
 use api::{NodeId, settings::file::Settings};
 use transport::NodeKey;
 
-/// Removes everything that the node with the directory `state` created outside that directory.
+/// Removes everything that a node created outside its state directory, `state`.
 ///
 /// # Errors
 /// Fails if containers may be left behind.
 pub async fn clear(state: &Path, settings: &Settings) -> Result<()> {
     let Ok(key) = NodeKey::load(&state.join("identity")) else {
-        // The node never ran.
+        // There is no key, so the node never ran and there is nothing to remove.
         return Ok(());
     };
     forget_secrets(key.id());
@@ -24,7 +24,7 @@ pub async fn clear(state: &Path, settings: &Settings) -> Result<()> {
 pub fn forget_secrets(node: NodeId) {
     let home = agent::files::secrets::home(node);
     if let Some(node_dir) = home.parent() {
-        // The directory usually does not exist.
+        // Ignore errors, because the directory usually does not exist.
         _ = std::fs::remove_dir_all(node_dir);
     }
 }

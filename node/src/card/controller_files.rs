@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DIR/raft/                 the log, while the node runs a controller
-//! DIR/raft-next/BRAMBLE/    after it stopped being one: the start of the next log, with the previous log's promises
+//! DIR/raft-next/BRAMBLE/    on a former controller: the start of its next log, with the old log's vote and last log id
 //! DIR/raft-damaged/         unreadable files, retained until the node is no longer a controller
 //! DIR/raft-recovered/       a complete log recovered from DIR/raft, until it replaces that directory
 //! ```
@@ -30,7 +30,7 @@ impl NodeDirectory {
         self.path().join("raft")
     }
 
-    /// The directory of the queued calls' requests.
+    /// The directory that stores the requests of queued calls.
     pub(crate) fn queue_dir(&self) -> PathBuf {
         self.path().join("queue")
     }
@@ -48,7 +48,7 @@ impl NodeDirectory {
         self.path().join("raft-recovered")
     }
 
-    /// Whether the log of this node's controller replaces a damaged one.
+    /// Whether this node's current Raft log was created to replace a damaged log.
     pub(crate) fn had_damage(&self) -> bool {
         self.damaged_dir().exists()
     }
@@ -58,10 +58,11 @@ impl NodeDirectory {
         self.raft_dir().exists() || self.recovered_dir().exists()
     }
 
-    /// Prepares to start a controller. If this node ran one before, the new log succeeds the old one.
+    /// Prepares the Raft directory so that a controller can start. If this node was a controller before, the new log
+    /// inherits the old log's vote and last log id.
     pub(crate) fn resume_controller(&self) -> Result<()> {
         if self.recovered_dir().exists() {
-            // Resumes an interrupted operation.
+            // Finish a recovery, which may have been interrupted, by replacing the old log with the recovered log.
             remove(&self.raft_dir())?;
             return self.rename(&self.recovered_dir(), &self.raft_dir());
         }
@@ -74,7 +75,8 @@ impl NodeDirectory {
         }
     }
 
-    /// Recovers the bramble from the controller's files. The result replaces them when a controller next starts.
+    /// Builds a recovered Raft log from this controller's files. The recovered log replaces those files when a
+    /// controller next starts.
     pub(crate) fn recover_controller(&self, recovery: &Recovery) -> Result<()> {
         let new = self.path().join("raft-recovering");
         remove(&new)?;
@@ -86,7 +88,7 @@ impl NodeDirectory {
         self.rename(&new, &self.recovered_dir())
     }
 
-    /// Deletes the controller's files, but preserves the promises that Raft made to other controllers.
+    /// Deletes the controller's files, but preserves its Raft vote and last log id, which other controllers rely on.
     pub(crate) fn forget_controller(&self) -> Result<()> {
         remove(&self.recovered_dir())?;
         if self.raft_dir().exists() {
@@ -112,7 +114,7 @@ impl NodeDirectory {
         Ok(true)
     }
 
-    /// Returns this node's id, and the directory that holds the start of its next log.
+    /// Returns this node's id, and the directory that holds the initial Raft log for the node's next controller.
     fn next_log(&self) -> Result<(NodeId, PathBuf)> {
         let (identity, _) = self.membership()?.context("this node is not part of a bramble")?;
         let bramble = BrambleId::from_authority(identity.authority()).to_string();
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn raft_promises_survive_leaving_and_rejoining() {
+    fn raft_vote_and_log_position_survive_leaving_and_rejoining() {
         let (_folder, home) = home();
         let (identity, membership) = join_new_bramble(&home);
         let promised = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
@@ -186,7 +188,7 @@ mod tests {
         home.resume_controller().unwrap();
         assert_eq!(log(&home), before);
 
-        // A promise to one bramble does not bind the node in another.
+        // The Raft state saved for one bramble is not used when the node joins another bramble.
         home.leave().unwrap();
         join_new_bramble(&home);
         home.resume_controller().unwrap();
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recovered_bramble_replaces_the_old_one_even_after_a_power_cut() {
+    fn recovered_log_replaces_the_old_log_even_after_a_power_cut() {
         let (_folder, home) = home();
         let (identity, _) = join_new_bramble(&home);
         let recovery = Recovery {

@@ -1,5 +1,5 @@
-//! Tests how the node recovers when each file of `home` has a flipped bit or is truncated. Other files on the SD card
-//! are tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
+//! Tests how the node recovers when any file managed by the `home` module has a flipped bit or is truncated. Other
+//! files on the SD card are tested where they are read (docs/internals/decisions/0031-files-on-the-card.md).
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -25,7 +25,7 @@ enum Outcome {
 type Row = (&'static str, fn(&NodeDirectory) -> Option<String>, Outcome);
 
 const FILES: &[Row] = &[
-    // Each of these files has a copy.
+    // Each of these files can be restored from a duplicate.
     ("identity/key.pem", member, Outcome::Unchanged),
     ("identity/certificate.pem", member, Outcome::Unchanged),
     ("identity/authority.pem", member, Outcome::Unchanged),
@@ -34,17 +34,18 @@ const FILES: &[Row] = &[
     ("identity/copy/authority.pem", member, Outcome::Unchanged),
     ("identity/copy/member.toml", member, Outcome::Unchanged),
     ("member.toml", member, Outcome::Unchanged),
-    // The file is rewritten.
+    // The node rewrites this file if it is damaged.
     ("name", name, Outcome::Unchanged),
     // Only the file's existence matters.
     ("removed", removed, Outcome::Unchanged),
-    // The leader sends the list again.
+    // If this file is lost, the leader sends the member list again.
     ("nodes", members, Outcome::Missing),
-    // The leader sends a new certificate.
+    // If this file is lost, the leader sends a new certificate.
     ("https", certificates, Outcome::Missing),
-    // The leader sends the current names again.
+    // If this file is lost, the leader sends the current app names again.
     ("app-names", app_names, Outcome::Missing),
-    // The bramble has no other members yet, so a new one is founded.
+    // If this file is lost, the node founds a new bramble. That is safe because the old bramble had no other members
+    // yet.
     ("founding.pem", authority, Outcome::Missing),
 ];
 
@@ -124,8 +125,8 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
         let original = fs::read(&path).unwrap();
         let before = read(&home);
         assert!(before.is_some(), "{file}");
-        // A sample is enough, because `api::encoding::checksum` and `api::encoding::versioned` test every bit and
-        // length.
+        // Damaging a sample of byte positions is enough, because the tests of `api::encoding::checksum` and
+        // `api::encoding::versioned` cover every bit and length.
         for at in (0..original.len()).step_by(original.len() / 25 + 1) {
             let mut flipped = original.clone();
             flipped[at] ^= 1 << (at % 8);
@@ -141,7 +142,7 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
 }
 
 #[test]
-fn a_founder_with_a_damaged_authority_starts_over_as_the_same_node() {
+fn founder_with_a_damaged_ca_file_starts_over_with_the_same_id() {
     let (_folder, home) = home();
     let (identity, _) = join_new_bramble(&home);
     home.begin_founding(&Authority::create().unwrap()).unwrap();

@@ -55,13 +55,15 @@ pub(crate) struct NodeDirectory(PathBuf);
 pub(crate) struct Membership {
     /// The bramble's name.
     pub(crate) name: String,
-    /// Whether a user is known to have changed the bramble. If so, this node never leaves it automatically.
+    /// Whether a user is known to have made changes in the bramble. If so, this node never leaves the bramble
+    /// automatically.
     #[serde(default)]
     pub(crate) work: bool,
-    /// This node's name in the bramble, once it has been reported.
+    /// This node's name in the bramble, or `None` until the node has been told it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
-    /// The `.local` name that replaces the one on the card, once it has been reported.
+    /// The bramble's `.local` name, which overrides the name in `bramble.toml`. `None` until the node has been told of
+    /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) local_name: Option<LocalName>,
     /// The nodes that ran a controller when this one joined.
@@ -98,13 +100,14 @@ impl NodeDirectory {
         }
         identity_copy::sync(&home);
         if home.founding_file().exists() && home.founding().is_none() && !home.has_controller() {
-            // That bramble never had another member, so this node founds a new one.
+            // The certificate authority of the half-founded bramble is damaged. No other node has joined yet, so leave
+            // and found a new bramble.
             home.leave()?;
         }
         Ok(home)
     }
 
-    /// Refers to the directory `path` without creating or repairing anything, for a process other than the node.
+    /// Wraps the directory `path` without creating or repairing anything. Use this in processes other than the node.
     pub(crate) fn unopened(path: &Path) -> Self {
         Self(path.to_owned())
     }
@@ -292,8 +295,8 @@ impl NodeDirectory {
         write(&self.removed_file(), bramble)
     }
 
-    /// Returns the bramble that removed this node, until the node is readmitted. Only the existence of the file
-    /// matters.
+    /// Returns the name of the bramble that removed this node, or `None` once the node is readmitted. The node counts
+    /// as removed whenever the marker file exists, even if the file is unreadable.
     pub(crate) fn removed_from(&self) -> Option<String> {
         match fs::read(self.removed_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -301,7 +304,8 @@ impl NodeDirectory {
         }
     }
 
-    /// Deletes the membership and its files, but not the node's key. Resumes if it was interrupted earlier.
+    /// Deletes the membership and its files, but not the node's key. Also completes an earlier deletion that was
+    /// interrupted.
     pub(crate) fn leave(&self) -> Result<()> {
         write(&self.leaving_file(), "")?;
         self.forget_controller()?;
@@ -338,8 +342,8 @@ impl NodeDirectory {
         write(&self.founding_file(), &checksum::add(&text))
     }
 
-    /// Returns the certificate authority of the bramble that this node is founding, until the bramble has stored it. A
-    /// damaged one is ignored, because no other node knows it yet.
+    /// Returns the certificate authority of the bramble that this node is founding, or `None` once the authority is
+    /// stored in the cluster state. A damaged file is ignored, because no other node trusts the authority yet.
     pub(crate) fn founding(&self) -> Option<Authority> {
         let file = match fs::read_to_string(self.founding_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -396,7 +400,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_interrupted_founder_reloads_its_authority() {
+    fn certificate_authority_is_reloaded_after_interrupted_founding() {
         let (_folder, home) = home();
         assert!(home.founding().is_none());
         let authority = Authority::create().unwrap();
@@ -453,7 +457,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn members_are_saved_until_the_node_leaves() {
+    fn member_list_is_kept_until_the_node_leaves() {
         let (_folder, home) = home();
         join_new_bramble(&home);
         assert_eq!(home.saved_members().unwrap(), None);
@@ -519,7 +523,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_interrupted_leave_resumes_at_the_next_start() {
+    fn leaving_a_bramble_resumes_after_an_interruption() {
         let (_folder, home) = home();
         join_new_bramble(&home);
         fs::create_dir_all(home.raft_dir()).unwrap();

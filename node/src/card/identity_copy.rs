@@ -1,5 +1,5 @@
-//! Maintains a copy of the node's key, certificates and membership, so that a flipped bit on the SD card cannot change
-//! its identity or lock it out.
+//! Maintains a backup copy of the node's key, certificates and membership, so that a flipped bit on the SD card cannot
+//! change the node's identity or lock the node out of its bramble.
 
 use std::{
     fs,
@@ -15,11 +15,11 @@ use crate::card::home::{Membership, NodeDirectory, remove, write};
 
 const FILES: [&str; 3] = ["key.pem", "certificate.pem", "authority.pem"];
 
-/// The copy's folder, inside the identity folder.
+/// The subfolder of the identity folder that holds the backup copy.
 const COPY: &str = "copy";
 
-/// Restores damaged files from the copy, or else refreshes the copy. Writes only files that differ. A failed write does
-/// not stop the node.
+/// Restores damaged identity files from the backup copy, or updates the backup if they are intact. Writes only files
+/// that differ. A failed write does not stop the node.
 pub(crate) fn sync(home: &NodeDirectory) {
     let result = restore_missing(home)
         .and_then(|()| sync_identity(&home.identity_dir()))
@@ -43,8 +43,8 @@ pub(crate) fn membership_path(directory: &Path) -> PathBuf {
     directory.join(COPY).join("member.toml")
 }
 
-/// Restores a member's files that a file system repair dropped. Does nothing after the node has left, because leaving
-/// deletes the membership copy.
+/// Restores identity and membership files that a file system repair has deleted. Does nothing after the node has left
+/// its bramble, because leaving deletes the backup copy of the membership.
 fn restore_missing(home: &NodeDirectory) -> Result<()> {
     let directory = home.identity_dir();
     let membership = membership_path(&directory);
@@ -103,8 +103,8 @@ fn sync_membership(home: &NodeDirectory) -> Result<()> {
     }
 }
 
-/// Reads a file and verifies its checksum, which files from earlier versions lack. Returns `None` if it is damaged or
-/// missing.
+/// Reads a file, and verifies its checksum if it has one. Files from earlier versions do not. Returns `None` if the
+/// file is damaged or missing.
 fn read_verified(file: &Path) -> Option<String> {
     checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
 }

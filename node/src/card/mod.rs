@@ -40,7 +40,8 @@ pub fn read(explicit_path: Option<PathBuf>) -> (Settings, Vec<String>) {
             return Default::default();
         }
     };
-    // `bramble-firstboot` passes on only the node's settings, but lists the problems for the whole card.
+    // Prefer the problem list from `bramble-firstboot`, if there is one. It covers the whole card, whereas the file
+    // parsed here holds only the node's settings.
     if let Ok(all) = fs::read_to_string(path.with_extension("problems")) {
         problems = all.lines().map(str::to_owned).collect();
     }
@@ -51,7 +52,7 @@ pub fn read(explicit_path: Option<PathBuf>) -> (Settings, Vec<String>) {
     (settings, shortened.take(MAX_PROBLEMS).collect())
 }
 
-/// Returns the settings and mistakes in a file.
+/// Parses `bramble.toml`, and returns its settings and the problems found.
 fn parse(bytes: &[u8]) -> (Settings, Vec<String>) {
     let decoded = editors::decode(bytes);
     let (for_node, for_card) = parts::split(&decoded.text);
@@ -68,8 +69,8 @@ fn parse(bytes: &[u8]) -> (Settings, Vec<String>) {
     (settings, problems.collect())
 }
 
-/// Logs any configured interfaces that do not exist. They are used as soon as they appear, because a Wi-Fi adapter may
-/// be plugged in later.
+/// Logs any configured network interfaces that do not exist. The node still uses such an interface as soon as it
+/// appears, for example when a Wi-Fi adapter is plugged in later.
 pub(crate) fn check_interfaces(settings: &Settings) {
     let available = agent::discovery::interfaces::all();
     for interface in &settings.interfaces {
@@ -97,7 +98,7 @@ fn missing_interface_warning(name: &str, available: &BTreeSet<String>) -> String
     format!("interfaces: `{name}` does not currently exist ({available}); check the spelling, or plug it in")
 }
 
-/// Returns the join key, ready for use. A key that is too short is reported and ignored.
+/// Returns the secret derived from the join key. A key that is too short is reported and ignored.
 pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
     let key = settings.join_key.as_ref()?;
     if let Some(warning) = file::weak_join_key(key) {
@@ -105,7 +106,7 @@ pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
     }
     match JoinSecret::stretch(key) {
         Ok(secret) => Some(Arc::new(secret)),
-        // The key's length was checked when the card was read.
+        // This error is not expected, because the key's length was checked when `bramble.toml` was parsed.
         Err(error) => {
             warn!("bramble.toml, join_key: {error}");
             None
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_join_key_does_not_depend_on_how_the_file_was_saved() {
+    fn join_key_is_independent_of_file_encoding_and_editor() {
         let clean = "bramble = \"klasse-4b\"\njoin_key = \"Müller Straße fünf rote Äpfel\"\nnode_name = \"fenster\"\n";
         let (expected, problems) = parse(clean.as_bytes());
         assert_eq!(problems, [] as [&str; 0]);
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn card_settings_on_another_computer_are_reported_once() {
+    fn card_section_causes_one_warning_outside_the_sd_card_image() {
         let (settings, problems) =
             parse(b"portal = 'lab'\n[card]\ncountry = 'DE'\nwifi = [\n{ ssid = 'A' },\n]\n");
         assert_eq!(settings.portal.as_deref(), Some("lab"));

@@ -14,7 +14,7 @@ use transport::{Body, Client, ClientError, ConnectError, Peer};
 /// The maximum size of a response, in bytes. Responses contain only acknowledgements and log positions.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-/// Calls other controllers by id; the list of members has their addresses.
+/// Sends Raft messages to other controllers, looking up their addresses by id in the member list.
 pub(crate) struct RaftPeers {
     client: Client,
     members: Members,

@@ -27,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The delay before restarting a controller that failed.
 const RESTART_DELAY: Duration = Duration::from_secs(10);
 
-/// The delay before restarting an outdated controller. An update restarts the whole process, so this matters only if
-/// the other nodes were rolled back.
+/// The delay before restarting a controller whose version is too old for the cluster's data. An update restarts the
+/// whole process anyway, so this retry helps only if the other nodes are rolled back.
 const OUTDATED_RESTART_DELAY: Duration = Duration::from_secs(600);
 
 /// The time that a damaged controller waits for a leader before it reports a problem.
@@ -100,7 +100,7 @@ impl ControllerSlot {
 }
 
 impl Drop for ControllerSlot {
-    /// Breaks the reference cycle between the controller and the members.
+    /// Drops the controller, to break the reference cycle between it and the `Members` list.
     fn drop(&mut self) {
         self.0.send_replace(None);
     }
@@ -110,7 +110,7 @@ impl Drop for ControllerSlot {
 enum StopReason {
     /// This node should no longer run a controller, or its log is unusable.
     Unwanted,
-    /// The controller still acts as the leader, although the bramble was recovered without it.
+    /// The controller still acts as the leader, although a recovery has since replaced it.
     StaleLeader,
     /// A user asked to recover the bramble from this controller's copy of the state.
     Recover(Recovery),
@@ -124,7 +124,7 @@ pub(crate) struct ControllerSupervisor {
     members: Members,
     /// The controller's current problem. The node keeps running without a controller.
     warning: watch::Sender<Option<Warning>>,
-    /// The power plugs of all virtual Pis, in the demo.
+    /// The simulated power plugs of all virtual Pis. Set only in the demo.
     plugs: Option<Arc<dyn Plugs>>,
     slot: ControllerSlot,
 }
@@ -175,7 +175,8 @@ impl ControllerSupervisor {
         Ok(())
     }
 
-    /// Reports the error and repairs it if possible. Returns the delay before the next start.
+    /// Reports a controller failure, and replaces a damaged log if possible. Returns the delay before the controller is
+    /// started again.
     async fn handle_failure(&self, error: &anyhow::Error) -> Duration {
         let reason = format!("{error:#}");
         let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
@@ -197,7 +198,7 @@ impl ControllerSupervisor {
             None if is(ControllerError::is_outdated) => (warnings::outdated(), OUTDATED_RESTART_DELAY),
             None => (warnings::stopped(&reason), RESTART_DELAY),
         };
-        // Repeats are not logged, to limit writes to the SD card.
+        // Log the warning only when it changes, to limit writes to the SD card.
         let changed = self
             .warning
             .send_if_modified(|last| last.replace(warning.clone()) != Some(warning.clone()));
@@ -215,11 +216,11 @@ impl ControllerSupervisor {
             || self.members.is_controller(self.config.id) == Some(true)
     }
 
-    /// Runs a controller until `stop` is cancelled or it must restart. If the bramble no longer wants it, stops it and
-    /// deletes its files.
+    /// Runs a controller until `stop` is cancelled or the controller must restart. If this node should no longer be a
+    /// controller, stops the controller and deletes its files.
     async fn run_controller(&self, stop: &CancellationToken) -> Result<()> {
         if self.members.is_controller(self.config.id) == Some(false) {
-            // The other controllers replaced this one while it could not run.
+            // The other controllers replaced this controller while it was down, so delete its files.
             return self.home.run_blocking(NodeDirectory::forget_controller).await;
         }
         self.home.run_blocking(NodeDirectory::resume_controller).await?;
@@ -280,7 +281,8 @@ impl ControllerSupervisor {
             if changed && let Some(warning) = &*self.warning.borrow() {
                 warn!("{warning}");
             }
-            // The routes show this only after the other controllers have removed this one.
+            // It is safe to stop, because `is_controller` becomes false only after the other controllers have removed
+            // this one.
             if self.members.is_controller(self.config.id) == Some(false) || controller.is_left_behind() {
                 break StopReason::Unwanted;
             }
@@ -302,7 +304,7 @@ impl ControllerSupervisor {
         }
     }
 
-    /// Removes the founder's files once the bramble has stored their contents.
+    /// Removes the temporary files from founding the bramble, once their contents are stored in the cluster state.
     async fn end_founding(&self, controller: &Controller) {
         if self.config.founding.is_none() {
             return std::future::pending().await;

@@ -41,7 +41,8 @@ pub(crate) fn fetching_copy() -> Warning {
     )
 }
 
-/// The local copy is damaged, and there is no leader to send a new one. Damaged controllers do not vote.
+/// The local copy of the cluster state is damaged, and there is no leader to send a new copy. Damaged controllers do
+/// not vote.
 pub(crate) fn no_leader(directory: &Path) -> Warning {
     let damaged = directory.with_file_name("raft-damaged");
     warning(
@@ -62,7 +63,8 @@ pub(crate) fn no_leader(directory: &Path) -> Warning {
     )
 }
 
-/// The local copy is damaged, and this was the only voting controller. Another node may still have a copy.
+/// The local copy of the cluster state is damaged, and this was the only voting controller. Another node may still have
+/// a copy.
 pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
     warning(
         LOST,
@@ -102,7 +104,7 @@ pub(crate) fn outdated() -> Warning {
     }
 }
 
-/// The controller is waiting for the card.
+/// The controller is blocked because the SD card is not responding.
 pub(crate) fn card_stalled() -> Warning {
     warning(
         "card-stalls",

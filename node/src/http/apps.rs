@@ -1,6 +1,6 @@
-//! Serves requests for an app's name, such as `grafana-home.local` (docs/apps/names.md).
+//! Serves requests for an app's host name, such as `grafana-home.local` (docs/apps/names.md).
 //!
-//! `headers` rewrites the requests, and the agent forwards them to the app's node.
+//! The `headers` module rewrites the requests, and the agent forwards them to the app's node.
 
 mod headers;
 
@@ -34,7 +34,7 @@ pub(crate) struct AppRequests {
 pub(crate) struct AppSession(Mutex<Option<WebClient>>);
 
 impl AppRequests {
-    /// Looks up the value of a `Host` header.
+    /// Looks up the app that a `Host` header refers to.
     pub(crate) fn find(&self, host: &[u8]) -> Option<NameTarget> {
         let label = label(host)?;
         self.names.borrow().find(&label)
@@ -57,7 +57,8 @@ impl AppRequests {
     ) -> Response<Body> {
         let mut request = request.map(|body| Body::other(DrainedBody::from(body)));
         let mut session = session.0.lock().await;
-        // Every function can reach this listener, whatever its network rules say about published ports.
+        // Reject functions with restricted network access here. They can all reach this listener, so they could
+        // otherwise use it to bypass their network rules for apps' published ports.
         if session.is_none() && self.callers.is_confined(client.to_canonical()) {
             let reason = message!(
                 "http.app-name-restricted",

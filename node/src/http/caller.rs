@@ -1,5 +1,5 @@
-//! Identifies the function that queues a call, so that the leader applies that function's network rules to the
-//! callback, and can check its access to protected functions.
+//! Identifies the function that is queuing an asynchronous call. The leader needs this to apply the caller's network
+//! rules to the callback, and to check whether the caller may use a protected function.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -15,14 +15,15 @@ use http::{
 };
 use tokio::time::{Instant, sleep};
 
-/// How long to wait for an unknown replica, which may send a request before this node has seen it start.
+/// How long to keep trying to identify a calling replica. A new replica may send a request before this node has seen it
+/// start.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The interval between attempts to identify the replica.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Sets [`CALLING_FUNCTION`] if a function at `client` queues a call, and [`CALLER`] if its network rules apply to a
-/// callback. Removes both headers otherwise.
+/// Sets the [`CALLING_FUNCTION`] header if `client` is a function that is queuing a call. Sets [`CALLER`] if that
+/// function's network rules apply to a callback. Removes both headers otherwise.
 pub(crate) async fn identify<B>(
     request: &mut Request<B>,
     client: IpAddr,
@@ -45,7 +46,8 @@ pub(crate) async fn identify<B>(
     let name = function.and_then(|function| HeaderValue::try_from(function.to_string()).ok());
     let headers = request.headers_mut();
     if has_rules || name.is_some() {
-        // Otherwise, `Connection` could name our headers, and have them removed on the way to the leader.
+        // Remove hop-by-hop headers now. Otherwise, the client could name our identity headers in `Connection` to have
+        // them removed on the way to the leader.
         gateway::remove_hop_by_hop(headers);
     }
     if has_rules {
@@ -54,7 +56,7 @@ pub(crate) async fn identify<B>(
     headers.extend(name.map(|name| (CALLING_FUNCTION, name)));
 }
 
-/// Whether a container queues a call of a protected function without credentials.
+/// Whether the request comes from a container, has no credentials, and queues a call to a protected function.
 fn needs_identity<B>(request: &Request<B>, routes: &Routes) -> bool {
     let host = request
         .headers()

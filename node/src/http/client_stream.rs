@@ -1,8 +1,8 @@
 //! Reads from a client's connection within memory and time limits.
 //!
-//! Invocations stream to their replica chunk by chunk. Everything else, such as headers and management API bodies, is
-//! buffered until the request is complete. Short requests are always accepted. Long ones are limited in number, and
-//! must arrive quickly.
+//! Invocations are streamed to their replica chunk by chunk. Everything else, such as headers and management API
+//! bodies, is buffered until the request is complete. "Short" requests, of up to `MAX_SHORT_BYTES`, are always
+//! accepted. Larger ("long") requests are limited in number, and must arrive quickly.
 
 use std::{
     io,
@@ -21,10 +21,10 @@ use tokio_util::sync::PollSemaphore;
 
 use crate::http::connections::{Connection, Connections};
 
-/// The maximum size of a short request, in bytes.
+/// The maximum size, in bytes, of a "short" request, which can be buffered without a permit.
 const MAX_SHORT_BYTES: usize = 16 << 10;
 
-/// The total time to wait for a long request's data. Each byte received restores a millisecond.
+/// The time budget for waiting for a large request's data. Each byte received adds one millisecond back to the budget.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client's connection.
@@ -32,12 +32,12 @@ pub(crate) struct ClientStream<S> {
     stream: Take<S>,
     connection: Arc<Connection>,
     connections: Connections,
-    /// Set while the connection is waiting for a long-request permit.
+    /// Set while the connection is waiting for a permit to buffer a large request.
     acquiring: Option<PollSemaphore>,
     long_request: Option<LongRequest>,
 }
 
-/// The permit and remaining time of a long request.
+/// The buffering permit and remaining time budget of a request larger than `MAX_SHORT_BYTES`.
 struct LongRequest {
     _permit: OwnedSemaphorePermit,
     time_left: Duration,
@@ -66,7 +66,7 @@ impl LongRequest {
         }
     }
 
-    /// Records that `bytes` arrived. If none did, closes the connection once the time limit has passed.
+    /// Records how many bytes arrived. If `bytes` is `None`, closes the connection once the time limit has passed.
     fn read(&mut self, bytes: Option<usize>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(bytes) = bytes else {
             let time_left = self.time_left;
@@ -92,7 +92,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
         let this = &mut *self;
         let is_invocation = this.connection.is_invocation.load(Relaxed);
         let buffered = this.connection.buffered.load(Relaxed);
-        // Otherwise, hyper would read up to the size of its header buffer, which is far larger.
+        // Limit each read. Otherwise, hyper would read up to the size of its header buffer, which is far larger than a
+        // chunk.
         let mut limit = this.connections.chunk_size();
         if is_invocation || buffered < MAX_SHORT_BYTES || this.connection.is_complete.load(Relaxed) {
             (this.acquiring, this.long_request) = (None, None);
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_long_requests_wait_for_a_permit() {
+    async fn only_large_requests_wait_for_a_buffering_permit() {
         let connections = Connections::new(1);
         let free = || connections.permits().available_permits();
         let (mut long, mut first) = connected(&connections).await;
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_trickling_request_is_cut_off_but_a_slow_one_is_not() {
+    async fn request_times_out_only_below_the_minimum_data_rate() {
         for (bytes, should_time_out) in [(1, true), (8_000, false)] {
             let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
             let mut long_request = LongRequest::new(permit);

@@ -1,7 +1,8 @@
-//! Tracks the open connections of one listener for users and functions.
+//! Tracks the open connections of one HTTP listener that serves users and functions.
 //!
-//! The numbers of connections and of long buffered requests are limited, so that clients that open many connections or
-//! send or read slowly cannot lock others out. Tracking a request only updates a few counters.
+//! Both the number of connections and the number of large buffered requests are limited. A client therefore cannot lock
+//! others out by opening many connections, or by sending or reading slowly. Tracking a request only updates a few
+//! counters.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -35,15 +36,15 @@ use crate::http::client_stream::ClientStream;
 /// kB while headers arrive.
 const MAX_CONNECTIONS: usize = 2048;
 
-/// The number of additional connections allowed while others are closing to make room.
+/// The number of connections allowed beyond `MAX_CONNECTIONS` while evicted connections are still closing.
 const SPARE_CONNECTIONS: usize = 512;
 
-/// The maximum number of long requests buffered at once. Each has up to 1 MB of headers, and usually up to 1 MB of
-/// body.
+/// The maximum number of large ("long") requests buffered at once. Each has up to 1 MB of headers, and usually up to 1
+/// MB of body.
 const MAX_LONG_REQUESTS: usize = 32;
 
-/// The number of connections up to which invocations pass through hyper in 64 KB chunks. Above it, chunks are small,
-/// because some stay in memory if the function or client reads slowly.
+/// Up to this many connections, invocations pass through hyper in 64 KB chunks. With more connections, smaller chunks
+/// are used, because chunks stay in memory while a function or client reads slowly.
 const BUSY_THRESHOLD: usize = 256;
 const LARGE_CHUNK: usize = 64 << 10;
 const SMALL_CHUNK: usize = 4 << 10;
@@ -54,7 +55,7 @@ const EVICTION_GRACE: Duration = Duration::from_secs(30);
 /// How long connections may take to finish when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The connections of one listener. Clones share them.
+/// The open connections of one listener. All clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct Connections(Arc<Inner>);
 
@@ -65,7 +66,7 @@ struct Inner {
     count: AtomicUsize,
     /// Whether the listener is about to stop.
     is_draining: AtomicBool,
-    /// The permits for long requests.
+    /// Limits how many large requests are buffered at once.
     permits: Arc<Semaphore>,
 }
 
@@ -112,7 +113,7 @@ impl Default for Connections {
 }
 
 impl Connections {
-    /// Creates an empty set with this limit on concurrent long requests.
+    /// Creates an empty set of connections that may buffer at most `long_requests` large requests at once.
     pub(crate) fn new(long_requests: usize) -> Self {
         Self(Arc::new(Inner {
             open: Mutex::default(),
@@ -122,7 +123,7 @@ impl Connections {
         }))
     }
 
-    /// Returns the permits for long requests.
+    /// Returns the semaphore that limits how many large requests are buffered at once.
     pub(crate) fn permits(&self) -> &Arc<Semaphore> {
         &self.0.permits
     }
@@ -185,7 +186,7 @@ impl Connections {
 }
 
 impl Open {
-    /// Closes the oldest connection from the address that has the most.
+    /// Finds the address with the most connections, and closes its oldest connection.
     fn make_room(&mut self) {
         let busiest = self
             .active
@@ -197,7 +198,8 @@ impl Open {
     }
 }
 
-/// An IPv6 host can use any address in its network, so each network is treated as one source.
+/// Returns the source that `address` counts towards. A whole IPv6 /64 network is one source, because a host can use any
+/// address in its network.
 fn origin(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),
@@ -205,7 +207,7 @@ fn origin(address: IpAddr) -> IpAddr {
     }
 }
 
-/// A connection's slot, which is released on drop.
+/// Counts one connection towards the listener's limit until it is dropped.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     connections: Connections,
@@ -236,7 +238,7 @@ impl ConnectionSlot {
         }
     }
 
-    /// Reads from `stream` within the limits for all connections.
+    /// Wraps `stream` so that reading from it respects the listener's memory and time limits.
     pub(crate) fn limit<S: AsyncRead>(&self, stream: S) -> ClientStream<S> {
         ClientStream::new(stream, Arc::clone(&self.connection), self.connections.clone())
     }
@@ -263,7 +265,7 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// Starts the requests of one connection.
+/// A handle for recording the start of each request on one connection.
 #[derive(Debug)]
 pub(crate) struct Requests {
     connections: Connections,
@@ -308,14 +310,15 @@ impl Exchange {
         RequestInProgress(Arc::clone(&self.connection))
     }
 
-    /// Finishes the exchange when the response body is dropped.
+    /// Wraps `response` so that the request counts as finished when the response body is dropped.
     pub(crate) fn response(self, mut response: Response<Body>) -> Response<ResponseBody> {
         let is_tunnel = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         if self.is_last && !is_tunnel {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(CONNECTION, close);
         }
-        // Tunnelled data is never buffered, and its end is not tracked here.
+        // An upgraded connection (tunnel) needs no guard, because its data is never buffered and the tunnel's end is
+        // not tracked here.
         let exchange = (!is_tunnel).then(|| ExchangeGuard(self.connection));
         response.map(|body| ResponseBody {
             body,
@@ -325,7 +328,8 @@ impl Exchange {
     }
 }
 
-/// Marks the end of an exchange when dropped. The next bytes are the headers of a new request.
+/// Marks a request and its response as finished when dropped. Any further bytes on the connection are the headers of a
+/// new request.
 #[derive(Debug)]
 struct ExchangeGuard(Arc<Connection>);
 
@@ -407,7 +411,8 @@ mod tests {
         assert!(!must_close(&quiet).await && !must_close(&other).await);
         assert_eq!(many[0].grace_period(), None, "no invocation is in flight");
 
-        // Connections with an invocation in flight block new ones only if there are very many.
+        // Evicted connections may stay open to finish an invocation. New connections are refused only once those have
+        // used up `SPARE_CONNECTIONS`.
         many.extend((1..SPARE_CONNECTIONS).map(|_| connections.admit(address(2)).unwrap()));
         assert!(connections.admit(address(3)).is_none());
         many.clear();
@@ -433,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tunnel_is_treated_as_an_invocation_until_it_closes() {
+    fn upgraded_connection_counts_as_an_invocation_until_it_closes() {
         let connections = Connections::default();
         let slot = connections.admit(address(1)).unwrap();
         let is_invocation = || slot.connection.is_invocation.load(Relaxed);
@@ -448,7 +453,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unread_response_is_not_buffered() {
+    async fn response_body_pauses_until_the_client_reads() {
         let connections = Connections::default();
         let slot = connections.admit(address(1)).unwrap();
         let chunks = (0..4).map(|_| Ok::<_, std::io::Error>(Frame::data(Bytes::from(vec![0; LARGE_CHUNK]))));

@@ -1,7 +1,7 @@
-//! Finds the leader before a change is sent, and waits for one during an election.
+//! Finds the leader before a write request is sent, and waits for a leader during an election.
 //!
-//! A change sent to an unresponsive leader cannot be retried, because it may have been applied. Probing for the leader
-//! is safe to retry.
+//! A write sent to an unresponsive leader cannot be retried, because it may have been applied. Probing for the leader
+//! first is safe to retry.
 
 use std::{
     sync::atomic::{AtomicUsize, Ordering},
@@ -16,10 +16,11 @@ use http_body_util::BodyExt as _;
 use tokio::time::{sleep, timeout};
 use transport::{Body, Client, Peer};
 
-/// The forwarded API request that succeeds only on a leader with a majority.
+/// The API path used to probe for the leader. A request for it succeeds only on a leader that has a majority.
 const PATH: &str = "/v1/http/api/v1/leader";
 
-/// The head start of the last known leader, and the pause before a controller is asked again.
+/// The delay between probing the last known leader and probing the other controllers. Also the pause between two probes
+/// of the same controller.
 const PROBE_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the leader, which may be this node. Gives up after `time_limit`, or as soon as quorum is known to be lost or
@@ -34,7 +35,8 @@ pub(super) async fn find_leader(client: &Client, members: &Members, time_limit: 
         }
         loop {
             let mut is_electing = false;
-            // Cancelling a request resets its stream, and a stalled peer closes the connection after twenty resets.
+            // Run the probe in its own task, so that it is not cancelled early. Cancelling a request resets its HTTP/2
+            // stream, and a stalled peer closes the connection after twenty resets.
             let probe = tokio::spawn(timeout(time_limit, probe(client.clone(), peer)));
             if let Ok(Ok(Some(head))) = probe.await {
                 match head.status {

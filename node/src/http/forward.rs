@@ -22,19 +22,19 @@ use crate::{
 /// Time between checks for a new leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The time for which a replaced leader's response is still awaited.
+/// How long to keep waiting for a response from a leader that has been replaced.
 const OLD_LEADER_GRACE: Duration = Duration::from_millis(500);
 
-/// The time that one controller gets before the next is also asked, while there is no leader.
+/// While there is no leader, how long to wait for one controller before also asking the next.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// How long changes wait for an election, counted from the last contact with a leader.
+/// How long write requests wait for an election to finish, counted from the last contact with a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Prefix of the path of a forwarded request.
 pub(crate) const PREFIX: &str = "/v1/http";
 
-/// The status from a node that currently runs no controller. Another node may run one.
+/// The status that a node returns if it currently runs no controller. The sender can then try another node.
 pub(crate) const NO_CONTROLLER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
 /// The header in which the forwarding node passes on the client's address.
@@ -43,7 +43,7 @@ pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visito
 /// Chooses a controller and forwards requests to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
-    /// The bramble's name on the SD cards.
+    /// The bramble's name, as configured on the SD cards.
     bramble: Arc<str>,
     client: Client,
     members: Members,
@@ -51,8 +51,8 @@ pub(crate) struct Forwarder {
     controller_warning: watch::Receiver<Option<Warning>>,
     /// The latest notice that this node's agent received from a leader.
     leader_notice: watch::Receiver<LeaderNotice>,
-    /// The controller that responded last. It stays in use while there is no leader, because a session created there is
-    /// valid only there.
+    /// The controller that responded most recently. It is preferred while there is no leader, because a session created
+    /// without a leader is valid only on the controller that created it.
     last_responder: Arc<Mutex<Option<NodeId>>>,
 }
 
@@ -74,8 +74,8 @@ impl Forwarder {
         }
     }
 
-    /// Returns the controllers to try, excluding this node. The leader comes first or, without one, the controller that
-    /// responded last.
+    /// Returns the controllers to try, excluding this node. The leader comes first. If there is no leader, the
+    /// controller that responded most recently comes first.
     fn candidates(&self) -> Vec<Peer> {
         let me = self.client.id();
         let mut all = self.members.controllers();
@@ -100,7 +100,8 @@ impl Forwarder {
         Some(Peer { id, address })
     }
 
-    /// Returns the leader once it has responded, which may take an election. It may be this node.
+    /// Returns the leader once it has responded to a probe, waiting for an election if necessary. The leader may be
+    /// this node.
     pub(crate) async fn confirmed_leader(&self) -> Option<Peer> {
         find_leader(
             &self.client,
@@ -115,8 +116,8 @@ impl Forwarder {
         self.leader_notice.borrow().last_contact.elapsed()
     }
 
-    /// Sends a request from `visitor` to `leader` or, if there is none and `any` is set, to any controller. Returns
-    /// the request as the error if it certainly was not processed.
+    /// Forwards a request from `visitor` to `leader`. If there is no leader and `any` is set, forwards it to any
+    /// controller. Gives the request back in `Err` if it definitely was not processed.
     pub(crate) async fn send(
         &self,
         request: Request<DrainedBody>,
@@ -125,7 +126,8 @@ impl Forwarder {
         any: bool,
     ) -> Result<Response<Body>, Box<Request<RequestBody>>> {
         let (original, body) = request.into_parts();
-        // Otherwise, every file of a page would wait for each controller that is offline.
+        // Without a leader, serve the portal's static files locally. Otherwise, each file request would wait for every
+        // offline controller.
         if self.leader().is_none()
             && let Some(file) = meanwhile::file(&original).await
         {
@@ -142,7 +144,7 @@ impl Forwarder {
                 ));
             }
         }
-        // Nodes communicate over HTTP/2, which does not allow these headers.
+        // Nodes communicate over HTTP/2, which does not allow hop-by-hop headers.
         gateway::remove_hop_by_hop(&mut parts.headers);
         let visitor = visitor.to_string();
         let visitor = HeaderValue::try_from(visitor).expect("an address is a valid header value");
@@ -166,12 +168,12 @@ impl Forwarder {
         }
         match source.reader() {
             Some(body) => Err(Box::new(Request::from_parts(original, body))),
-            // The start of the request body is no longer available.
+            // The request cannot be retried, because the start of its body has already been consumed.
             None => Ok(self.respond_without_controller(original).await),
         }
     }
 
-    /// Sends a read-only request to the leader, or without one to the fastest controller.
+    /// Sends a read-only request to the leader. If there is no leader, uses whichever controller responds first.
     async fn send_read(&self, parts: &Parts, leader: Option<Peer>, any: bool) -> Option<Response<Body>> {
         if let Some(leader) = leader {
             tokio::select! {
@@ -219,7 +221,8 @@ impl Forwarder {
                     return Some(response);
                 }
                 Ok(None) => {}
-                // A follower is better placed than the client to wait for a new leader.
+                // Try the next controller instead of failing. A follower can wait for a new leader on the client's
+                // behalf.
                 Err(error) if error.is_safe_to_retry() => {}
                 Err(_) => {
                     return Some(message_response(

@@ -1,7 +1,7 @@
 //! Serves `bramble.call` at `/system/call?name=…` and `bramble.publish` at `/system/publish?topic=…`.
 //!
-//! Callers are identified as for the key-value store. A call becomes an ordinary invocation on this node, and needs the
-//! leader only to look up a name that is not in the routes.
+//! The calling function is identified in the same way as for the key-value store. `bramble.call` becomes a normal
+//! invocation on this node, and needs the leader only to look up a name that is not in the routing table.
 
 use std::net::IpAddr;
 
@@ -73,7 +73,8 @@ pub(crate) async fn resolve_call(
     Ok(())
 }
 
-/// Returns the milliseconds until the deadline of the call that has sent a request, if it has one.
+/// Returns the milliseconds left until the deadline of the calling function's own invocation, or `None` if that
+/// invocation has no deadline.
 pub(super) fn time_left(
     store: &KeyValueRequests,
     caller: &FunctionName,

@@ -24,20 +24,20 @@ use tokio_rustls::{TlsAcceptor, rustls::ServerConfig, server::TlsStream};
 /// The maximum number of bytes that TLS buffers for a slow client, equal to one record.
 const MAX_UNSENT_BYTES: usize = 16 << 10;
 
-/// Returns the HTTPS port, given the `setting` and the `http` addresses. A node that does not use port 80 shares its
-/// machine, possibly with an Internet-facing proxy, so it does not use 443 either.
+/// Returns the HTTPS port, given the `setting` and the `http` addresses. The default is 443 only if the node listens on
+/// port 80. Otherwise, the node is assumed to share its machine, possibly with an Internet-facing proxy.
 pub(crate) fn port(setting: Option<u16>, http: &[SocketAddr]) -> Option<u16> {
     let uses_port_80 = http.iter().any(|address| address.port() == 80);
     setting.or(uses_port_80.then_some(PORT)).filter(|port| *port != 0)
 }
 
-/// This node's HTTPS state. Clones share it.
+/// This node's HTTPS state, shared by all clones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Https(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// `None` until the node has a certificate.
+    /// The TLS configuration, or `None` until the node has a certificate.
     config: watch::Sender<Option<Arc<ServerConfig>>>,
     /// Notified when a client is waiting for a certificate.
     wanted: Notify,
@@ -57,8 +57,8 @@ impl Https {
         self.0.port.store(port, Relaxed);
     }
 
-    /// Returns the port to which plain HTTP is redirected. A node without an HTTPS port serves HTTP regardless of the
-    /// setting, so that users can regain access.
+    /// Returns the port to which plain HTTP is redirected in HTTPS-only mode. A node without an HTTPS port serves HTTP
+    /// even in that mode, so that users can regain access.
     pub(crate) fn redirect_port(&self) -> Option<u16> {
         self.0.https_only.load(Relaxed).then(|| self.port()).flatten()
     }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn https_uses_port_443_on_cards_and_the_configured_port_elsewhere() {
+    fn https_port_defaults_to_443_only_if_http_uses_port_80() {
         let at = |port| SocketAddr::from(([0, 0, 0, 0], port));
         assert_eq!(port(None, &[]), None);
         assert_eq!(port(None, &[at(8080), at(80)]), Some(443));

@@ -1,5 +1,5 @@
 //! Serves the key-value store at `http://gateway:8080/kv/…`: identifies the calling function, and forwards its request
-//! to the leader. `helpers` shares both steps.
+//! to the leader. The `helpers` module reuses the code for both steps.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
@@ -24,8 +24,8 @@ use crate::{
     jobs::Deadlines,
 };
 
-/// The path of the store, which is followed by the key. For a replica that shares its address with others, the key
-/// comes after a segment that starts with `~`.
+/// The store's path prefix, as in `/kv/KEY`. A replica that shares its IP address with other replicas identifies itself
+/// with a token, as in `/kv/~TOKEN/KEY`.
 const PATH: &str = "/kv";
 
 /// The maximum number of concurrent requests that a node forwards per function. Each may hold a whole value in memory.
@@ -34,14 +34,14 @@ const MAX_CONCURRENT: usize = 32;
 /// The time limit for receiving a value.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a request waits for a leader. This allows for several elections, but is shorter than the default timeout
-/// for source code, so that the failure is not blamed on the user's program.
+/// How long a request waits for a leader. This allows for several elections. It is shorter than the default timeout of
+/// functions deployed from source code, so that a missing leader is not reported as a timeout in the user's program.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Time between two attempts to reach the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Forwards requests to the leader. Clones share the limits.
+/// Forwards key-value requests to the leader. All clones share the same concurrency limits.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyValueRequests {
     client: Client,
@@ -133,7 +133,8 @@ impl KeyValueRequests {
             .unwrap_or_else(leader_error_response)
     }
 
-    /// Returns the calling function, and the part of `rest` after its token. `rest` is the result of [`below`].
+    /// Identifies the calling function. Returns that function, and the path `rest` without any leading `~TOKEN`
+    /// segment. `rest` is the result of [`below`].
     pub(super) async fn recognise<'a>(
         &self,
         client: IpAddr,
@@ -158,7 +159,8 @@ impl KeyValueRequests {
         let permits = {
             let mut permits = self.permits.lock();
             if !permits.contains_key(function) {
-                // Requests hold a reference, so this drops the entries of idle and removed functions.
+                // Each active request holds a reference to its semaphore, so this drops only the semaphores of idle and
+                // removed functions.
                 permits.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
             }
             let entry = permits.entry(function.clone());
@@ -256,9 +258,9 @@ impl KeyValueRequests {
 /// Why the leader did not respond to a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum LeaderError {
-    /// The request certainly had no effect.
+    /// No leader was reached, so the request definitely had no effect.
     NoLeader,
-    /// The request may have had an effect.
+    /// The request was interrupted, and may or may not have taken effect.
     Interrupted,
     /// The controller's version does not support the path.
     TooOld,
@@ -315,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_store_matches_its_path_and_all_subpaths() {
+    fn kv_path_and_its_subpaths_are_routed_to_the_store() {
         for path in ["/kv", "/kv/", "/kv/visits", "/kv/~secret/visits"] {
             assert!(is_for_store(path), "{path}");
         }

@@ -1,7 +1,8 @@
 //! Runs the listeners for users and functions: plain HTTP, HTTPS, the container network and the public port.
 //!
-//! A connection stays on an invocation thread as long as it carries only ordinary invocations. TLS handshakes, and
-//! connections that have carried any other request, run on the node's main runtime.
+//! A connection stays on a dedicated invocation thread as long as it carries only function calls that the gateway's
+//! fast path can handle. TLS handshakes, and connections that have carried any other request, run on the node's main
+//! runtime.
 
 use std::{
     convert::Infallible,
@@ -59,7 +60,7 @@ pub(crate) async fn serve(
     router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    // WebSockets to apps have no idle timeout, so dead peers must be detected.
+    // WebSockets to apps have no idle timeout, so use TCP keepalive to detect dead peers.
     agent::apps::enable_keepalive(&listener);
     let (listener, invocations) = (listener.into_std()?, router.invocations().first().clone());
     let shared = Arc::new(Shared {
@@ -76,7 +77,7 @@ struct Shared {
     router: RequestRouter,
     connections: Connections,
     serving: TaskTracker,
-    /// The runtime for everything except ordinary invocations.
+    /// The runtime for all requests except function calls on the gateway's fast path.
     main_runtime: Handle,
 }
 
@@ -126,7 +127,8 @@ impl Shared {
                     }
                 }
                 Err(error) => {
-                    // File descriptors ran out or the client disconnected, so the next connection may succeed.
+                    // Keep accepting. Either file descriptors ran out or the client disconnected, and both problems are
+                    // temporary.
                     debug!(%error, "failed to accept a connection");
                     self.connections.make_room();
                     sleep(Duration::from_millis(50)).await;
@@ -161,8 +163,8 @@ impl Accepted {
         listener.router.invocations().spawn(serve);
     }
 
-    /// Serves ordinary invocations on a stream that belongs to the runtime `from`, and hands the stream over when any
-    /// other request arrives.
+    /// Serves function calls on the gateway's fast path, and hands the stream to the main runtime when any other
+    /// request arrives. `from` is the runtime that the stream currently belongs to.
     async fn serve(self, mut stream: Box<dyn Stream>, from: runtime::Id) {
         if from != Handle::current().id() {
             stream.move_to_current_runtime();
@@ -241,9 +243,9 @@ where
         .with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
-        // Any pending request is read first.
+        // Poll the connection first, so that a pending request is read before the connection is closed.
         biased;
-        // It is normal for clients to disconnect early.
+        // Ignore connection errors, because it is normal for clients to disconnect early.
         _ = connection.as_mut() => {}
         () = slot.close_requested() => if let Some(grace_period) = slot.grace_period() {
             connection.as_mut().graceful_shutdown();
@@ -268,7 +270,8 @@ pub(crate) async fn serve_container_network(
                     info!(%address, "listening for functions on the container network");
                     listeners.push(listener);
                 }
-                // On a Pi, the node's own listener is already bound to this port on all addresses.
+                // This failure is expected on a Pi, where the node's own listener is already bound to this port on all
+                // addresses.
                 Err(error) => debug!(%address, %error, "failed to listen on the container network"),
             }
         }
@@ -318,7 +321,8 @@ pub(crate) async fn serve_public(
     let router = router.for_listener(ListenerKind::Public);
     let mut changes = router.gateway().changes();
     let wanted = || router.gateway().routes().gateway.public_port;
-    // The port that another program is using. It is logged only once, to limit writes to the SD card.
+    // Remembers a port that another program is using, so that the conflict is logged only once. This limits writes to
+    // the SD card.
     let mut port_in_use = None;
     while !stop.is_cancelled() {
         changes.mark_unchanged();

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::jobs::{Coordinator, Leader, Options};
 
-/// The path, which is followed by the function's name.
+/// The path prefix of job requests. It is followed by the function's name.
 pub(crate) const PATH: &str = "/map";
 
 /// The timeout for sending a progress report to the leader.
@@ -87,7 +87,7 @@ pub(crate) async fn start(
     };
     let ticket: Ticket = call_leader(store, START_PATH, encode(&start)).await?;
 
-    // Only a function's own code may choose which part of that code runs.
+    // The task header selects which part of the function's code runs, so accept it only from that function itself.
     let is_own = start.caller.as_ref() == Some(&ticket.function);
     let task = parts.headers.get(TASK_HEADER).filter(|_| is_own);
     let calls = JobCalls {
@@ -125,7 +125,7 @@ pub(crate) async fn start(
     Ok(response)
 }
 
-/// Returns the calling function, if the client is one, and the name in the path.
+/// Returns the calling function, if the client is a function, and the name of the target function in the request path.
 async fn identify<'a>(
     store: &KeyValueRequests,
     parts: &'a Parts,
@@ -139,7 +139,8 @@ async fn identify<'a>(
         .headers
         .get(HOST)
         .and_then(|host| host.to_str().ok()?.split(':').next());
-    // Recognising a new replica takes a moment, which other clients should not have to wait for.
+    // Identifying a newly started replica can take a moment, so wait for that only if the request appears to come from
+    // a function.
     if rest.starts_with('~') || host.is_some_and(|host| GATEWAY_NAMES.contains(&host)) {
         let found = store.recognise(client.ip(), rest).await;
         return found.map_or((None, rest), |(caller, name)| (Some(caller), name));

@@ -73,7 +73,8 @@ fn respond(
 
 /// Returns a response with this node's metrics.
 pub(super) fn current(gateway: &Gateway, local_controller: &LocalController) -> Response<Body> {
-    // Metrics need no password, and those of a private function would show a pupil's name and errors.
+    // Omit private functions. Anyone can read the metrics without a password, and they would reveal a pupil's name and
+    // errors.
     let routes = gateway.routes();
     let private = routes.functions.iter().filter(|(_, route)| route.private);
     let mut metrics = Metrics::without("function_name", private.map(|(name, _)| name.to_string()));

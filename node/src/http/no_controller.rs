@@ -21,7 +21,7 @@ pub(crate) struct NoController<'a> {
     pub(crate) controller_warning: Option<Warning>,
     /// The time since the node's last contact with a leader.
     pub(crate) silence: Duration,
-    /// The last routes from the leader.
+    /// The last routing table received from the leader.
     pub(crate) routes: &'a Routes,
 }
 
@@ -49,8 +49,8 @@ impl NoController<'_> {
         Message::join("\n", [status].into_iter().chain(warning))
     }
 
-    /// Returns the data for the page, with all nodes and the functions that can still be called. Anyone can
-    /// open it, so private functions are left out.
+    /// Returns the data for the outage page: all nodes, and the functions that can still be called. Private functions
+    /// are left out, because anyone can open the page.
     pub(crate) fn page(&self) -> meanwhile::Alone {
         let is_reachable = |node: &NodeId| self.reachable.contains(node);
         let functions = self.routes.functions.iter();
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_controllers_names_the_missing_ones() {
+    fn outage_message_lists_the_unreachable_controllers() {
         let routes = routes();
         let reason = |reachable: &[u128], seconds| no_controller(&routes, reachable, seconds).reason();
         assert!(reason(&[1], 1).starts_with("No controller is responding"));
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_lists_available_functions_and_nodes() {
+    fn outage_page_lists_available_functions_and_nodes() {
         let routes = routes();
         assert_eq!(no_controller(&routes, &[1], 5).page().functions, ["cows"]);
         let page = no_controller(&routes, &[1, 3], 5).page();

@@ -180,8 +180,8 @@ impl NodePort {
 }
 
 impl NodePort {
-    /// Streams the logs of local replicas as JSON lines. Only controllers may request them, because they authorise the
-    /// user.
+    /// Streams the logs of local replicas as JSON lines. Only controllers may request logs, because it is the
+    /// controller that checks the user's permissions.
     async fn stream_logs(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         if !self.gateway.routes().controllers.contains(&peer) {
             return empty(StatusCode::FORBIDDEN);
@@ -215,7 +215,8 @@ fn empty(status: StatusCode) -> Response<Body> {
     response
 }
 
-/// Serves nodes of this bramble until `stop`, and passes join attempts and serial connections to their `hosts`.
+/// Serves the other nodes of this bramble until `stop` is cancelled. Join attempts and serial connections are passed to
+/// the handlers in `hosts`.
 pub(crate) async fn serve(
     listener: TcpListener,
     identity: Arc<Identity>,

@@ -24,11 +24,11 @@ const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto")
 /// The header that passes the base path to code that generates absolute URLs.
 const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 
-/// The prefix of the session cookie over HTTPS. The cookie needs a separate name, because browsers do not let plain
-/// HTTP replace a `Secure` cookie, which would make signing in over HTTP impossible.
+/// The prefix of the session cookie's name over HTTPS. Browsers do not let plain HTTP replace a `Secure` cookie, so
+/// using one name for both would make signing in over HTTP impossible.
 const SECURE: &str = "__Secure-";
 
-/// The maximum size of a page or module, far above any in the portal.
+/// The maximum size of a page or JavaScript module whose links are rewritten. All portal files are far smaller.
 const MAX_PAGE_BYTES: usize = 4 << 20;
 
 /// Strips the base path from a request's URI. Returns `None` if the URI does not start with it.
@@ -44,7 +44,7 @@ pub(crate) fn is_forwarded_https(headers: &HeaderMap) -> bool {
     headers.get(FORWARDED_PROTO).is_some_and(|kind| kind == "https")
 }
 
-/// Retains only the session cookie from HTTPS, under the name that controllers expect.
+/// Drops the plain HTTP session cookie, and renames the HTTPS session cookie to the name that controllers expect.
 fn take_secure_session(headers: &mut HeaderMap) {
     let others = controller::cookies(headers).filter(|cookie| !cookie.starts_with(SESSION_COOKIE));
     let renamed = others.map(|cookie| {
@@ -88,7 +88,7 @@ impl ProxyContext {
                 .collect();
             visitor = settings.visitor(client, &forwarded_for.join(","));
             context.is_https = is_forwarded_https(headers);
-            // The host that the browser used, which is needed to detect cross-origin requests.
+            // Restore the host name that the browser used, because it is needed to detect cross-origin requests.
             if let Some(host) = headers.get(FORWARDED_HOST).cloned() {
                 headers.insert(HOST, host);
             }
@@ -106,13 +106,14 @@ impl ProxyContext {
         {
             context.base.clone_from(base);
             headers.insert(FORWARDED_PREFIX, prefix);
-            // A compressed page could not be rewritten.
+            // Disable compression, because the links in a compressed page could not be rewritten.
             headers.remove(ACCEPT_ENCODING);
         }
         (context, visitor)
     }
 
-    /// Adds the base path to a response's links, redirects and cookies, and restricts cookies from HTTPS to HTTPS.
+    /// Adds the base path to a response's links, redirects and cookies. Cookies that are set over HTTPS are also marked
+    /// `Secure`.
     pub(crate) async fn adapt_response(self, mut response: Response<Body>) -> Response<Body> {
         self.rewrite_headers(response.headers_mut());
         let content_type = response.headers().get(CONTENT_TYPE);
@@ -161,7 +162,8 @@ impl ProxyContext {
         parts.chain(secure).collect::<Vec<_>>().join("; ")
     }
 
-    /// Adds the base path to each of the bramble's own URLs in a page or module. These are always in quotes.
+    /// Adds the base path to each of the bramble's own URLs in a page or JavaScript module. Such URLs always appear in
+    /// quotes.
     fn rewrite_links(&self, page: &str) -> String {
         let mut output = String::with_capacity(page.len() + 4096);
         let mut rest = page;
@@ -179,11 +181,11 @@ impl ProxyContext {
     }
 }
 
-/// Whether a path, after its first slash, is one of the bramble's own.
+/// Whether `path`, given without its leading slash, is a path that Bramble itself serves.
 fn is_own_path(path: &str) -> bool {
     let is_boundary =
         |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-');
-    // `map` is not in the list, because earlier releases accept it as a base path.
+    // `map` is added here instead of to `OWN_PATHS`, because earlier releases accept it as a base path.
     OWN_PATHS
         .iter()
         .chain(&["map"])

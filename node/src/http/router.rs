@@ -72,8 +72,8 @@ pub(crate) enum ListenerKind {
 }
 
 impl RequestRouter {
-    /// Creates a router. Requests other than invocations go to the leader, because only it knows the nodes' state.
-    /// Without a leader, they go to the local controller, or else to any other.
+    /// Creates a router. Requests other than invocations go to the leader, because only the leader knows the nodes'
+    /// state. Without a leader, such requests go to the local controller, or else to any other controller.
     pub(crate) fn new(
         gateway: Gateway,
         local_controller: LocalController,
@@ -96,7 +96,7 @@ impl RequestRouter {
         }
     }
 
-    /// Also serves apps' names.
+    /// Makes the router also serve requests for apps' host names.
     pub(crate) fn with_apps(self, apps: AppRequests) -> Self {
         Self {
             apps: Some(Arc::new(apps)),
@@ -104,7 +104,7 @@ impl RequestRouter {
         }
     }
 
-    /// Returns the handler for apps' names. They do not apply on the public port.
+    /// Returns the handler for apps' host names. Returns `None` on the public port, which does not serve apps.
     pub(crate) fn apps(&self) -> Option<&AppRequests> {
         self.apps
             .as_deref()
@@ -135,7 +135,7 @@ impl RequestRouter {
         self.kv.callers()
     }
 
-    /// The threads for ordinary invocations.
+    /// The dedicated threads that serve function calls on the gateway's fast path.
     pub(crate) fn invocations(&self) -> &Threads {
         &self.invocations
     }
@@ -174,8 +174,8 @@ impl RequestRouter {
         router
     }
 
-    /// Handles a request from `client`, which is for `app` if that is set. Unless it is streamed, `in_progress` is dropped
-    /// once the request has been read.
+    /// Handles a request from `client`. `app` is set if the request is for an app. For requests that are not streamed,
+    /// the `in_progress` guard is dropped once the request has been read.
     pub(crate) async fn handle(
         self,
         mut request: Request<Incoming>,
@@ -204,7 +204,7 @@ impl RequestRouter {
         if request.uri().path().starts_with(INVOCATIONS) {
             self.invoke(request, client).await
         } else {
-            // Boxed, so that invocations do not pay for this future's size.
+            // Box this large future, so that it does not increase the size of every invocation's future.
             Box::pin(self.handle_other(request, client, in_progress)).await
         }
     }
@@ -265,7 +265,7 @@ impl RequestRouter {
                 .respond(&request, client, &self.gateway.name());
         }
         if is_for_store(request.uri().path()) {
-            // The step's status is not recorded, because it would reveal whether a key exists.
+            // Do not record the response status in the call's timeline, because it would reveal whether a key exists.
             let _step = self.gateway.helper_step(request.headers(), Step::Store);
             let mut response = self.kv.handle(request, client.ip()).await;
             sandbox_data(response.headers_mut());
@@ -291,7 +291,7 @@ impl RequestRouter {
                 None => response,
             };
         }
-        // Only nodes may set this header, for the visitors whose requests they pass on.
+        // Remove any visitor header that the client sent. Only nodes may set it, when they forward a visitor's request.
         request.headers_mut().remove(forward::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));
         caller::identify(&mut request, client.ip(), self.callers(), &self.gateway.routes()).await;
@@ -327,7 +327,8 @@ impl RequestRouter {
                 local,
             ) {
                 (Ok(response), _) => response,
-                // The local controller can wait for the next leader as well as any other follower can.
+                // The request did not reach a leader, so let the local controller wait for the next one. No other
+                // follower could do more.
                 (Err(request), Some((router, _))) => handle_locally(router, *request).await,
                 (Err(_), None) if is_recovery => {
                     message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy())
@@ -343,7 +344,7 @@ impl RequestRouter {
     }
 }
 
-/// Makes a step of a timeline last until the response has been streamed.
+/// Keeps `step` open in the call's timeline until the response body has been streamed.
 fn end_with_body(step: HelperStep, response: Response<Body>) -> Response<Body> {
     if !response.status().is_success() {
         step.end(response.status());
@@ -370,7 +371,7 @@ where
     response.map(Body::other)
 }
 
-/// Rejects any other request on the public port, without revealing what exists.
+/// Rejects a request on the public port that is not for a public function, without revealing whether its target exists.
 fn not_found(request: Request<DrainedBody>) -> Response<Body> {
     drop(request);
     text_response(StatusCode::NOT_FOUND, "not found\n")

@@ -1,7 +1,8 @@
-//! Sends several quick items of `bramble.map` in one call, because a call can cost more than the item itself.
+//! Sends several quick items of `bramble.map` to a worker in one call, because a call's overhead can exceed an item's
+//! run time.
 //!
-//! A worker asks for that with a parameter in its response's content type, so older workers never get a batch. The
-//! request has one item per line. The worker may stop early, and responds with a line for each item that it has run: the
+//! A worker opts in with a parameter in its response's content type, so older workers never get a batch. The request
+//! has one item per line. The worker may stop early, and responds with a line for each item that it has run: the
 //! milliseconds since it began the batch, a space, and the result.
 
 use std::collections::BTreeSet;
@@ -14,7 +15,7 @@ use super::{input::Item, ledger::Ledger};
 
 const WANTS_BATCH: &str = "; next=batch";
 
-/// A batch is full when it reaches either limit.
+/// The maximum item count and byte size of a batch. A batch is full when it reaches either limit.
 const MAX_ITEMS: u64 = 16;
 const MAX_BYTES: usize = 128 << 10;
 
@@ -52,7 +53,7 @@ impl Batches {
         items
     }
 
-    /// Records the outcome of a call, and puts back the items that have no result.
+    /// Records the outcome of a call, and requeues the items that got no result.
     pub(super) fn record(
         &mut self,
         ledger: &mut Ledger,
@@ -69,7 +70,7 @@ impl Batches {
             Ok(response) if items.len() > 1 => split(&response, call).unwrap_or_default(),
             outcome => vec![(call.clone(), outcome)],
         };
-        // Only separate calls can show which item ran out of time, or killed its worker.
+        // Stop batching after a batch fails. Only separate calls can show which item timed out or crashed its worker.
         if items.len() > 1 && matches!(outcomes[..], [] | [(_, Err(NoResponse::Lost))]) {
             self.are_allowed = false;
         }
@@ -97,7 +98,7 @@ pub(super) fn body(items: &[Item]) -> Bytes {
     }
 }
 
-/// Returns the span and the outcome of each item in the response to a batch, or `None` if the whole batch failed.
+/// Splits the response to a batch into each item's time span and outcome. Returns `None` if the whole batch failed.
 fn split(
     response: &ItemResponse,
     call: &JobSpan,
@@ -158,7 +159,7 @@ mod tests {
             job
         }
 
-        /// Makes a call that lasts from 100 to 110 ms, and returns its request body.
+        /// Simulates a call that starts at 100 ms and ends at 110 ms, and returns its request body.
         fn call(&mut self, outcome: Result<ItemResponse, NoResponse>) -> Bytes {
             let worker = Worker {
                 node: NodeId::from_number(1),
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn partial_batch_records_spans_and_requeues_remaining_items() {
+    fn unfinished_items_of_a_batch_are_requeued() {
         let mut job = Job::new(true, Some(9), BATCH_CONTENT_TYPE);
         assert_eq!(
             job.call(response(200, BATCH_CONTENT_TYPE, "4 [1]\n99 [2]\n")),
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failed_batch_items_run_separately() {
+    fn items_run_one_at_a_time_after_a_batch_fails() {
         for failure in [
             response(504, "text/plain", "10 seconds have passed"),
             response(200, BATCH_CONTENT_TYPE, "no time"),

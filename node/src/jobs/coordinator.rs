@@ -33,21 +33,23 @@ use super::{
     ledger::Ledger,
 };
 
-/// The shortest and the longest time between reports. They start out frequent, so that new workers are used at once.
+/// The shortest and the longest time between progress reports to the leader. Reports are frequent at first, so that the
+/// job learns about new workers at once.
 const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(15);
 const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A job with one worker has no cores to release, so it reports only once in this many ticks. A class may run thirty
-/// such jobs at once.
+/// A job with one worker sends only one in this many progress reports, because it has no spare cores to give back. This
+/// reduces load, since a class may run thirty such jobs at once.
 const QUIET_TICKS: u64 = 4;
 
-/// How long the response waits for the first item, so that invalid input can be refused with a status.
+/// How long to delay the response while waiting for the first input item, so that invalid input can be rejected with an
+/// HTTP error status.
 const FIRST_ITEM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long items may wait while no worker accepts one.
+/// How long a job waits when no worker accepts any of its items.
 const NO_WORKER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often the last report is repeated while there is no leader, and the pause before each attempt.
+/// How many times a job's final report is retried while there is no leader, and the pause before each attempt.
 const FINAL_REPORT_RETRIES: u32 = 30;
 const FINAL_REPORT_DELAY: Duration = Duration::from_secs(1);
 
@@ -64,15 +66,15 @@ pub(crate) struct Coordinator {
     ticket: Ticket,
     calls: Arc<JobCalls>,
     started: Instant,
-    /// When a worker last responded, or none was needed.
+    /// The last time that a worker responded, or that the job had no need for a worker.
     last_progress: Instant,
     ledger: Ledger,
     lanes: Lanes,
     batches: Batches,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
-    /// Aborts the attempts on each node.
+    /// One token per node, which cancels the calls in progress on that node.
     aborts: BTreeMap<NodeId, CancellationToken>,
-    /// The number of spans that the leader has acknowledged.
+    /// The number of timeline spans that the leader has acknowledged.
     confirmed: usize,
 }
 
@@ -97,7 +99,8 @@ impl Coordinator {
             gateway,
             leader,
             ticket,
-            // Watched jobs, such as races, are not batched, so that each item appears as soon as it is done.
+            // Jobs that are watched live, such as the portal's races, are not batched, so that each item appears as
+            // soon as it is done.
             batches: Batches::new(calls.task.is_some() && options.watch.is_none()),
             calls: Arc::new(calls),
             started: Instant::now(),
@@ -110,14 +113,14 @@ impl Coordinator {
         }
     }
 
-    /// Starts the job, and returns its results. Dropping them cancels the job.
+    /// Starts the job, and returns a body that streams its results. Dropping the body cancels the job.
     pub(crate) async fn start(mut self, mut body: DrainedBody) -> Result<Body, JobFailure> {
         if let Ok(Err(failure)) = timeout(FIRST_ITEM_TIMEOUT, self.read_first_item(&mut body)).await {
             self.finish(JobState::Failed).await;
             return Err(failure);
         }
         let (output, mut results) = mpsc::channel(2);
-        // The line that explains an early end must not wait for a slow client.
+        // Reserve channel space for a final error line, so that sending it never has to wait for a slow client.
         let last_line = output.clone().try_reserve_owned().expect("the channel is empty");
         tokio::spawn(async move {
             let failure = self.run(body, &output).await.err();
@@ -293,7 +296,7 @@ impl Coordinator {
         })
     }
 
-    /// Aborts the remaining calls, and sends the last report.
+    /// Aborts the remaining calls, and sends the job's final report to the leader.
     async fn finish(mut self, state: JobState) {
         self.attempts.clear();
         (self.ledger.progress.state, self.ledger.progress.ms) = (state, self.now());
@@ -314,7 +317,7 @@ impl Coordinator {
 
     /// Returns whether a leader received the complete report.
     async fn send_last_report(&mut self) -> bool {
-        // A new leader may need the earlier spans too.
+        // Allow a second report, because a new leader may lack the timeline spans that were sent to its predecessor.
         for _ in 0..2 {
             let report = self.report();
             match report.await {

@@ -1,4 +1,4 @@
-//! Applies a call's deadline to the inner calls and jobs that it starts on this node.
+//! Applies a function call's deadline to the nested calls and jobs that the function starts on this node.
 
 use std::{collections::BTreeMap, fs, sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use cluster::helpers::deadline::{DEADLINE, Stamp};
 use http::HeaderMap;
 use parking_lot::Mutex;
 
-/// When each function last started a job here. Clones share the list.
+/// Records when each function last started a job on this node. All clones share the same map.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines(Arc<Mutex<BTreeMap<FunctionName, u64>>>);
 
@@ -18,7 +18,8 @@ impl Deadlines {
         jobs.extend(uptime_ms().map(|now| (caller.clone(), now)));
     }
 
-    /// Returns the milliseconds that a helper's request has left. Console runs and background work have no deadline.
+    /// Returns the milliseconds left until the deadline of a request from a helper such as `bramble.call`. Console runs
+    /// and background work have no deadline.
     pub(crate) fn left(&self, caller: &FunctionName, headers: &HeaderMap) -> Result<Option<u64>, Message> {
         let stamp = headers
             .get(DEADLINE)
@@ -30,7 +31,7 @@ impl Deadlines {
     }
 }
 
-/// Reads the same clock as the watchdog.
+/// Returns the system uptime in milliseconds, which is the clock that the function's watchdog also uses.
 fn uptime_ms() -> Option<u64> {
     let text = fs::read_to_string("/proc/uptime").ok()?;
     let uptime = Duration::try_from_secs_f64(text.split(' ').next()?.parse().ok()?).ok()?;

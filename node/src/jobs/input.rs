@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 /// How much input is read ahead. Many clients send their whole request before they read any of the response.
 const READ_AHEAD: usize = 2 << 20;
 
-/// How much input is examined to tell an array from lines of arrays.
+/// How many bytes are examined to tell a single JSON array from JSON lines that each hold an array.
 const SNIFF_BYTES: usize = 16 << 10;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -21,7 +21,7 @@ pub(super) struct Item {
     pub(super) index: u64,
     pub(super) content_type: &'static str,
     pub(super) body: Bytes,
-    /// The number of workers that were lost while running this item.
+    /// The number of workers that crashed or became unreachable while running this item.
     pub(super) losses: u32,
 }
 
@@ -34,7 +34,7 @@ enum Format {
     AfterArray,
 }
 
-/// The search for the end of the current item, which resumes when more bytes arrive.
+/// The state of the scan for the end of the current item. The scan resumes when more bytes arrive.
 #[derive(Debug, Default)]
 struct Scan {
     at: usize,
@@ -63,7 +63,7 @@ impl Scan {
     }
 }
 
-/// The input that has not been handed out yet.
+/// The part of a job's input that has not been given to workers yet.
 #[derive(Debug, Default)]
 pub(super) struct Input {
     content_type: String,
@@ -72,7 +72,7 @@ pub(super) struct Input {
     format: Format,
     scan: Scan,
     count: u64,
-    /// The next item. Parsing stays one item ahead, so that the end and any error are known early.
+    /// The next item. Parsing stays one item ahead, so that the end of the input or a parse error is detected early.
     next: Option<Item>,
     end: Option<Result<u64, JobFailure>>,
 }
@@ -89,7 +89,7 @@ impl Input {
         !self.is_complete && self.end.is_none() && self.buffer.len() < READ_AHEAD
     }
 
-    /// Adds the next bytes, or marks the end of the request.
+    /// Appends `bytes` to the input. `None` marks the end of the request body.
     pub(super) fn push(&mut self, bytes: Option<&[u8]>) {
         self.is_complete = bytes.is_none();
         self.buffer.extend_from_slice(bytes.unwrap_or_default());
@@ -106,7 +106,8 @@ impl Input {
         Some(item)
     }
 
-    /// Once all valid items have been taken, returns their number or the error that follows them.
+    /// Returns the total number of items, or the error that ended the input. Returns `None` until all valid items have
+    /// been taken.
     pub(super) fn end(&self) -> Option<&Result<u64, JobFailure>> {
         self.end.as_ref()
     }
@@ -237,7 +238,7 @@ fn item(index: u64, text: &[u8]) -> Result<Item, JobFailure> {
 mod tests {
     use super::*;
 
-    /// Feeds `text` in chunks. Returns the items, and the status of the error if there is one.
+    /// Feeds `text` to the parser in chunks. Returns the items, and the HTTP status of the parse error if there is one.
     fn split(content_type: &str, text: &[u8], chunk_size: usize) -> (Vec<String>, Option<u16>) {
         let (mut input, mut items) = (Input::new(content_type), Vec::new());
         for bytes in text.chunks(chunk_size).map(Some).chain([None]) {

@@ -5,21 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{NodeId, jobs::protocol::Worker};
 use gateway::NoResponse;
 
-/// The initial and maximum pause for a worker that keeps refusing items. A new worker may not be in the routes yet.
+/// The initial and maximum backoff for a worker that keeps refusing items. This can happen to a new worker that is not
+/// in the routing table yet.
 const MIN_PAUSE_MS: u64 = 20;
 const MAX_PAUSE_MS: u64 = 2000;
 
-/// The pause for a whole node after one of its workers was lost, so that the item goes to another node.
+/// How long to avoid a whole node after one of its workers was lost, so that the interrupted item is retried on another
+/// node.
 const AFTER_LOSS_MS: u64 = 1000;
 
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     granted: Vec<Worker>,
-    /// The lane of each busy worker, which numbers the concurrent items on its node.
+    /// The lane of each busy worker. Lanes number the items that run concurrently on one node.
     busy: BTreeMap<Worker, u32>,
-    /// The end and the length of each failing worker's pause.
+    /// The backoff of each failing worker, as (end time, duration).
     paused: BTreeMap<Worker, (u64, u64)>,
-    /// The workers that will never have the job's version of the code.
+    /// The workers that cannot be used, because they will never have the code version that this job needs.
     unfit: BTreeSet<Worker>,
 }
 
@@ -41,7 +43,7 @@ impl Lanes {
         !self.granted.is_empty() && self.granted.iter().all(|worker| self.unfit.contains(worker))
     }
 
-    /// Marks a free worker as busy, and returns it with its lane. Workers that have not failed come first.
+    /// Marks a free worker as busy, and returns the worker and its lane number. Prefers workers that have not failed.
     pub(super) fn occupy(&mut self, now: u64) -> Option<(Worker, u32)> {
         let free_at = |worker: &&Worker| self.paused.get(worker).map_or(0, |(end, _)| *end);
         let idle = self

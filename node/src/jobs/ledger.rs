@@ -1,4 +1,4 @@
-//! Tracks a job's items from the input to the output, so that each gets exactly one result, in bounded memory.
+//! Tracks a job's items from input to output, so that each item gets exactly one result. Memory use is bounded.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,17 @@ use super::{
     result::Encoded,
 };
 
-/// New items wait while this many results, or this many bytes, have not been sent.
+/// No new items are started while this many results, or this many bytes of results, are waiting to be sent.
 const MAX_UNSENT: usize = 4096;
 const MAX_UNSENT_BYTES: usize = 2 << 20;
 
-/// Results are sent together until they reach this size.
+/// Result lines are combined into one response chunk until the chunk reaches this size.
 const BATCH_BYTES: usize = 32 << 10;
 
-/// An item fails after this many workers are lost while running it, because it is probably the cause.
+/// An item fails after this many workers are lost while running it, because the item is probably crashing them.
 const MAX_LOSSES: u32 = 5;
 
-/// The size limits for one result in the timeline, and for all of them.
+/// The size limits, in bytes, for results that are stored in the job's timeline: per result, and in total.
 const MAX_WATCHED: usize = 16 << 10;
 const MAX_ALL_WATCHED: usize = 1 << 20;
 
@@ -35,7 +35,7 @@ pub(super) struct Ledger {
     pub(super) progress: JobProgress,
     pub(super) spans: Vec<JobSpan>,
     is_unordered: bool,
-    /// The bytes of results that the timeline can still take.
+    /// How many more bytes of results may be stored in the job's timeline.
     watch_budget: usize,
     /// The number of items taken from the input.
     taken: u64,
@@ -67,7 +67,8 @@ impl Ledger {
     /// Whether an item is waiting for a worker.
     pub(super) fn has_work(&self) -> bool {
         let has_room = self.unsent.len() < MAX_UNSENT && self.unsent_bytes < MAX_UNSENT_BYTES;
-        // Retries ignore the limit, because the unsent results may be waiting for them.
+        // Retries ignore the limit on unsent results, because those results may be queued behind the item that needs a
+        // retry.
         !self.retries.is_empty() || (has_room && self.input.has_item())
     }
 
@@ -76,7 +77,7 @@ impl Ledger {
         self.progress.total.unwrap_or(0).saturating_sub(self.taken) + self.retries.len() as u64
     }
 
-    /// Returns the next item to run. It must come back through [`Self::record`].
+    /// Returns the next item to run. The caller must later pass the item to [`Self::record`].
     pub(super) fn take(&mut self) -> Option<Item> {
         if !self.has_work() {
             return None;
@@ -85,7 +86,7 @@ impl Ledger {
         repeat.or_else(|| self.input.take().inspect(|_| self.taken += 1))
     }
 
-    /// Records the outcome of an attempt.
+    /// Records the outcome of one attempt to run an item.
     pub(super) fn record(
         &mut self,
         mut item: Item,
@@ -175,7 +176,7 @@ mod tests {
         )
     }
 
-    /// Ends an attempt with `failure`, or by echoing the item.
+    /// Records `failure` as the item's outcome or, if it is `None`, a successful response that echoes the item.
     fn finish(ledger: &mut Ledger, item: Item, failure: Option<NoResponse>) {
         let span = JobSpan {
             index: item.index,
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn every_item_gets_one_result_whatever_happens_to_the_workers() {
+    fn every_item_gets_exactly_one_result_despite_worker_failures() {
         for seed in 0..200 {
             let mut random = fastrand::Rng::with_seed(seed);
             let (count, is_unordered) = (random.u64(..60), random.bool());
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_item_blocks_new_items_but_is_still_retried() {
+    fn full_result_buffer_blocks_new_items_but_not_retries() {
         let mut ledger = ledger(10_000, false);
         let mut slow = ledger.take().unwrap();
         while let Some(item) = ledger.take() {

@@ -1,4 +1,4 @@
-//! Parses the query of a request for a job.
+//! Parses a job request's query string.
 
 use std::num::NonZeroU32;
 

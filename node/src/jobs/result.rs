@@ -1,4 +1,4 @@
-//! Formats the line for one item's result.
+//! Formats the result of one job item as a line of JSON.
 
 use api::jobs::JobSpan;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -27,7 +27,8 @@ impl Encoded {
         let is_json = media_type == "application/json" || media_type.ends_with("+json");
         let text = str::from_utf8(&response.body);
         let json = match text {
-            // Valid JSON has line breaks only between its tokens. Keeping the text preserves large numbers.
+            // Removing line breaks is safe, because valid JSON has them only between tokens. Reusing the original text
+            // instead of re-serialising it preserves large numbers.
             Ok(text) if is_json && serde_json::from_str::<&RawValue>(text).is_ok() => {
                 text.replace(['\n', '\r'], "")
             }

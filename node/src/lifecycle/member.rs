@@ -53,7 +53,7 @@ pub(super) enum MemberExit {
 /// The node's long-running tasks. The node stops as soon as one of them ends.
 type Tasks = JoinSet<Result<()>>;
 
-/// The handles that the parts of a member share.
+/// The handles that are shared by the components of a node while it is a member of a bramble.
 struct Member<'a> {
     node: &'a Node,
     identity: Arc<Identity>,
@@ -163,8 +163,8 @@ impl Node {
         membership.node_name.clone().unwrap_or_else(|| self.name.clone())
     }
 
-    /// Returns the saved information about the bramble. A node with a controller lists itself first, because it may be
-    /// the only one.
+    /// Returns the saved information about the bramble. If this node has a controller, it comes first in the controller
+    /// list, because it may be the only controller.
     fn before_start(&self, membership: &Membership, id: NodeId) -> SavedCluster {
         let mut controllers: Vec<_> = membership
             .controllers
@@ -228,7 +228,8 @@ impl<'a> Member<'a> {
         BrambleId::from_authority(self.identity.authority())
     }
 
-    /// Runs `task` until the node stops. Unlike one of the [`Tasks`], it may end earlier.
+    /// Runs `task` in the background until the node stops. Unlike the [`Tasks`], this task may finish without stopping
+    /// the node.
     fn spawn_background(&self, task: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
     }

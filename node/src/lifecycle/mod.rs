@@ -1,4 +1,5 @@
-//! Runs a node's main loop: join a bramble if necessary, take part in it, and look for another one after leaving.
+//! Runs a node's main loop. The node joins a bramble if necessary, runs as a member, and looks for another bramble if
+//! it leaves.
 
 mod member;
 
@@ -49,7 +50,7 @@ const HTTP_PORT: u16 = 8080;
 pub enum ExitReason {
     /// The node was asked to stop.
     Requested,
-    /// The machine must shut down or reboot, which is the responsibility of the caller and its supervisor.
+    /// The machine must shut down or reboot. The caller and the process supervisor are responsible for doing that.
     Power(PowerAction),
     /// Another version must start in place of this one (`agent::updates`).
     VersionChange,
@@ -85,7 +86,7 @@ async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<Exi
     })
 }
 
-/// The state of a node that does not depend on its bramble.
+/// The part of a node's state that is independent of which bramble the node belongs to.
 struct Node {
     config: NodeConfig,
     home: NodeDirectory,
@@ -98,7 +99,8 @@ struct Node {
     light: NodeLight,
     /// The message on this Pi's screen.
     screen_message: ScreenMessage,
-    /// The bramble's current name and any notes about it, for the screen, the status file and the access point.
+    /// Publishes the bramble's current name and any notes about that name. The Pi's screen, status file and Wi-Fi
+    /// access point use them.
     name_message: ScreenMessage,
     /// The peers that this node rejected.
     rejected_peers: RejectedPeers,
@@ -174,7 +176,7 @@ impl Node {
         })
     }
 
-    /// Joins a bramble if necessary and takes part in it, repeating whenever the node leaves.
+    /// Joins a bramble if necessary and runs as a member. Starts over whenever the node leaves its bramble.
     async fn run(self) -> Result<Option<PowerAction>> {
         let mut previous_bramble = None;
         loop {
@@ -205,7 +207,8 @@ impl Node {
                 MemberExit::Requested => return Ok(None),
                 MemberExit::Power(action) => return Ok(Some(action)),
                 MemberExit::Left => {
-                    // The next bramble may have different code under the same function name and version number.
+                    // Delete the cached secrets and source code, because the next bramble may have different code under
+                    // the same function name and version number.
                     traces::forget_secrets(self.key.id());
                     self.home.leave()?;
                 }

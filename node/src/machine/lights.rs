@@ -39,7 +39,8 @@ impl Lights {
     }
 }
 
-/// Selects the lights from the command line, or else from the SD card, or else the board's own.
+/// Selects the status lights. The command line takes precedence over the SD card's settings, and the default is the
+/// onboard LEDs.
 pub(crate) fn select(command_line: &[LightConfig], card: &[LightConfig]) -> Vec<LightConfig> {
     let chosen = [command_line, card].into_iter().find(|lights| !lights.is_empty());
     chosen.unwrap_or(&[LightConfig::Onboard]).to_vec()
@@ -50,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn light_precedence_is_command_line_then_card_then_onboard() {
+    fn command_line_lights_override_card_settings_and_the_default() {
         let card = [LightConfig::Blinkt];
         assert_eq!(select(&[], &[]), [LightConfig::Onboard]);
         assert_eq!(select(&[], &card), card);

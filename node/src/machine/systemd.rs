@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use sd_notify::NotifyState;
 use tracing::warn;
 
-/// The CPU weight of the node's service. Each container is its sibling, with the default weight of 100.
+/// The file that holds the CPU weight of the node's service. Each container is a sibling cgroup with the default weight
+/// of 100.
 const CPU_WEIGHT: &str = "/sys/fs/cgroup/system.slice/bramble.service/cpu.weight";
 
 /// Reports that the node is ready.
@@ -19,8 +20,8 @@ pub(crate) fn ready() {
     notify(NotifyState::Ready);
 }
 
-/// Returns a heartbeat for systemd's watchdog, if it is enabled. systemd restarts the node if no beat arrives within
-/// the unit's timeout. Beats are forwarded four times per timeout, however often they occur.
+/// Returns a heartbeat for systemd's watchdog, if the watchdog is enabled. systemd restarts the node if no heartbeat
+/// arrives within the unit's timeout. At most four heartbeats per timeout period are forwarded to systemd.
 pub(crate) fn heartbeat() -> Heartbeat {
     let Some(timeout) = sd_notify::watchdog_enabled() else {
         return Heartbeat::default();
@@ -34,11 +35,12 @@ pub(crate) fn heartbeat() -> Heartbeat {
     })
 }
 
-/// Sets the weight that `bramble.service` specifies, because a program update leaves an older unit in place. This has to be
-/// repeated, as systemd restores that unit's weight when booting ends and at each reload.
+/// Raises the default CPU weight to the value in the current `bramble.service`, because a program update does not
+/// replace an older unit file. Call this repeatedly, because systemd restores the old unit's weight at the end of
+/// booting and at each reload.
 fn raise_default_weight(file: &Path) {
     if fs::read_to_string(file).is_ok_and(|weight| weight.trim() == "100") {
-        // The node also works with the default.
+        // Ignore errors, because the node also works with the default weight.
         _ = fs::write(file, "1000");
     }
 }
@@ -64,7 +66,7 @@ impl RateLimit {
     }
 
     fn is_due(&self, now: Instant) -> bool {
-        // Another thread is already reporting.
+        // If the lock is taken, another thread is already handling a heartbeat.
         let Some(mut last) = self.last.try_lock() else {
             return false;
         };
@@ -91,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn one_beat_is_forwarded_per_interval() {
+    fn heartbeats_are_limited_to_one_per_interval() {
         let rate_limit = RateLimit::new(Duration::from_secs(20));
         let started = Instant::now();
         let passed = (0..100).filter(|second| rate_limit.is_due(started + Duration::from_secs(*second)));

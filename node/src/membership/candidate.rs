@@ -40,10 +40,10 @@ use crate::{
     },
 };
 
-/// The interval between link checks, and between polls of the listed addresses.
+/// The interval between checks of the network link, and between polls of the configured peer addresses.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The parts that a node needs to join a bramble.
+/// A node that is looking for a bramble to join or found.
 pub(crate) struct Candidate<'a> {
     pub(crate) home: &'a NodeDirectory,
     pub(crate) key: Arc<NodeKey>,
@@ -58,23 +58,24 @@ pub(crate) struct Candidate<'a> {
     pub(crate) heartbeat: Heartbeat,
     /// The node's light.
     pub(crate) light: NodeLight,
-    /// The peers that this node rejected. They are reported once it belongs to a bramble.
+    /// The peers that this node rejected. They are reported once this node has joined a bramble.
     pub(crate) rejected_peers: RejectedPeers,
     /// The bramble that this node belonged to earlier in this run of the program.
     pub(crate) previous_bramble: Option<BrambleId>,
-    /// Whether this node was removed from a bramble. If so, it asks to be admitted, and does not found a bramble that
-    /// others would join.
+    /// Whether this node was removed from a bramble. If so, it only asks to be admitted. It does not found a new
+    /// bramble, because other nodes might join that.
     pub(crate) was_removed: bool,
 }
 
-/// An event while this node is a candidate.
+/// An event that occurs while this node is looking for a bramble.
 enum CandidateEvent {
     JoinRequested(Sighting, bool),
     Responded(NodeId, bootstrap::JoinResult),
     Admitted(Box<Admitted>),
-    /// This node is waiting for admission at the given node, with this fingerprint.
+    /// This node has asked the given node to join, and is waiting for admission. The string is the fingerprint to show
+    /// to the user.
     Waiting(NodeId, String),
-    /// The given node refused this one, for this reason.
+    /// The given node refused this node's join request, for the given reason.
     Refused(NodeId, Refusal),
     Identify(Duration),
 }
@@ -89,7 +90,7 @@ pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
     }
 }
 
-/// Passes on the join attempts of other candidates.
+/// Turns join requests from other nodes that have no bramble yet into `CandidateEvent`s.
 struct CandidateJoinHandler {
     me: HostInfo,
     rejected_peers: RejectedPeers,
@@ -102,8 +103,8 @@ impl Admission for CandidateJoinHandler {
     }
 
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decided> {
-        // Candidates without a key also found a bramble together. A candidate with a key accepts only those that have
-        // the same key.
+        // If this node has a join key, it accepts only candidates that prove they have the same key. Without a key, it
+        // can found a bramble with any candidate.
         if request.proved || self.me.secret.is_none() {
             _ = self.events.send(CandidateEvent::JoinRequested(
                 request.sighting.clone(),
@@ -122,7 +123,7 @@ impl Admission for CandidateJoinHandler {
     fn on_wait_ended(&self, _: NodeId) {}
 }
 
-/// Returns the node's timings, which are shorter if all nodes start at once on one machine.
+/// Returns the delays for finding or founding a bramble. They are shorter if all nodes start at once on one machine.
 pub(crate) fn timings(fast_start: bool) -> BootstrapTimings {
     if fast_start {
         BootstrapTimings::fast()
@@ -147,7 +148,8 @@ impl Candidate<'_> {
         if self.previous_bramble.is_some() {
             candidate.left_bramble(now());
         }
-        // Polling a list is slower than multicast, and may work in one direction only, which could prevent a merge.
+        // Wait for the configured peers before founding a bramble. Polling them is slower than multicast and may work
+        // in one direction only, so separately founded brambles might never merge.
         if !self.discovery_config.peers.is_empty() {
             candidate.expect_others();
         }
@@ -442,7 +444,7 @@ async fn try_join(
                     _ => bootstrap::JoinResult::Refused,
                 }
             }
-            // The request is repeated after an inconclusive response.
+            // Treat "still waiting" like no response, so that the join request is retried.
             Ok(JoinOutcome::Waiting(_)) => bootstrap::JoinResult::Unreachable,
             Err(error) if error.is_untrusted_host() => {
                 warn!(%error, address = %to, "the responding node is not trusted");

@@ -7,7 +7,7 @@ use api::{nodes::join::Announcement, settings::file::Peer};
 use tracing::warn;
 use transport::{NodeKey, join::JoinSecret};
 
-/// The interval between polls of each listed address, once this node belongs to a bramble.
+/// The interval between polls of each configured peer address, once this node belongs to a bramble.
 pub(crate) const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The settings for discovery.
@@ -33,7 +33,7 @@ pub(crate) struct NodeDiscovery {
 }
 
 impl NodeDiscovery {
-    /// Starts discovery. A machine without multicast uses the list alone.
+    /// Starts discovery. A machine without multicast uses only the configured peer list.
     pub(crate) fn start(
         discovery_config: &DiscoveryConfig,
         key: &Arc<NodeKey>,

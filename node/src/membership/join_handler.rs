@@ -21,7 +21,7 @@ pub(crate) struct MemberJoinHandler {
     pub(crate) secret: Option<Arc<JoinSecret>>,
     pub(crate) local_controller: LocalController,
     pub(crate) members: Members,
-    /// The rejected peers, which are reported to the leader if that is another node.
+    /// The rejected peers. If another node is the leader, they are collected here and reported to it.
     pub(crate) rejected_peers: RejectedPeers,
 }
 
@@ -49,7 +49,8 @@ impl Admission for MemberJoinHandler {
             }
             let mut controllers = self.members.controllers();
             for (id, address) in &mut controllers {
-                // The candidate has not discovered the nodes itself.
+                // Prefer the controller addresses that this node has discovered, because the joining node has not
+                // discovered the controllers itself.
                 *address = self
                     .members
                     .discovered_addresses(*id)
@@ -66,7 +67,8 @@ impl Admission for MemberJoinHandler {
     }
 
     fn on_refused(&self, attempt: &Attempt) {
-        // A newly admitted node may connect before this node's member list includes it.
+        // Do not report a node with a valid certificate unless it was removed. A newly admitted node may connect before
+        // this node's member list includes it.
         let is_outsider = |node: NodeId| !attempt.certified || self.members.is_removed(node);
         if !attempt.node.is_none_or(is_outsider) {
             return;

@@ -1,9 +1,9 @@
-//! Handles other brambles on the network: decides whether this node joins one, alone or with its whole bramble, and
-//! which ones to show to users.
+//! Handles other brambles on the network. Decides whether this node should join one of them, either alone or with its
+//! whole bramble, and which of them to show to users.
 //!
 //! All discovered brambles are examined together, soon after one appears and at regular intervals.
-//! `cluster::nodes::bootstrap::meet` makes the decision. If there is a join key, the other bramble must first prove
-//! that it has it.
+//! `cluster::nodes::bootstrap::meet` makes the decision. If this node has a join key, the other bramble must first
+//! prove that it has the same key.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +33,7 @@ use transport::{
 /// The maximum number of addresses at which one node is contacted.
 const MAX_ADDRESSES: usize = 6;
 
-/// The maximum number of brambles that are asked for proof per round.
+/// The maximum number of other brambles that are contacted for verification in one round of checks.
 const MAX_CHECKS_PER_ROUND: usize = 4;
 
 /// The discovered nodes of other brambles.
@@ -43,8 +43,8 @@ pub(crate) struct Meetings {
     secret: Option<Arc<JoinSecret>>,
     http_port: u16,
     sightings: BTreeMap<NodeId, Sighting>,
-    /// The bramble that was checked last. The next round starts after it, so that fake brambles cannot starve a real
-    /// one.
+    /// The bramble that was checked last. The next round of checks starts after it, so that fake brambles cannot
+    /// prevent a real one from being checked.
     last_checked: Arc<Mutex<Option<BrambleId>>>,
 }
 
@@ -58,11 +58,12 @@ pub(crate) struct OwnBramble {
     pub(crate) runs_controller: bool,
     /// The local controller, if it is the leader.
     pub(crate) leader: Option<Controller>,
-    /// This node's timings.
+    /// This node's delays for founding and merging brambles.
     pub(crate) timings: BootstrapTimings,
 }
 
-/// A round of checks on other brambles. Each check returns whether this node should join that bramble alone.
+/// A round of checks on other brambles. Each check returns whether this node should move to that bramble without the
+/// other members.
 pub(crate) type MeetingChecks = JoinSet<bool>;
 
 impl Meetings {
@@ -76,7 +77,7 @@ impl Meetings {
         }
     }
 
-    /// Records a discovered node. `own` is this node's bramble. Returns whether the node belongs to another one.
+    /// Records a discovered node, and returns whether it belongs to a bramble other than `own`.
     pub(crate) fn add_sighting(&mut self, sighting: &Sighting, own: BrambleId) -> bool {
         let node = sighting.announcement.node;
         match SeenBramble::of(&sighting.announcement.standing) {
@@ -111,8 +112,8 @@ impl Meetings {
             let last = *last_checked.lock();
             for (bramble, sightings) in rotate_after(brambles, last) {
                 let claims = sightings.iter().map(|seen| &seen.announcement.standing);
-                // Use the most informative claim. Some nodes may not know yet that a user has modified their bramble,
-                // and only its leader knows its age.
+                // Use the most informative announcement from the other bramble. Some of its nodes may not know yet that
+                // a user has modified the bramble, and only the leader knows the bramble's age.
                 let other = claims
                     .filter_map(|claim| Some((SeenBramble::of(claim)?, is_destination(claim))))
                     .max_by_key(|(claim, is_destination)| (claim.modified_by_user, *is_destination));
@@ -170,19 +171,20 @@ fn rotate_after<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>
     later.into_iter().chain(brambles).collect()
 }
 
-/// Returns whether a freshly reported `standing` confirms that our bramble must dissolve into the `announced` one.
-/// Announcements alone can be outdated or forged.
+/// Returns whether `standing`, the status that another node has just reported directly, confirms that our bramble must
+/// merge into the `announced` bramble. Announcements alone can be outdated or forged.
 fn justifies_dissolving(ours: SeenBramble, announced: SeenBramble, standing: &Standing) -> bool {
     is_destination(standing)
         && SeenBramble::of(standing).is_some_and(|now| {
-            // The same key can have two tags, and discovery has already converted the announced one.
+            // One join key can have two different tags. Use the tag from the announcement, because discovery has
+            // already normalised it.
             let key = now.key.and(announced.key);
             now.bramble == announced.bramble && meet(ours, SeenBramble { key, ..now }) == Meeting::Dissolve
         })
 }
 
-/// Returns whether one of these nodes responds with a standing that `confirms` accepts. If this node has a join key,
-/// the other must prove that it has the same one.
+/// Returns whether any node in `sightings` reports a status (`Standing`) that `confirms` accepts. If this node has a
+/// join key, the other node must prove that it has the same key.
 async fn is_confirmed(
     key: &NodeKey,
     secret: Option<&Arc<JoinSecret>>,
@@ -237,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bramble_dissolves_only_if_the_other_one_confirms_its_announcement() {
+    fn merge_requires_the_other_bramble_to_confirm_its_announcement() {
         let standing = |number, role, modified_by_user| Standing::Member {
             bramble: BrambleId::from_number(number),
             key: None,
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn fake_brambles_cannot_starve_a_real_one() {
+    fn checks_rotate_through_all_discovered_brambles() {
         let ids = |numbers: &[u128]| -> Vec<BrambleId> {
             numbers.iter().copied().map(BrambleId::from_number).collect()
         };

@@ -1,5 +1,5 @@
-//! Maintains a member's presence on the network: announces this node, tracks the others, follows the bramble's name,
-//! and detects when the bramble is dissolved.
+//! Maintains a member's presence on the network: announces this node, tracks other nodes and changes to the bramble's
+//! name, and detects when the bramble is dissolved.
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,8 +38,8 @@ const MEETING_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum time between checks of other brambles when their announcements change.
 const MIN_MEETING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a departing leader keeps running to notify the other nodes. The other controllers also wait, because the
-/// leader needs them for that.
+/// How long a departing leader keeps running to notify the other nodes. The other controllers also keep running for a
+/// while, because the leader needs them to stay in charge.
 const LEADER_LINGER: Duration = Duration::from_secs(5);
 const CONTROLLER_LINGER: Duration = Duration::from_secs(3);
 
@@ -55,7 +55,7 @@ pub(crate) fn linger_time(local_controller: &LocalController) -> Duration {
     }
 }
 
-/// Announces a member, and tracks the others.
+/// Announces this node on the network, and tracks the other nodes.
 pub(crate) struct Presence {
     pub(crate) key: Arc<NodeKey>,
     pub(crate) discovery_config: DiscoveryConfig,
@@ -70,13 +70,13 @@ pub(crate) struct Presence {
     pub(crate) clients: Vec<Client>,
     /// The leader's reports about the bramble.
     pub(crate) notice: watch::Receiver<LeaderNotice>,
-    /// Stops all local replicas if this node leaves alone.
+    /// Stops all local replicas if this node leaves the bramble without the other members.
     pub(crate) leave: LeaveHandle,
     /// Completes when no local replicas are left.
     pub(crate) empty: BoxFuture<'static, ()>,
     pub(crate) meetings: Meetings,
     pub(crate) home: NodeDirectory,
-    /// Whether the bramble's modified flag has been saved to the card.
+    /// Whether the SD card already records that a user has modified the bramble.
     pub(crate) modification_saved: bool,
     /// Whether this node has just founded or joined the bramble, as opposed to restarting as a member.
     pub(crate) is_new: bool,
@@ -84,7 +84,7 @@ pub(crate) struct Presence {
 }
 
 impl Presence {
-    /// Returns this node's current standing, for its announcement.
+    /// Returns this node's current membership status and role, for its network announcement.
     fn standing(&self, before: Standing, uptime: Duration) -> Standing {
         let controller = self.local_controller.controller();
         let leadership = controller
@@ -123,7 +123,8 @@ impl Presence {
             return self.wait_for_replicas().await;
         }
         if self.notice.borrow().removed {
-            // Saved before the certificate is deleted, so that a node that is interrupted here is informed again.
+            // Record the removal before the certificate is deleted. If the node is interrupted here, it can still
+            // connect and be told of its removal again.
             if let Err(error) = self.home.mark_removed(&self.names.current()) {
                 warn!(%error, "failed to record that this node was removed");
             }
@@ -138,7 +139,8 @@ impl Presence {
         self.wait_for_replicas().await
     }
 
-    /// Prevents other brambles from dissolving into this one after it has ended.
+    /// Stops announcing this node as a leader, so that other brambles do not merge into a bramble that has been
+    /// dissolved.
     fn stop_claiming_leadership(&self) {
         let mut announced = self.announced.write();
         if let Standing::Member { role, .. } = &mut announced.standing {
@@ -146,7 +148,7 @@ impl Presence {
         }
     }
 
-    /// Completes once all local replicas have stopped, or cannot be stopped.
+    /// Waits until all local replicas have stopped, or until `REPLICA_STOP_TIMEOUT` has passed.
     async fn wait_for_replicas(self) -> bool {
         if timeout(REPLICA_STOP_TIMEOUT, self.empty).await.is_err() {
             warn!("some replicas did not stop");

@@ -1,4 +1,4 @@
-//! Reports a candidate's progress in finding its bramble: on the Pi's screen, in the log and on its web page.
+//! Reports this node's progress in finding a bramble: on the Pi's screen, in the log and on the node's web page.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use tracing::info;
 use transport::join::Refusal;
 use web::meanwhile::{FoundPi, Joining, Step};
 
-/// The progress of the search for a bramble. Clones share it.
+/// The progress of the search for a bramble, shared by all clones.
 #[derive(Clone, Debug)]
 pub(crate) struct Search {
     bramble: Arc<str>,
@@ -34,7 +34,7 @@ struct SearchState {
 }
 
 impl Search {
-    /// Creates the search for a node whose card names the bramble `bramble`.
+    /// Creates the search state. `bramble` is the name that is configured on this node's SD card.
     pub(crate) fn new(bramble: &str, timings: BootstrapTimings, screen_message: ScreenMessage) -> Self {
         screen_message.show(None);
         Self {
@@ -52,7 +52,7 @@ impl Search {
     fn report(&self, message: Message) {
         self.screen_message.show(Some(&message));
         let mut state = self.state.lock();
-        // Logged once, since logs are written to the card.
+        // Log the message only when it changes, to limit writes to the SD card.
         if state.message.as_ref() != Some(&message) {
             info!("{message}");
         }
@@ -114,7 +114,8 @@ impl Search {
             "This Pi was not admitted: {reason}.",
             reason
         ));
-        // Every bramble is busy for its first few seconds, so the page shows that the search continues.
+        // Every new bramble responds with `Busy` for its first few seconds, so keep showing the search as in progress
+        // instead of as refused.
         if reason == Refusal::Busy {
             return;
         }
@@ -127,7 +128,7 @@ impl Search {
         self.state.lock().response.take_if(|(by, _)| *by == node);
     }
 
-    /// Returns the page's contents, and the message for programs.
+    /// Returns the contents of the status page for browsers, and the status message for other clients.
     pub(crate) fn status(&self) -> (Joining, Message) {
         let state = self.state.lock();
         let step = match (state.link_since, &state.response) {

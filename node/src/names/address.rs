@@ -1,6 +1,7 @@
 //! Provides the IP address for the portal's links and QR codes, because not every tablet resolves `.local` names.
 //!
-//! The node that received the request responds, because only it can determine which network the visitor is on.
+//! The request is not forwarded to the leader, because only the node that received it can determine which network the
+//! visitor is on.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -23,8 +24,8 @@ pub(crate) struct VisitorAddress {
 }
 
 impl VisitorAddress {
-    /// Responds with `{"host": …}`. The host is null unless the visitor used the bramble's name or that of this `node`, because
-    /// any other name may belong to a proxy.
+    /// Responds with this node's IP address as `{"host": …}`. The value is null unless the visitor used the bramble's
+    /// or this node's host name, because any other name may belong to a proxy.
     pub(crate) fn respond<B>(&self, request: &Request<B>, visitor: SocketAddr, node: &str) -> Response<Body> {
         let from_header = || Authority::try_from(request.headers().get(header::HOST)?.as_bytes()).ok();
         let authority = request.uri().authority().cloned().or_else(from_header);

@@ -1,4 +1,5 @@
-//! Publishes apps' names on one network. Each name has its own publisher and conflicts, but they share one mDNS daemon.
+//! Publishes apps' `.local` names on one network. The publishing node and any conflicts are determined per name, but
+//! all names share one mDNS daemon.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,7 +39,8 @@ impl AppLink {
         wanted
     }
 
-    /// Publishes exactly the `wanted` names. Returns whether they were announced, which `has_moved` forces.
+    /// Publishes exactly the `wanted` names, and returns whether an announcement was sent. `has_moved` forces an
+    /// announcement even if the names are unchanged.
     pub(super) fn publish(
         &mut self,
         wanted: BTreeSet<String>,
@@ -71,19 +73,19 @@ impl AppLink {
         &self.published
     }
 
-    /// Records the result of a lookup.
+    /// Records which addresses responded to an mDNS lookup of `name`.
     pub(super) fn record_lookup(&mut self, name: &str, responders: BTreeSet<IpAddr>) {
         if let Some(state) = self.states.get_mut(name) {
             state.record_lookup(responders);
         }
     }
 
-    /// Returns whether any name needs another lookup, if the last one ended this long ago.
+    /// Returns whether any name needs another mDNS lookup. `since_last` is the time since the previous lookup ended.
     pub(super) fn needs_lookup(&self, since_last: Duration) -> bool {
         self.states.values().any(|state| state.needs_lookup(since_last))
     }
 
-    /// Makes every name wait for a new lookup.
+    /// Resets every name's state, so that a new mDNS lookup must first show that the name is free.
     pub(super) fn check_again(&mut self) {
         self.states
             .values_mut()

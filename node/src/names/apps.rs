@@ -21,7 +21,8 @@ use crate::card::home::NodeDirectory;
 /// The number of former names that are remembered.
 const MAX_RETIRED: usize = 4 * MAX_APPS;
 
-/// The target of an app's name. It is never the portal, because the app's scripts would share the portal's origin.
+/// What an app's host name leads to. Such a name never leads to the portal, because the app's scripts would then share
+/// the portal's origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NameTarget {
     /// The name belongs to this app.
@@ -37,9 +38,9 @@ pub(crate) enum NameTarget {
 pub(crate) struct AppNames {
     /// Maps each name to its app.
     apps: BTreeMap<String, String>,
-    /// Former app names, newest first. Browsers may still have them open.
+    /// Former host names of apps, newest first. Browsers may still have pages open under these names.
     retired: VecDeque<String>,
-    /// The suffix of all app names. Set only until the list of apps is known.
+    /// The suffix that all app names share, used to recognise them until the list of apps is known. `None` after that.
     pending: Option<String>,
     /// The names of the bramble and its nodes, which always lead to the portal.
     reserved: BTreeSet<String>,
@@ -80,13 +81,13 @@ impl AppNames {
         self.apps.keys()
     }
 
-    /// Returns the names that must not lead to the portal after a restart.
+    /// Returns the current and former app names. They are saved so that they do not lead to the portal after a restart.
     fn names_to_save(&self) -> Vec<String> {
         let names = self.apps.keys().chain(&self.retired);
         names.take(MAX_RETIRED).cloned().collect()
     }
 
-    /// Looks up a name from [`label`]. Returns `None` if it is not an app's.
+    /// Looks up a name returned by [`label`]. Returns `None` if the name does not belong to an app.
     pub(crate) fn find(&self, label: &str) -> Option<NameTarget> {
         if self.reserved.contains(label) {
             None
@@ -107,9 +108,10 @@ impl AppNames {
     }
 }
 
-/// Returns the name in a `Host` header without `.local`, if it has the form of an app's name. It runs for every request.
+/// Returns the name in a `Host` header without `.local`, if it has the form of an app's name. This function runs for
+/// every request.
 ///
-/// The domain is optional, because Windows also looks up a bare name by mDNS.
+/// The `.local` suffix is optional, because Windows also looks up a bare name by mDNS.
 pub(crate) fn label(host: &[u8]) -> Option<String> {
     let host = host.split(|byte| *byte == b':').next()?;
     let host = host.strip_suffix(b".").unwrap_or(host);
@@ -130,7 +132,7 @@ fn web_apps(orders: &Orders) -> Vec<&str> {
     with_port.map(|(app, _)| app.as_str()).collect()
 }
 
-/// Keeps the table in `channels` up to date, and saves its names in `home` when they change.
+/// Keeps the app name table in `channels` up to date, and saves the names to the node's directory when they change.
 pub(crate) async fn follow(
     channels: NameChannels,
     mut orders: watch::Receiver<Option<Arc<Orders>>>,
@@ -141,7 +143,8 @@ pub(crate) async fn follow(
     let (mut bramble, mut changes) = (channels.current.subscribe(), gateway.changes());
     loop {
         let (routes, latest) = (gateway.routes(), orders.borrow_and_update().clone());
-        // A 0.7 leader lists the nodes' names only in the routes, where a new name can arrive late.
+        // Prefer the node names in the leader's orders. A leader on version 0.7 lists them only in the routing table,
+        // where a new name can arrive late.
         let mut nodes = match latest.as_deref().filter(|orders| !orders.node_names.is_empty()) {
             Some(orders) => orders.node_names.clone(),
             None => routes.names.values().cloned().collect(),
@@ -184,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn every_spelling_of_a_host_has_the_same_label() {
+    fn host_label_ignores_case_port_and_local_suffix() {
         for host in [
             "shop-home.local",
             "shop-home",
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_former_name_does_not_lead_to_the_portal_after_a_restart() {
+    fn former_app_name_does_not_lead_to_the_portal_after_a_restart() {
         let running = AppNames::new("home", Vec::new()).next("home", nodes(), Some(vec!["blog", "shop"]));
         let saved = running.next("lab", nodes(), Some(vec!["shop"])).names_to_save();
 

@@ -1,4 +1,5 @@
-//! Decides whether a name may be published on a network, from the addresses that responded to it.
+//! Decides whether a `.local` name may be published on a network, based on which addresses responded to a lookup of
+//! that name.
 
 use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
 
@@ -9,7 +10,8 @@ use cluster::nodes::bootstrap::{Meeting, SeenBramble, meet};
 /// member that discovery has not reported yet.
 const CONFIRM_LOOKUPS: u32 = 2;
 
-/// The number of lookups after which a bramble stops waiting for a junior bramble to give up the name.
+/// The number of lookups after which a bramble stops waiting for a lower-priority ("junior") bramble to give up a name
+/// that both use.
 const MAX_WAIT_LOOKUPS: u32 = 4;
 
 /// The interval between lookups during a conflict.
@@ -20,7 +22,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 pub(super) struct Conflict {
     pub(super) name: String,
     pub(super) rival: IpAddr,
-    /// Whether this bramble should take another name, if it may.
+    /// Whether this bramble should give up the name, provided that it is allowed to rename itself.
     pub(super) yields: bool,
 }
 
@@ -37,20 +39,23 @@ pub(super) enum Step {
 /// The state of a name on one network, as seen by this node.
 #[derive(Debug, Default)]
 pub(super) struct NameState {
-    /// Whether the bramble has published the name here since this node connected. If so, a takeover needs no lookup.
+    /// Whether any member has published the name on this network since this node connected. If so, this node can take
+    /// over publishing without a lookup.
     is_held: bool,
-    /// The unknown addresses from the last lookup, or `None` before the first one.
+    /// The unknown addresses that responded to the last lookup of the name, or `None` before the first lookup.
     rivals: Option<BTreeSet<IpAddr>>,
-    /// The number of consecutive lookups that found a rival.
+    /// The number of consecutive lookups that found another device using the name.
     rival_lookups: u32,
-    /// Whether the rivals were junior at the last lookup. Seniority changes with age, and they may have given way since.
+    /// Whether the rival brambles had a lower priority for the name at the last lookup. This is fixed per lookup,
+    /// because priority changes with a bramble's age, and the rivals may have given up the name since.
     were_junior: Option<bool>,
 }
 
 impl NameState {
-    /// Records the result of a lookup.
+    /// Records which addresses responded to an mDNS lookup of the name.
     pub(super) fn record_lookup(&mut self, mut responders: BTreeSet<IpAddr>) {
-        // Discovery may not know all of a member's IPv6 addresses.
+        // Use only IPv4 responders if there are any. Discovery may not know all of a member's IPv6 addresses, so the
+        // member could be mistaken for a rival.
         if responders.iter().any(IpAddr::is_ipv4) {
             responders.retain(IpAddr::is_ipv4);
         }
@@ -79,7 +84,8 @@ impl NameState {
         }
     }
 
-    /// Returns whether another lookup is needed, if the last one ended this long ago. An idle bramble needs none.
+    /// Returns whether another lookup is needed. `since_last` is the time since the previous lookup ended. An idle
+    /// bramble needs no lookups.
     pub(super) fn needs_lookup(&self, since_last: Duration) -> bool {
         match self.rival_lookups {
             0 => self.rivals.is_none(),
@@ -106,7 +112,7 @@ impl NameState {
     }
 }
 
-/// The discovered nodes, as seen from a node with the standing `own`.
+/// The discovered nodes, together with this node's `own` membership status.
 pub(super) struct Surroundings<'a> {
     pub(super) own: Standing,
     pub(super) sightings: Vec<&'a Sighting>,
@@ -130,13 +136,14 @@ impl Surroundings<'_> {
                     ours.bramble == other.bramble
                         || matches!(meet(ours, other), Meeting::Dissolve | Meeting::TheyDissolve)
                 }
-                // The node has just left a bramble that dissolved.
+                // The other node belongs to no bramble, because it has just left one that dissolved. It is not a rival.
                 _ => true,
             }
         })
     }
 
-    /// Returns whether `address` belongs to a bramble that should give way to this one. Both sides reach the same verdict.
+    /// Returns whether `address` belongs to a bramble that should give up the name in favour of this bramble. Both
+    /// brambles reach the same decision.
     pub(super) fn is_junior(&self, address: IpAddr) -> bool {
         let seniority = |seen: SeenBramble| {
             let standings = self
@@ -200,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_takeover_needs_no_lookup() {
+    fn taking_over_a_name_from_another_member_needs_no_lookup() {
         let mut state = NameState::default();
         assert_eq!(state.decide(true, |_| false), Step::Defer);
         assert_eq!(state.decide(false, |_| false), Step::Publish);
@@ -215,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn name_holder_waits_for_a_junior_bramble_to_yield() {
+    fn name_holder_waits_for_a_lower_priority_bramble_to_rename() {
         let mut state = NameState::default();
         for _ in 0..CONFIRM_LOOKUPS {
             assert_eq!(after_lookup(&mut state, &[FRIEND, RIVAL]), Step::Publish);
@@ -233,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn both_brambles_agree_on_merging_and_seniority() {
+    fn two_brambles_agree_on_whether_to_merge_and_who_keeps_the_name() {
         let standing = |number, key, modified_by_user, young| Standing::Member {
             bramble: BrambleId::from_number(number),
             key: Some(KeyTag::from_bytes([key; 8])),

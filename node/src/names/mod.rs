@@ -6,8 +6,8 @@
 //! other members' claims ─────────┘                  └─► conflict ──► leader, screen
 //! ```
 //!
-//! `rank` decides which member publishes the name on a network, and `conflicts` whether it may. Both are pure.
-//! `apps` derives the apps' names, and `app_link` applies the same decisions to each of them.
+//! `rank` decides which member publishes the name on a network, and `conflicts` decides whether the name is free to
+//! use. Neither does I/O. `apps` derives the apps' names, and `app_link` applies the same decisions to each of them.
 
 mod address;
 mod app_link;
@@ -42,10 +42,10 @@ use crate::card::home::NodeDirectory;
 /// This node's current announcement.
 pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
 
-/// The channels through which the rest of the node learns about the name.
+/// The channels through which the rest of the node learns about the bramble's `.local` name.
 #[derive(Clone, Debug)]
 pub(crate) struct NameChannels {
-    /// The name on this node's card.
+    /// The `.local` name that is configured on this node's SD card.
     card: String,
     pub(crate) current: watch::Sender<String>,
     pub(crate) apps: watch::Sender<AppNames>,
@@ -54,7 +54,7 @@ pub(crate) struct NameChannels {
 }
 
 impl NameChannels {
-    /// Starts with the name that was saved before this start, or else the card's.
+    /// Creates the channels. The initial name is the one `saved` by an earlier run, or else the name from the SD card.
     pub(crate) fn new(card: String, saved: Option<&LocalName>, app_names: Vec<String>) -> Self {
         let saved = saved.filter(|saved| saved.overrides(&card));
         let current = saved.map_or(&card, |saved| &saved.name).clone();
@@ -76,10 +76,10 @@ struct Neighbours {
     other_bramble_seen: Option<Instant>,
 }
 
-/// Tracks the name that the leader reports, and warns users about conflicts.
+/// Tracks the bramble's `.local` name as reported by the leader, and warns users about name conflicts.
 pub(crate) struct Names {
     channels: NameChannels,
-    /// The name that replaces the card's, as it is saved in `home`.
+    /// The saved `.local` name that overrides the name in `bramble.toml`.
     local: Option<LocalName>,
     members: Members,
     home: NodeDirectory,
@@ -87,7 +87,7 @@ pub(crate) struct Names {
     neighbours: watch::Sender<Neighbours>,
     conflict: watch::Sender<Option<Conflict>>,
     app_conflict: watch::Sender<Option<Conflict>>,
-    /// The port of the published web pages, once this node takes part in publishing.
+    /// The HTTP port to advertise, or `None` until this node takes part in publishing the name.
     http_port: Option<u16>,
     publisher: JoinSet<()>,
 }
@@ -114,7 +114,8 @@ impl Names {
         }
     }
 
-    /// Takes part in publishing the name on these interfaces, until [`Self::withdraw`] is called or this is dropped.
+    /// Makes this node a possible publisher of the `.local` name on `interfaces`, until [`Self::withdraw`] is called or
+    /// `self` is dropped.
     pub(crate) fn publish(
         &mut self,
         interfaces: Interfaces,
@@ -161,7 +162,8 @@ impl Names {
         });
     }
 
-    /// Adopts the name in the latest routes, and updates the status for the leader and the screen.
+    /// Adopts the `.local` name from the latest routing table, and updates the name's status for the leader and the
+    /// screen.
     pub(crate) async fn update(&mut self) {
         let reported = {
             let routes = self.members.gateway().routes();

@@ -1,5 +1,5 @@
-//! Publishes the names of the bramble and its apps on each network where this node has the highest rank. It gathers the
-//! facts for `rank` and `conflicts`, and carries out their decisions.
+//! Publishes the `.local` names of the bramble and its apps on each network where this node is the highest-ranked
+//! member. Gathers the input for the `rank` and `conflicts` modules, and carries out their decisions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,21 +38,21 @@ use super::{
     rank::{self, Rank, Response},
 };
 
-/// The interval between requests for a higher-ranked member's claim.
+/// How often this node asks a higher-ranked member which names that member claims.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The time after which a higher-ranked member is considered offline. A false alarm is harmless, because every member
-/// serves the portal.
+/// A higher-ranked member that does not respond within this time is considered offline. A false alarm is harmless,
+/// because every member that publishes the name can serve the portal.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time after which a request is cancelled. It exceeds the response timeout, so that a slow Pi can finish its TLS
 /// handshake.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The delay before the number of queried members is doubled.
+/// Higher-ranked members are queried in waves that double in size. This is the delay between two waves.
 const HEAD_START: Duration = Duration::from_millis(200);
 
-/// The time that another bramble needs to publish its name after it appears.
+/// The time that a newly discovered bramble needs before it publishes its name.
 const OTHER_BRAMBLE_DELAY: Duration = Duration::from_secs(4);
 
 const MAX_CLAIM_BYTES: usize = 64 * 1024;
@@ -69,7 +69,7 @@ pub(super) struct Publisher {
     pub(super) app_conflict: watch::Sender<Option<Conflict>>,
 }
 
-/// The names on one network.
+/// The publishing state of the `.local` names on one network.
 struct Link {
     network: Network,
     /// Reaches members only at their addresses on this network.
@@ -112,7 +112,7 @@ impl Publisher {
                     .values()
                     .any(|link| link.state.needs_lookup(since_last) || link.apps.needs_lookup(since_last));
             if has_announced || is_due && lookups.is_empty() {
-                // This cancels any lookup in progress.
+                // Replacing the `JoinSet` cancels any lookup in progress.
                 lookups = JoinSet::new();
                 let names = apps.into_iter().chain([name.clone()]).collect();
                 lookups.spawn(lookup(names, links.keys().copied().collect()));
@@ -136,8 +136,8 @@ impl Publisher {
         }
     }
 
-    /// Gives each current network a link, and drops the others. Returns whether the name must be checked again,
-    /// because a lookup from before a DHCP lease may have missed a device that uses only IPv4.
+    /// Updates `links` to hold one entry per current network. Returns whether the name must be looked up again. That is
+    /// needed after a new DHCP lease, because an earlier lookup may have missed a device that uses only IPv4.
     fn connect(&self, links: &mut BTreeMap<u32, Link>, networks: &[Network]) -> bool {
         let has_lease = |network: &Network| network.addresses.keys().any(|ip| Reach::of(*ip) == Reach::V4);
         let mut has_new_lease = false;
@@ -200,7 +200,8 @@ impl Publisher {
         let (mut has_announced, mut conflict, mut app_conflict) = (false, None, None);
         for (link, mut served) in links.values_mut().zip(deferred) {
             let step = link.state.decide(served.contains(name), is_friend);
-            // Clients may have cached the address of an interface that has gone, so all others announce again.
+            // If an interface has disappeared, announce the name again on all remaining interfaces, because clients may
+            // have cached the old address.
             if let Some(publication) = link.publication.take_if(|_| step != Step::Publish || has_moved) {
                 publication.hand_over();
             }
@@ -297,7 +298,7 @@ impl Publisher {
     }
 }
 
-/// Requests a member's claim.
+/// Asks another member which names it claims.
 async fn fetch_claim(client: Client, peer: Peer) -> Option<Response> {
     let request = Request::get(CLAIM_PATH).body(Body::empty()).ok()?;
     let response = client.request(peer, request).await.ok()?;

@@ -1,7 +1,9 @@
-//! Decides which member publishes a name on a network: the one with the highest rank that is running there.
+//! Decides which member publishes a `.local` name on a network: the highest-ranked member that is running on that
+//! network.
 //!
-//! Announcements can be stale or forged, so they only suggest whom to ask. A node defers to another only because of that
-//! node's current, authenticated claim. Ranks are totally ordered, so at least one running node always publishes.
+//! Announcements can be stale or forged, so they only suggest which members to ask. A node leaves the name to another
+//! member only if that member claims the name in a current, authenticated response. Ranks are totally ordered, so at
+//! least one running node always publishes.
 
 use std::{cmp::Reverse, net::IpAddr};
 
@@ -13,8 +15,8 @@ use api::{
 };
 use transport::Peer;
 
-/// A member's priority for publishing. The best address wins, then the leader, because it serves the portal without
-/// another hop, and then the lowest id.
+/// A member's priority for publishing a name. The member with the most reachable kind of address wins. Ties go to the
+/// leader, because it serves the portal without forwarding requests, and then to the lowest node id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     reach: Option<Reach>,
@@ -32,7 +34,7 @@ impl Rank {
     }
 }
 
-/// Returns the term in which a node claims to be the leader.
+/// Returns the Raft term in which a node claims to be the leader, or `None` if it makes no such claim.
 pub(super) fn term(standing: &Standing) -> Option<u64> {
     match standing {
         Standing::Member {
@@ -46,19 +48,20 @@ pub(super) fn term(standing: &Standing) -> Option<u64> {
 /// A member that may outrank this node on a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superior {
-    /// The member's id and its address on that network.
+    /// The member's id, and its address on the network that it shares with this node.
     pub(super) peer: Peer,
     announces_leadership: bool,
 }
 
-/// A member's response to a request for its claim.
+/// A member's response when asked which names it claims.
 pub(super) enum Response {
     Claim(NameClaim),
-    /// The member runs a version before 0.8, which publishes the name if and only if it is the leader.
+    /// The member runs a version before 0.8. Such a member publishes the name if and only if it is the leader.
     Unsupported,
 }
 
-/// Returns the members to ask, the closest rank first. Normally the first one confirms, so each node is asked by only one other.
+/// Returns the higher-ranked members to query, starting with the one ranked just above this node. That member normally
+/// claims the name, so each node is usually queried by only one other node.
 pub(super) fn superiors<'a>(
     own: Rank,
     network: &Network,
@@ -82,7 +85,7 @@ pub(super) fn superiors<'a>(
     ranked.into_iter().map(|(_, superior)| superior).collect()
 }
 
-/// Returns whether a superior's response relieves this node of publishing `name` on `network`.
+/// Returns whether this node should leave `name` on `network` to a higher-ranked member, given that member's response.
 pub(super) fn defers(
     own: Rank,
     network: &Network,
@@ -100,7 +103,8 @@ pub(super) fn defers(
         .filter(|claimed| claimed.addresses.contains(&address.ip()));
     shared.any(|claimed| {
         let rank = Rank::new(id, claim.term, claimed.addresses.iter().copied());
-        // A Pi whose fixed address is in the wrong subnet must not hide one that clients can reach.
+        // Do not defer to a Pi whose fixed address is in the wrong subnet. It would take the name from a Pi that
+        // clients can reach.
         let mut best = claimed
             .addresses
             .iter()
@@ -111,7 +115,7 @@ pub(super) fn defers(
     })
 }
 
-/// Like [`defers`], but for an app's name, which a 0.7 node never publishes or serves.
+/// Like [`defers`], but for an app's name. Nodes on version 0.7 never publish or serve app names.
 pub(super) fn defers_app(
     own: Rank,
     network: &Network,
@@ -134,7 +138,7 @@ mod tests {
 
     use super::*;
 
-    /// A member on one shared network.
+    /// A simulated member. All members in these tests share one network.
     #[derive(Clone, Copy, Debug)]
     struct Pi {
         number: u8,
@@ -230,7 +234,7 @@ mod tests {
         }
     }
 
-    /// Returns the updated Pis that publish the name.
+    /// Returns the numbers of the Pis that publish the name, counting only those on the current version.
     fn publishers(all: &[Pi]) -> Vec<u8> {
         let running = all.iter().filter(|pi| pi.is_on && pi.is_updated);
         running
@@ -240,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_publishes_unless_it_is_lost_or_has_a_worse_address() {
+    fn leader_publishes_the_name_unless_offline_or_less_reachable() {
         let with = |leader| publishers(&[pi(1), pi(2), leader]);
         assert_eq!(with(leader(3)), [3]);
         assert_eq!(
@@ -267,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_defer_to_a_0_7_node_only_while_it_is_the_leader() {
+    fn name_is_left_to_an_outdated_node_only_if_that_node_leads() {
         let outdated = |pi| Pi {
             is_updated: false,
             ..pi
@@ -287,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn app_name_is_deferred_only_to_a_node_that_claims_it() {
+    fn app_name_is_left_only_to_a_node_that_claims_the_name() {
         let [v4, v6] = pi(1).addresses().map(|address| address.ip());
         let network = Network {
             interface: "eth0".to_owned(),

@@ -11,7 +11,8 @@ use http::{
 
 use crate::http::proxy::is_forwarded_https;
 
-/// Whether the request opens a WebSocket. Other upgrades are ignored, because HTTP/2 would carry unchecked headers.
+/// Whether the request opens a WebSocket. Other protocol upgrades are ignored, because after an upgrade to HTTP/2,
+/// headers would reach the app unchecked.
 pub(super) fn is_websocket<B>(request: &Request<B>) -> bool {
     let has = |name: HeaderName, word: &str| {
         let values = request.headers().get_all(name).into_iter();
@@ -26,7 +27,7 @@ fn keep_websocket(headers: &mut HeaderMap) {
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
 }
 
-/// Whether only a proxy may set this header. Many frameworks treat `_` like `-`.
+/// Whether only a proxy may set this header. Spellings with `_` match too, because many frameworks treat `_` like `-`.
 fn is_from_proxy(name: &HeaderName) -> bool {
     let name = name.as_str().replace('_', "-");
     name.starts_with("x-forwarded-")
@@ -56,7 +57,8 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
     *request.uri_mut() = path.map(Uri::from).unwrap_or_default();
     *request.version_mut() = Version::HTTP_11;
     let headers = request.headers_mut();
-    // This comes first, so that `Connection` cannot remove the headers that are added below.
+    // Remove hop-by-hop headers first. Otherwise, a client could name the headers added below in `Connection` to have
+    // them removed.
     remove_hop_by_hop(headers);
     let claimed: Vec<_> = headers
         .keys()
@@ -132,7 +134,7 @@ mod tests {
     ];
 
     #[test]
-    fn only_a_trusted_proxy_can_set_the_forwarded_headers_of_an_app() {
+    fn apps_receive_x_forwarded_values_only_from_trusted_proxies() {
         let expected = |address: &str, host: &str, scheme: &str| {
             [
                 "host: shop-home.local".to_owned(),

@@ -1,9 +1,9 @@
-//! Keeps this node's certificates up to date. It requests them from the leader on the first use of HTTPS, and whenever
-//! the bramble's settings or this node's names change.
+//! Keeps this node's certificates up to date. They are requested from the leader on the first use of HTTPS, and
+//! whenever the bramble's settings or this node's names change.
 //!
-//! The node's own certificate is saved on its SD card, so that it can start without a leader. A certificate that a user
-//! uploaded stays in memory, like secrets. So does the one for apps' names, which is separate so that deploying an app
-//! does not replace the portal's certificate.
+//! The node's own certificate is saved on its SD card, so that HTTPS can start without a leader. A certificate that a
+//! user uploaded stays in memory, like secrets. The certificate for apps' host names also stays in memory. It is a
+//! separate certificate, so that deploying an app does not replace the portal's.
 
 use std::{
     collections::BTreeSet,
@@ -133,7 +133,8 @@ impl CertificateRenewer {
         apps.current().map(|name| format!("{name}.local")).collect()
     }
 
-    /// Requests the certificates for this node's `own` names, and one for the `apps` if there are any.
+    /// Requests the certificates for this node's `own` host names, and a separate certificate for the host names in
+    /// `apps`, if there are any.
     async fn fetch_all(
         &self,
         own: &BTreeSet<String>,
@@ -159,14 +160,15 @@ impl CertificateRenewer {
         decode(&response.into_body().collect().await.ok()?.to_bytes()).ok()
     }
 
-    /// Serves `new`, and saves it if it differs from the copy on the card.
+    /// Starts serving the `new` certificates, and saves them if they differ from those on the SD card.
     async fn install(
         &self,
         mut new: Certificates,
         apps: Option<&KeyedChain>,
         saved: &mut Option<Certificates>,
     ) -> Result<()> {
-        // A new certificate would trigger another warning for users who accepted the current one.
+        // Keep the saved certificate if possible. A new one would trigger another browser warning for users who have
+        // accepted the current one.
         if let Some(saved) = saved
             && saved.names == new.names
             && fingerprint(&saved.own.chain) == fingerprint(&new.own.chain)

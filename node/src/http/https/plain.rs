@@ -14,10 +14,11 @@ use http::{
 
 use crate::http::proxy::is_forwarded_https;
 
-/// Returns the response to a plain HTTP `request` when HTTPS is on `port`, or `None` if the request is allowed.
+/// Returns the redirect or refusal for a plain HTTP `request` when HTTPS is on `port`, or `None` if the request is
+/// allowed.
 ///
-/// Host names are trusted, because the setting only prevents users from accidentally sending a password in the clear.
-/// It is not an access control.
+/// The `Host` header is trusted, because HTTPS-only mode only prevents users from accidentally sending a password in
+/// the clear. The mode is not an access control.
 pub(crate) fn redirect_or_refuse<B>(
     request: &Request<B>,
     client: IpAddr,
@@ -46,14 +47,15 @@ pub(crate) fn redirect_or_refuse<B>(
         origin
     );
     let mut response = line_response(StatusCode::FORBIDDEN, &message);
-    // A program that followed a redirect would keep sending its password in the clear, unnoticed.
+    // Redirect only browsers. A program would follow the redirect silently, and keep sending its password over plain
+    // HTTP first.
     let opens_page = request.method() == Method::GET
         && headers
             .get(ACCEPT)
             .is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
     if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}")) {
-        // Browsers must not cache the redirect, because the setting can be turned off again.
+        // Browsers must not cache the redirect, because HTTPS-only mode can be turned off again.
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(LOCATION, location);
         response
@@ -122,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_local_clients_health_checks_and_tls_proxies_are_allowed() {
+    fn plain_http_stays_allowed_for_exempt_clients() {
         for (client, path, header) in [
             ("172.20.0.5", "/function/env", ("host", "gateway:8080")),
             ("172.20.0.5", "/kv/a", ("host", "gateway.openfaas:8080")),

@@ -1,4 +1,4 @@
-//! Assembles a member's agent.
+//! Creates the agent of a node that has joined a bramble.
 
 use agent::{Agent, AgentConfig, AgentError};
 use api::nodes::sensors::Warning;

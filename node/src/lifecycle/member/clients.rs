@@ -7,7 +7,7 @@ use transport::{Client, Identity, Network};
 
 /// One client per kind of traffic. Each has separate connections, so that no kind can delay another.
 pub(super) struct Clients {
-    /// For Raft, orders and the portal.
+    /// For Raft messages, the leader's orders to this node, and forwarded portal requests.
     pub(super) control: Client,
     /// For calls that the gateway forwards to replicas on other nodes.
     pub(super) hops: Client,

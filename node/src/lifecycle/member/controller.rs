@@ -1,4 +1,4 @@
-//! Assembles the supervisor of a member's controller.
+//! Creates the supervisor that starts and stops this node's controller.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::control::{
 };
 
 impl Member<'_> {
-    /// Creates the supervisor, which fills `slot` whenever the bramble wants a controller on this node.
+    /// Creates the supervisor. Whenever this node should be a controller, the supervisor starts one and stores it in
+    /// `slot`.
     pub(super) fn controller_supervisor(&self, slot: ControllerSlot) -> ControllerSupervisor {
         let (home, node_config) = (&self.node.home, &self.node.config);
         let config = ControllerConfig {
@@ -33,7 +34,7 @@ impl Member<'_> {
         ControllerSupervisor::new(home.clone(), config, peers, self.members.clone(), plugs, slot)
     }
 
-    /// Sends the admin password on the SD card, if there is one, to the leader in the background.
+    /// If the SD card sets an admin password, sends that password to the leader in the background.
     pub(super) fn send_card_password(&self) {
         if let Some(password) = self.node.config.settings.admin_password.clone() {
             let (client, members) = (self.clients.control.clone(), self.members.clone());
