@@ -1,7 +1,8 @@
-//! Embeds the two programs of the built-in function images in `bramble`, because `cargo install` installs only that one file.
+//! Embeds `fwatchdog` and `functions`, the two programs in the built-in function images, into the `bramble` binary.
+//! This is needed because `cargo install` installs only that one binary.
 //!
-//! A build in this repository leaves them next to `bramble` instead: `.cargo/config.toml` sets `BRAMBLE_BUILTIN=apart`, and
-//! `cargo install --git` does not read that file.
+//! A build in this repository leaves the programs next to `bramble` instead, because `.cargo/config.toml` sets
+//! `BRAMBLE_BUILTIN=apart`. `cargo install --git` does not read that file.
 
 use std::{
     env, fs,
@@ -22,7 +23,8 @@ fn main() {
     fs::write(out.join("within.rs"), format!("&[{files}]")).expect("OUT_DIR can be written");
 }
 
-/// Builds both programs and returns their directory. They are static, because the images contain no libraries.
+/// Builds `fwatchdog` and `functions`, and returns their directory. They are statically linked, because the images
+/// contain no libraries.
 fn build(out: &Path) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     println!("cargo::rerun-if-changed={}", root.join("functions").display());

@@ -1,7 +1,7 @@
-//! Locates the two files that every built-in function consists of, either next to this program or embedded in
-//! it (`build.rs`).
+//! Locates `fwatchdog` and `functions`, the two programs that make up every built-in function. They are either next to
+//! this binary or embedded in it (`build.rs`).
 //!
-//! Images are built from them in `agent::images::builtin`.
+//! `agent::images::builtin` builds the images from these programs.
 
 use std::{
     env, fs,
@@ -17,12 +17,12 @@ use api::functions::store::Catalogue;
 /// A file's name and contents.
 type File = (&'static str, &'static [u8]);
 
-/// The embedded files: both if this program was installed with cargo, otherwise none.
+/// The embedded `fwatchdog` and `functions` programs. Empty unless this binary was installed with `cargo install`.
 const EMBEDDED: &[File] = include!(concat!(env!("OUT_DIR"), "/within.rs"));
 
-/// Returns the folder that contains the files: `BRAMBLE_BUILTIN_DIR` if set, otherwise the folder near
-/// `program` where a build or an installation put them, otherwise the user's cache, to which the embedded
-/// files are extracted.
+/// Returns the folder that contains `fwatchdog` and `functions`. Uses `BRAMBLE_BUILTIN_DIR` if it is set, and otherwise
+/// looks near `program`, where builds and installations put them. As a last resort, extracts the embedded copies to the
+/// user's cache.
 pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     if let Some(configured) = env::var_os("BRAMBLE_BUILTIN_DIR") {
         return Ok(configured.into());
@@ -84,7 +84,7 @@ fn unpack(files: &[File], folder: &Path) -> io::Result<()> {
         if fs::read(&path).is_ok_and(|existing| existing == *content) {
             continue;
         }
-        // The program may be running, so write a temporary file and rename it.
+        // The executable being replaced may be running, so write a temporary file and rename it.
         let mut new = tempfile::NamedTempFile::new_in(folder)?;
         new.write_all(content)?;
         new.as_file().set_permissions(fs::Permissions::from_mode(0o755))?;

@@ -33,7 +33,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The interval between TCP probes. Without them, a request with no timeout would wait forever for a Pi that lost power.
+/// The interval between TCP keepalive probes. Without them, a request with no timeout would wait forever for a Pi that
+/// lost power.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// The `User-Agent` of this program.
@@ -127,7 +128,7 @@ impl ApiResponse {
     /// Parses the body as JSON.
     ///
     /// # Errors
-    /// [`ClientError::UnexpectedResponse`] if it has another format.
+    /// [`ClientError::UnexpectedResponse`] if the body is not the expected JSON.
     pub(crate) fn json<T: DeserializeOwned>(&self, url: &str) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|source| ClientError::UnexpectedResponse {
             url: url.to_owned(),
@@ -135,7 +136,7 @@ impl ApiResponse {
         })
     }
 
-    /// Returns the age of the data in seconds, if it is stale because there is no leader.
+    /// If the response holds stale data because there is no leader, returns the data's age in seconds.
     pub(crate) fn stale(&self) -> Option<u64> {
         self.headers.get(STALE)?.to_str().ok()?.parse().ok()
     }
@@ -217,10 +218,10 @@ impl ApiClient {
         self.authorization.is_some()
     }
 
-    /// Sends a request unchanged and waits up to `timeout` for the response head. The caller reads the body.
+    /// Sends a request unchanged and waits up to `timeout` for the response headers. The caller reads the body.
     ///
     /// # Errors
-    /// [`ClientError`] if there is no response. An error status is not an error here.
+    /// [`ClientError`] if there is no response. A response with an HTTP error status is returned as `Ok`.
     pub(crate) async fn open(
         &self,
         method: Method,
@@ -329,7 +330,7 @@ impl ApiClient {
             .await
     }
 
-    /// Like [`Self::send_json`], but waits `extra` longer for the response.
+    /// Like [`Self::send_json`], but extends the response timeout by `extra`.
     ///
     /// # Errors
     /// The same as for [`Self::send_json`].
@@ -360,10 +361,10 @@ impl ApiClient {
         error_for_status(self.send(Method::GET, path, Bytes::new()).await?)
     }
 
-    /// Reads JSON from `path`.
+    /// Fetches `path` and parses the response as JSON.
     ///
     /// # Errors
-    /// [`ClientError`].
+    /// [`ClientError`] if the request fails or the response is not the expected JSON.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.get_response(path)
             .await?

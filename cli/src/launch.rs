@@ -1,10 +1,10 @@
-//! Starts the right version of this program for a node: the newest working update, or else the original from
-//! the card or the package.
+//! Starts the right version of this program for a node: the newest working update, or else the original program that
+//! came with the SD card or the package.
 //!
-//! The original always starts first, chooses a version before opening anything else, and replaces itself with
-//! that version, so systemd sees the same process. Rolling back therefore only requires a restart.
+//! The original program always starts first. Before opening anything else, it chooses a version and replaces itself
+//! with that version, so systemd sees the same process. Rolling back therefore only requires a restart.
 //!
-//! The choice and the stored versions are in `agent::updates`.
+//! The code that stores versions and chooses one is in `agent::updates`.
 
 use std::{
     env, io,
@@ -18,17 +18,19 @@ use anyhow::{Context, Result};
 use api::{message, updates::Version};
 use serde::{Deserialize, Serialize};
 
-/// The environment variable through which the original program passes [`Launched`] to the chosen one.
+/// The environment variable in which the original program passes [`Launched`] to the version that it starts.
 const LAUNCHED_VAR: &str = "BRAMBLE_LAUNCHED";
 
-/// Name of the public key for updates, beside the program that came with the card or the package.
+/// File name of the public key that verifies updates. The file is in the same folder as the originally installed
+/// program.
 const KEY_FILE: &str = "update.pub";
 
-/// The information passed to the chosen program. Later versions read it too, so fields may only be added.
+/// The information that the original program passes to the version that it starts. The two versions differ, so fields
+/// may be added but never changed or removed.
 #[derive(Debug, Serialize, Deserialize)]
 struct Launched {
     version: Version,
-    /// The version to roll back to, if this one is on trial.
+    /// The version to roll back to, if the launched version is an update that is still on trial.
     before: Option<Version>,
     /// The program that came with the card or the package.
     first: PathBuf,
@@ -38,8 +40,9 @@ fn launched() -> Option<Launched> {
     serde_json::from_str(&env::var(LAUNCHED_VAR).ok()?).ok()
 }
 
-/// Returns this program's description if it should run the node in `state`, and otherwise replaces the
-/// process with the chosen version. `key` overrides the path of the public key for updates.
+/// Chooses the program version for the node whose data is in `state`. If that is the running program, returns its
+/// description. Otherwise replaces this process with the chosen version. `key` overrides the path of the public key for
+/// updates.
 pub(crate) fn newest(state: &Path, root: &Path, key: Option<PathBuf>) -> Result<Program> {
     let key = |first: &Path| UpdateKey::read(&key.unwrap_or_else(|| first.with_file_name(KEY_FILE)));
     if let Some(launched) = launched() {

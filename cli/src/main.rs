@@ -33,8 +33,8 @@ enum Command {
     Operate(commands::Command),
 }
 
-/// The argument that the process engine puts before a replica's command line, so that this program sandboxes
-/// itself and then runs the replica. It is internal and bypasses the argument parser.
+/// An internal first argument that makes this program enter a sandbox and then run the rest of the command line. The
+/// process engine starts replicas this way. The argument is handled before normal argument parsing.
 const SANDBOX: &str = "sandbox";
 
 fn main() -> ExitCode {
@@ -63,8 +63,8 @@ fn print_error(error: &anyhow::Error) {
     eprintln!("bramble: {error:#}");
 }
 
-/// Runs a command on a single thread. A blocked read from the terminal cannot be cancelled, so the runtime
-/// does not wait for it on exit.
+/// Runs a command on a single-threaded runtime. The runtime shuts down without waiting for its tasks, because a blocked
+/// read from the terminal cannot be cancelled.
 fn operate(command: commands::Command) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {

@@ -102,8 +102,8 @@ fn board(text: &str) -> Result<VirtualBoard, serde_json::Error> {
     serde_json::from_str(text)
 }
 
-/// Runs the node until it is asked to stop. The exit code indicates whether the machine should then shut down
-/// or reboot. Another version of this program may replace this process, before or after the run.
+/// Runs the node until it is asked to stop. The exit code indicates whether the machine should then shut down or
+/// reboot. This process may replace itself with another program version before the node starts or after it stops.
 pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
     start_logging();
     if args.clear {
@@ -128,7 +128,7 @@ pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
 }
 
 fn runtime() -> Result<Runtime> {
-    // This runtime handles everything except ordinary invocations, which have their own threads.
+    // This Tokio runtime handles everything except regular function calls, which are served on dedicated threads.
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .thread_stack_size(1 << 20)

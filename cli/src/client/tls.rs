@@ -12,7 +12,7 @@ use transport::system_roots;
 
 use super::ClientError;
 
-/// The trusted certificates.
+/// Which server certificates the client accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trust {
     /// The certificates that this computer trusts.
@@ -21,8 +21,8 @@ pub(crate) enum Trust {
     Any,
 }
 
-/// Returns the TLS settings. Loading the system's certificates takes time and megabytes, so it happens only
-/// if `needed`.
+/// Returns the TLS settings. The system's certificates are loaded only if `needed` is set, because loading them takes
+/// time and megabytes of memory.
 pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientError> {
     let provider = Arc::new(ring::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))

@@ -135,7 +135,7 @@ pub(crate) struct RestoreArgs {
 }
 
 impl RestoreArgs {
-    /// Returns the path and query of the request.
+    /// Returns the URL path and query string for the restore request.
     fn path(&self, confirmed: bool) -> String {
         let Some(app) = &self.app else {
             return format!("/api/v1/restore?confirmed={confirmed}");
@@ -184,7 +184,7 @@ struct PassphraseArgs {
 }
 
 impl PassphraseArgs {
-    /// Reads the passphrase. At a prompt, a new one must be typed twice.
+    /// Reads the passphrase. When prompting for a new passphrase, asks the user to type it twice.
     fn read(&self, is_new: bool, api: &Api, out: &Out) -> Result<String, Failure> {
         if gateway::is_exposed(api.base()) {
             out.note(format!(
@@ -327,14 +327,15 @@ fn suggested_file_name(headers: &HeaderMap) -> Option<&str> {
     (!name.is_empty() && !name.starts_with('.') && !name.contains('/')).then_some(name)
 }
 
-/// Moves `file` to `path`, or to the first free one of `NAME-2.bramble`, `NAME-3.bramble` and so on. Returns its path.
+/// Moves `file` to `path` or, if that exists, to the first unused name among `NAME-2.bramble`, `NAME-3.bramble` and so
+/// on. Returns the final path.
 fn persist_with_unique_name(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let (mut candidate, mut number) = (path.to_owned(), 1_u64);
     while let Err(failed) = file.persist_noclobber(&candidate) {
         file = failed.file;
         if failed.error.kind() != io::ErrorKind::AlreadyExists && !candidate.exists() {
-            // Some file systems can only rename unconditionally.
+            // Fall back to a plain rename, because some file systems do not support a rename that refuses to overwrite.
             file.persist(&candidate)?;
             break;
         }
@@ -407,7 +408,7 @@ fn backup_notes(settings: &BackupSettings) -> Vec<String> {
     images.into_iter().chain(sticks).collect()
 }
 
-/// Restores the items in a backup that the bramble does not have.
+/// Restores a backup. Items that already exist on the bramble are left unchanged.
 pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure> {
     let length = fs::metadata(&args.file)
         .map_err(|error| unreadable(&args.file, &error))?

@@ -27,13 +27,13 @@ use crate::{builtin, client::full_body};
 /// The default folder for a node's data.
 const STATE: &str = "/var/lib/bramble";
 
-/// The settings that a card's node uses, which are prepared at boot.
+/// The settings file that a node on the SD card image uses. It is generated at boot.
 const CARD_SETTINGS: &str = "/run/bramble/bramble.toml";
 
 /// The time limit for finding out whether the bramble has a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The time limit for one node's test. It exceeds the controller's limit.
+/// The time limit for one node's self-test. It is longer than the controller's own time limit for that test.
 const TEST_TIMEOUT: Duration = Duration::from_secs(450);
 
 /// Arguments of `doctor`.
@@ -207,7 +207,7 @@ async fn test_bramble(args: &DoctorArgs, out: &Out) -> Result<Results, Failure> 
     Ok(results)
 }
 
-/// Succeeds if the bramble has a leader, which the self-test's route needs.
+/// Succeeds if the bramble has a leader. Self-tests cannot run through the API without a leader.
 async fn find_leader(api: &Api) -> Result<(), Failure> {
     let request = async {
         let response = api
@@ -232,7 +232,7 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
     }
 }
 
-/// Falls back to testing this machine after a `failure` to use the bramble, unless the user selected other nodes.
+/// Tests this machine directly after a request to the bramble ended in `failure`, unless the user selected other nodes.
 async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
     let selects_this_machine = match &args.nodes[..] {
@@ -240,7 +240,8 @@ async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Res
         [name] => state.exists() && local_node(args, state).is_ok_and(|node| node.name() == *name),
         _ => false,
     };
-    // On a node, root has usually not signed in. Elsewhere, signing in is the better remedy.
+    // Fall back after "not signed in" only on a node, where root usually has no saved login. On other computers, the
+    // user should sign in instead.
     let is_useful =
         failure.exit == Exit::Unreachable || (failure.exit == Exit::NotSignedIn && state.exists());
     if !is_useful {
@@ -251,7 +252,7 @@ async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Res
         return Err(Failure::new(failure.exit, format!("{}\n{hint}", failure.message)));
     }
     out.note(format!("{}\nTesting this machine instead.", failure.message));
-    // The error itself names the gateway's address, so it is not part of the report.
+    // Use a fixed reason, because the actual error contains the gateway's address, which must stay out of the report.
     let untested = (failure.exit == Exit::Unreachable).then(|| Untested {
         node: None,
         reason: "it did not respond or has no leader, so only this machine was tested".to_owned(),
@@ -262,7 +263,8 @@ async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Res
     })
 }
 
-/// Tests one node. The inner error explains why this node was not tested, and the outer one affects all nodes.
+/// Tests one node. An inner `Err` explains why this node was not tested. An outer `Err` is a failure that affects all
+/// nodes.
 async fn test_node(
     api: &Api,
     name: &str,
@@ -312,7 +314,7 @@ fn local_node(args: &DoctorArgs, state: &Path) -> Result<LocalNode, Failure> {
             .map_err(|error| Failure::not_found(format!("cannot read {}: {error}", file.display())))?;
     }
     let prepared = Some(PathBuf::from(CARD_SETTINGS)).filter(|file| file.exists());
-    // If the built-in functions are missing, the Docker check reports it.
+    // Missing built-in functions are not an error here, because the self-test's Docker check reports them.
     let builtin_dir = env::current_exe()
         .ok()
         .and_then(|program| builtin::dir(&program).ok());
@@ -331,7 +333,8 @@ async fn test_locally(args: &DoctorArgs, out: &Out) -> Result<Report, Failure> {
     let substitute =
         match fs::read_dir(state) {
             Ok(_) => None,
-            // No node has run on this machine. Unlike /tmp, /var/tmp is normally on the disk.
+            // No node has run on this machine, so test the disk in a temporary folder. Prefer /var/tmp, because /tmp
+            // may be in memory.
             Err(error) if error.kind() == io::ErrorKind::NotFound && args.state.is_none() => {
                 let folder = tempfile::tempdir_in("/var/tmp").or_else(|_| tempfile::tempdir());
                 Some(folder.map_err(|error| {
@@ -358,7 +361,8 @@ async fn test_locally(args: &DoctorArgs, out: &Out) -> Result<Report, Failure> {
     Ok(test.finish(blinked).await)
 }
 
-/// Asks whether the light is blinking, if `is_needed` and there is a terminal. Returns `None` without an answer.
+/// Asks the user whether the status light is blinking, if `is_needed` is set and there is a terminal. Returns `None` if
+/// there is no answer.
 async fn ask_about_light(is_needed: bool, name: &str, args: &DoctorArgs, out: &Out) -> Option<bool> {
     if !is_needed || args.no_prompt || !io::stdin().is_terminal() {
         return None;
@@ -367,7 +371,8 @@ async fn ask_about_light(is_needed: bool, name: &str, args: &DoctorArgs, out: &O
         out.note(format!(
             "Is the status light on {name} blinking twice a second? Type y or n, or press Enter to skip:"
         ));
-        // The light of a local test is driven from this thread, which must therefore not block.
+        // Read the answer on another thread. In a local test, this thread makes the status light blink, so it must not
+        // block.
         let line = spawn_blocking(|| io::stdin().lines().next()).await.ok()??.ok()?;
         match line.trim().to_lowercase().as_str() {
             "y" | "yes" => return Some(true),

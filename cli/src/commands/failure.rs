@@ -1,4 +1,4 @@
-//! Command failures: an exit code for scripts, and a message with the fix for users.
+//! Command failures. Each has an exit code for scripts, and a message that tells users how to fix the problem.
 
 use std::io;
 
@@ -19,7 +19,8 @@ pub(crate) enum Exit {
     NotSignedIn,
     /// The item does not exist.
     NotFound,
-    /// The reader of the output has exited. Shells report this code for programs killed by `SIGPIPE`.
+    /// The program that was reading this command's output has exited. Shells report the same code for programs killed
+    /// by `SIGPIPE`.
     BrokenPipe,
     /// A process on a node has exited with this code.
     Process(u8),
@@ -73,7 +74,8 @@ impl Failure {
         }
     }
 
-    /// Converts an error in a request to `base`. `signed_in` is whether credentials were sent.
+    /// Converts the error from a request to the gateway at `base` into a failure. `signed_in` is whether the request
+    /// had credentials.
     pub(crate) fn from_client_error(error: ClientError, base: &str, signed_in: bool) -> Self {
         match error {
             ClientError::Refused { status, message } => Self::from_status(status, &message, base, signed_in),

@@ -21,7 +21,8 @@ use super::{
 };
 use crate::client::full_body;
 
-/// Maximum number of bytes read from standard input. The bramble enforces a much lower limit and reports it.
+/// Maximum number of bytes read from standard input. The bramble enforces a much lower limit on values, and states that
+/// limit in its error.
 const MAX_INPUT: u64 = 128 << 10;
 
 /// Subcommands of `kv`.
@@ -125,7 +126,7 @@ pub(crate) async fn run(command: KvCommand, out: &Out) -> Result<(), Failure> {
     }
 }
 
-/// Connects to the gateway, and returns the path of `route` for the function.
+/// Connects to the gateway, and returns the client and the function's API path with `route` appended.
 async fn connect(function: &Named, route: &str) -> Result<(Api, String), Failure> {
     let name = function.parse()?;
     let path = format!("/api/v1/functions/{}/{}/{route}", name.namespace(), name.name());

@@ -89,7 +89,7 @@ pub(crate) struct ClassArgs {
 }
 
 impl ClassArgs {
-    /// Connects, and returns the API path and the name of the class.
+    /// Connects to the bramble, and returns the client, the class's API path and the class's name.
     async fn find(&self) -> Result<(Api, String, String), Failure> {
         let api = self.target.connect(None).await?;
         let class = choose(api.get(LESSONS).await?, &self.class)?;

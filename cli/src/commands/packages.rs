@@ -1,4 +1,4 @@
-//! `bramble package`: manages the wheels and the index for functions' `requirements.txt`.
+//! `bramble package`: manages the Python wheels and package indexes used to install a function's `requirements.txt`.
 
 use std::{fs, path::PathBuf};
 

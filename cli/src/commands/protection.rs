@@ -19,7 +19,8 @@ use super::{
     output::out::Out,
 };
 
-/// How long a call waits for its key. Open functions can be called even if no controller responds.
+/// How long to wait for a call key. The wait is limited so that unprotected functions can be called even if no
+/// controller responds.
 const CALL_KEY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Arguments of `protect`.
@@ -87,7 +88,8 @@ pub(crate) async fn unprotect(args: UnprotectArgs, out: &Out) -> Result<(), Fail
     ))
 }
 
-/// Fails for an older bramble, which would store the annotations and ignore them.
+/// Fails if the bramble is too old to protect functions. Such a bramble would store the protection annotations but
+/// ignore them.
 pub(super) async fn check_support(api: &Api, name: &FunctionName) -> Result<(), Failure> {
     if let Err(failure) = api
         .send_json(
@@ -131,7 +133,7 @@ pub(super) fn needs_key<B>(response: &Response<B>) -> bool {
     response.status() == StatusCode::UNAUTHORIZED && response.headers().contains_key(api::message::HEADER)
 }
 
-/// Returns a key that identifies the signed-in user, if there is one and the function is protected.
+/// Returns a call key that identifies the user, if a user is signed in and the function is protected.
 pub(super) async fn call_key(function: &Named) -> Option<HeaderValue> {
     let api = function.target.connect(None).await.ok()?;
     let request = NewCallKey {

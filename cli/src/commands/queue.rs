@@ -119,7 +119,7 @@ impl SelectArgs {
     }
 }
 
-/// Returns the path of the calls that match these filters.
+/// Returns the API path that selects the queued calls matching these filters.
 fn filtered_path(function: Option<&str>, namespace: Option<&str>, failed: bool, all: bool) -> String {
     let filters = [
         ("function", function),
@@ -142,7 +142,7 @@ fn calls(count: usize) -> String {
     format!("{count} {}", if count == 1 { "call" } else { "calls" })
 }
 
-/// Fails if fewer calls were changed than the user listed by number.
+/// Fails if the user gave call numbers and some of those calls were not changed.
 fn check_all_found(selection: &CallSelection, changed: usize, cause: &str) -> Result<(), Failure> {
     match selection
         .numbers
@@ -160,7 +160,7 @@ fn check_all_found(selection: &CallSelection, changed: usize, cause: &str) -> Re
 async fn retry(args: SelectArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let selection = args.selection();
-    // Bramble 0.6 has only the route for a single dead letter.
+    // Try the route that retries a single dead letter first, because Bramble 0.6 has no other retry route.
     let is_done = match args.numbers[..] {
         [number] => api
             .send_json(Method::POST, &format!("{PATH}/{number}/retry"), &())
@@ -190,7 +190,7 @@ async fn delete(args: SelectArgs, out: &Out) -> Result<(), Failure> {
         return out.line(format!("Deleted: call {number}."));
     }
     let selection = args.selection();
-    // Bramble 0.6 takes filters, but not several numbers.
+    // Bramble 0.6 can delete calls by filter, but does not accept a list of call numbers.
     let (method, path) = match selection.numbers {
         Some(_) => (Method::POST, format!("{PATH}/delete")),
         None => (
@@ -237,7 +237,8 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         let next = next.map(|delay| format!("in {}", human::duration(delay)));
         let reason = Some(call.reason.as_str()).filter(|reason| !reason.is_empty());
         let (error, response) = (call.error.as_deref(), call.error_response.as_deref());
-        // If there is a response, the error contains only its status, which a dead letter's reason already includes.
+        // If the function responded, `error` holds only the response status. A dead letter's `reason` already includes
+        // that status, so show only one of the two.
         let reasons = match response {
             Some(_) => [reason.or(error), response],
             None => [reason, error],

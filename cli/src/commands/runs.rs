@@ -35,10 +35,11 @@ use crate::client::full_body;
 
 const LIMITS: &str = "/api/v1/run-limits";
 
-/// How long a connection may be idle before it is considered broken. This client also sends at least this often.
+/// How long a connection may be idle before it is considered broken. This client also sends a request at least this
+/// often.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A run that has been unreachable for this long has certainly ended.
+/// How long to keep trying to reach a console run. After this time, the run has certainly ended.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -195,7 +196,7 @@ impl Console {
         }
     }
 
-    /// Posts the frames from `input`, and an empty request whenever there are none for a while.
+    /// Posts the frames from `input`. If no frame arrives for a while, posts an empty request as a keep-alive.
     async fn send(&self, input: tokio::io::DuplexStream, terminal: bool) -> Result<Infallible, Failure> {
         let (mut frames, mut sequence) = (frames::read(input), 0_u64);
         loop {

@@ -66,7 +66,8 @@ pub(super) async fn attach(
                 () = wait_for_signal(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
             }
         }
-        // A proxy has dropped the upgrade, which a process without input does not need.
+        // A proxy has dropped the connection upgrade. A process without input does not need the upgrade, so read its
+        // output from the response body.
         StatusCode::OK => {
             let body = response.into_body().into_data_stream();
             receive(StreamReader::new(body.map_err(io::Error::other))).await?
@@ -94,7 +95,7 @@ pub(super) async fn wait_for_signal(kind: SignalKind) {
     }
 }
 
-/// Prints the process's output, and returns its result.
+/// Prints the process's output, and returns its exit status.
 async fn receive(reader: impl AsyncRead + Unpin) -> Result<streams::Exit, Failure> {
     let mut frames = frames::read(reader);
     while let Some(Ok((kind, payload))) = frames.next().await {
@@ -145,7 +146,7 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
             }
         };
         if sent.is_err() {
-            // The process's last output and its result may still arrive.
+            // Wait instead of failing, because the process's final output and exit status may still arrive.
             return pending().await;
         }
     }

@@ -57,7 +57,7 @@ pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure>
             info.provider.orchestration,
             info.arch
         )),
-        // The gateway's version is optional, so the command still succeeds.
+        // Failing to get the gateway's version does not fail the command.
         Err(failure) => {
             out.note(format!("gateway {}: {}", api.base(), failure.message));
             Ok(())

@@ -5,7 +5,7 @@ use api::Memory;
 /// A simulated board's name, memory and cores. The architecture is always the host's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Board {
-    /// The short form in node names.
+    /// The short model name used in node names, such as `pi-3b`.
     pub(super) short: &'static str,
     /// The board's display name.
     pub(super) model: &'static str,

@@ -1,4 +1,4 @@
-//! Caps the CPU time of each virtual Pi's replicas. Otherwise one Pi could use the whole computer, and adding more
+//! Caps the CPU time of each virtual Pi's replicas. Otherwise one Pi could use the whole computer, and adding more Pis
 //! would not speed up a job.
 
 use std::{fs, process::Command, thread, time::Duration};
@@ -16,22 +16,24 @@ use super::{cpu_shares::CpuShares, supervisor::VirtualPi};
 /// The nodes' control groups, which are removed when this is dropped.
 #[derive(Debug)]
 pub(super) struct CpuCaps {
-    /// Each node's share.
+    /// Each node's share of the CPU.
     pub(super) shares: Vec<Cpu>,
     groups: Vec<CpuGroup>,
-    /// Whether systemd manages the groups, in which case it would overwrite a cap that is set directly.
+    /// Whether systemd manages the control groups. If so, systemd would overwrite a CPU cap written directly to a
+    /// group.
     uses_systemd: bool,
 }
 
 impl CpuCaps {
-    /// Caps either all nodes or none. `socket` is Docker's address.
+    /// Caps the CPU time of every node. On failure, no node is capped. `socket` is Docker's address.
     pub(super) async fn apply(
         wanted: &CpuShares,
         nodes: &[VirtualPi],
         engine: EngineKind,
         socket: Option<&str>,
     ) -> Result<Self> {
-        // Created first, so that a failure also removes the groups of an earlier run that was killed.
+        // Create the guard first, so that even an early error removes the control groups left by a demo that was
+        // killed.
         let mut caps = Self {
             shares: Vec::new(),
             groups: nodes.iter().map(|node| CpuGroup::of(node.id)).collect(),
@@ -66,7 +68,8 @@ impl Drop for CpuCaps {
             _ = systemctl(&["stop", group.name()]);
             _ = systemctl(&["revert", group.name()]);
         }
-        // Child processes exit shortly after their node.
+        // Retry the removal, because a node's child processes stay in its control group for a moment after the node
+        // exits.
         for _ in 0..100 {
             self.groups.retain(|group| !group.remove());
             if self.groups.is_empty() {
@@ -77,7 +80,8 @@ impl Drop for CpuCaps {
     }
 }
 
-/// Whether Docker leaves control groups to systemd. Fails if its containers cannot join this computer's groups.
+/// Whether Docker manages control groups through systemd. Fails if Docker's containers cannot join this computer's
+/// control groups.
 async fn docker_uses_systemd(socket: Option<&str>) -> Result<bool> {
     let info = docker::connect(socket).await?.info().await?;
     let host = fs::read_to_string("/proc/sys/kernel/hostname")?;

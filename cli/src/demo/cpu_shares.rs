@@ -8,7 +8,8 @@ use api::Cpu;
 /// The smallest share, in millicores. Below this, replicas take too long to start.
 const MIN_MILLIS: u32 = 100;
 
-/// The part of each core that is shared out by default. The rest is left for the nodes themselves and a browser.
+/// The millicores per core that are divided among the Pis' replicas by default. The rest is left for the node processes
+/// and a browser.
 const SHARED_MILLIS: u32 = 700;
 
 /// The largest default share. One core of a PC is roughly as fast as a whole Pi.
@@ -21,7 +22,7 @@ pub(super) enum CpuShares {
     Auto,
     /// No caps.
     Off,
-    /// The same share for every node, or one for each.
+    /// Explicit shares: either a single value for all nodes, or one value per node.
     Given(Vec<Cpu>),
 }
 
@@ -49,11 +50,12 @@ impl FromStr for CpuShares {
 }
 
 impl CpuShares {
-    /// Returns each node's share on a computer with this many `cores`, or the reason why there are none.
+    /// Returns each node's CPU share on a computer with this many `cores`, or an error that explains why the nodes are
+    /// not capped.
     pub(super) fn divide(&self, cores: u32, nodes: usize) -> Result<Vec<Cpu>> {
         ensure!(*self != Self::Off, "--cpu is off");
         let Self::Given(given) = self else {
-            // systemd takes whole percentages.
+            // Round down to a multiple of 10 millicores, because systemd takes whole percentages.
             let millis = (cores * SHARED_MILLIS / u32::try_from(nodes)?).min(MAX_MILLIS) / 10 * 10;
             ensure!(
                 millis >= MIN_MILLIS,
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_fit_the_computer_or_are_refused_with_a_reason() {
+    fn cpu_shares_must_fit_the_available_cores() {
         for (option, cores, nodes, expected) in [
             ("auto", 2, 4, "35% of a core per Pi"),
             ("auto", 64, 4, "100% of a core per Pi"),

@@ -145,7 +145,7 @@ impl NodeFolder {
         self.file("pid").exists()
     }
 
-    /// Removes the files of a process that has exited.
+    /// Removes the `pid` and `http` files after the node's process has exited.
     pub(super) fn remove_process_files(&self) {
         for name in ["pid", "http"] {
             _ = fs::remove_file(self.file(name));

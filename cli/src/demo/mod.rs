@@ -1,9 +1,10 @@
-//! `bramble demo`: a bramble of virtual Pis on this computer, running as child processes on loopback.
+//! `bramble demo`: a bramble of virtual Pis that run on this computer as child processes, on loopback addresses.
 //!
-//! This module runs the command. [`boards`] lists the boards, [`layout`] describes the folder, [`provision`] creates
-//! keys and settings, [`supervisor`] runs the processes, [`plugs`] has the plug commands, [`power`] simulates a pulled
-//! plug, [`registry`] lists running demos, [`proxy`] replaces `bramble.local`, and [`tour`] is the guided tour.
-//! [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`] enforces the shares.
+//! This module runs the command. [`boards`] lists the simulated boards, [`layout`] describes the demo's folder,
+//! [`provision`] creates keys and settings, [`supervisor`] runs the node processes, [`plugs`] implements `plug` and
+//! `unplug`, [`power`] simulates a power cut, [`registry`] lists running demos, [`proxy`] stands in for
+//! `bramble.local`, and [`tour`] is the guided tour. [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`]
+//! enforces the shares.
 
 #![expect(clippy::print_stdout, reason = "the demo's purpose is to print")]
 
@@ -41,7 +42,8 @@ const USER: &str = "admin";
 /// How long to wait for all nodes before reporting a problem.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long to wait for controllers once all nodes are up. A user may have excluded some.
+/// How long to wait for the expected number of controllers once all nodes are up. That number may never be reached,
+/// because a user can bar nodes from being controllers.
 const VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
@@ -110,7 +112,8 @@ enum EngineChoice {
     Process,
 }
 
-/// Parses the number of controllers. An even number tolerates no more failures than the odd number below it.
+/// Parses the number of controllers. Even numbers are rejected, because they tolerate no more failures than the next
+/// lower odd number.
 fn controllers(text: &str) -> Result<u8, String> {
     let count = text.parse().ok().filter(|count| [1, 3, 5].contains(count));
     count.ok_or_else(|| "it must be 1, 3 or 5".to_owned())
@@ -125,7 +128,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<()> {
 }
 
 async fn start(args: DemoArgs) -> Result<()> {
-    // Every node would exit without the built-in functions, so check for them once, up front.
+    // Every node would exit if the built-in functions were missing, so check for them before starting any node.
     let program = std::env::current_exe().context("failed to find this program")?;
     crate::builtin::dir(&program)?;
     let listener = TcpListener::bind(args.listen).await.with_context(|| {
@@ -157,7 +160,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         _ => PowerStrip::without_docker(),
     };
 
-    // The folder is deleted when this is dropped at the end of the demo.
+    // The temporary folder is deleted when this guard is dropped at the end of the demo.
     let temporary = match &args.data {
         None => Some(
             tempfile::Builder::new()
@@ -194,7 +197,7 @@ async fn start(args: DemoArgs) -> Result<()> {
             println!("CPU: not capped, so jobs will not speed up as they do on real Pis ({reason:#})")
         }
     }
-    // A failure to register is harmless, because `--data` can always locate the demo.
+    // Failing to register the demo is harmless, because the user can still select it with `--data`.
     let registration = registry::Registration::create(layout.path());
 
     let stop = CancellationToken::new();
@@ -253,7 +256,8 @@ async fn start(args: DemoArgs) -> Result<()> {
     outcome
 }
 
-/// Returns the socket of the `docker` command's current context, which rootless Docker and Docker Desktop set.
+/// Returns the socket of the current Docker context. Rootless Docker and Docker Desktop use a context to point to their
+/// socket.
 fn context_socket() -> Option<String> {
     let output = std::process::Command::new("docker")
         .args(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"])
@@ -291,14 +295,14 @@ async fn docker_version(socket: Option<&str>) -> Result<String> {
     Ok(version.version.unwrap_or_else(|| "unknown version".to_owned()))
 }
 
-/// Returns how many controllers should vote when `up` nodes are up: always an odd number.
+/// Returns how many voting controllers to expect when `up` nodes are running. The result is always odd.
 fn voters(wanted: Option<u8>, up: usize) -> usize {
     let target = wanted.map_or_else(|| node::fitting_controllers(up), usize::from);
     target.min(up).saturating_sub(1) | 1
 }
 
-/// Waits until every plugged-in node is up and, if there are enough, the bramble can survive the loss of any
-/// one. Also returns if too many are unplugged to elect a leader.
+/// Waits until every plugged-in node is up and, given enough nodes, until the bramble can survive losing one of them.
+/// Also returns if no leader can be elected because too many nodes are unplugged.
 async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: Option<u8>) -> Result<()> {
     let started = Instant::now();
     let (mut all_up_since, mut leaderless_since) = (None, None);
@@ -371,14 +375,14 @@ async fn all_reach_leader(nodes: &[VirtualPi]) -> bool {
     true
 }
 
-/// Sets the number of controllers; returns whether that was accepted.
+/// Sets the number of controllers, and returns whether the bramble accepted the request.
 async fn set_controller_count(client: &ApiClient, count: Option<u8>) -> bool {
     let body = serde_json::json!({"count": count}).to_string();
     let response = client.send(http::Method::PUT, "/api/v1/controllers", body).await;
     response.is_ok_and(|response| response.status.is_success())
 }
 
-/// Waits until a supervisor fails. They exit normally only when the demo stops.
+/// Waits until a node's supervisor fails. Supervisors exit normally only when the demo stops.
 async fn first_failure(supervisors: &mut JoinSet<Result<()>>) -> Result<()> {
     while let Some(result) = supervisors.join_next().await {
         result.context("a node supervisor crashed")??;

@@ -1,5 +1,5 @@
-//! `bramble demo unplug` and `bramble demo plug`: find the demo and the Pi, and unplug it or plug it in. The
-//! projector does the same through [`Plugs`].
+//! `bramble demo unplug` and `bramble demo plug`: switch a virtual Pi of the running demo off and on. The portal's
+//! projector page does the same through [`Plugs`].
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
@@ -68,7 +68,7 @@ pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
     Ok(())
 }
 
-/// Returns the handle through which nodes control the plugs of the demo in `folder`.
+/// Returns the handle that a node uses to unplug and plug in the virtual Pis of the demo in `folder`.
 pub(crate) fn plugs_in(folder: PathBuf) -> Result<Arc<dyn Plugs>> {
     Ok(Arc::new(Layout::open(folder)?))
 }
@@ -84,7 +84,7 @@ impl Plugs for Layout {
     }
 }
 
-/// Finds the running demo. If there are several, prompts the user to choose, or fails without a terminal.
+/// Finds the running demo. If several are running, prompts the user to choose one, or fails if there is no terminal.
 fn find_running_demo() -> Result<Layout> {
     let mut demos: Vec<Layout> = registry::running()
         .into_iter()

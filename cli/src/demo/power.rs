@@ -1,8 +1,7 @@
-//! The power plug of a virtual Pi: stops its containers when it is pulled, and removes them when the demo
-//! stops.
+//! Stops a virtual Pi's containers when the Pi is unplugged, and removes them when the demo stops.
 //!
-//! A real Pi's containers stop with it. Here they belong to the host's Docker Engine, so the demo stops them.
-//! It touches only containers and networks that carry the node's label.
+//! A real Pi's containers stop when the Pi loses power. A virtual Pi's containers belong to the host's Docker Engine,
+//! so the demo has to stop them. The demo touches only containers and networks that carry the node's label.
 
 use agent::engine::docker::DockerHost;
 use anyhow::{Context, Result};
@@ -16,7 +15,8 @@ pub(super) struct PowerStrip {
 }
 
 impl PowerStrip {
-    /// Creates a power strip for the process engine, whose replicas exit with their node.
+    /// Creates a power strip for the process engine. There are no containers to stop, because the replicas exit when
+    /// their node does.
     pub(super) fn without_docker() -> Self {
         Self { docker: None }
     }

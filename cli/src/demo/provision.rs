@@ -140,7 +140,7 @@ pub(super) fn nodes(
     ))
 }
 
-/// The settings on every card of the demo, as bramble.toml.
+/// The contents of the bramble.toml that all virtual Pis share.
 #[derive(Serialize)]
 struct CardSettings {
     join_key: String,
@@ -150,7 +150,8 @@ struct CardSettings {
     docker: Option<String>,
 }
 
-/// Generates a node's key and returns the node's name, which combines the board with the end of the id.
+/// Generates a node's key and returns the node's name, which is the board's short name followed by the end of the node
+/// id.
 fn create_node(layout: &Layout, index: usize) -> Result<String> {
     let key = NodeKey::generate().context("failed to generate a node's key")?;
     let name = node_name(index, key.id());
@@ -189,7 +190,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_second_start_gives_the_same_names_keys_and_password() {
+    async fn restarted_demo_keeps_its_node_names_keys_and_password() {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();
         let start = |count| {

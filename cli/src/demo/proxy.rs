@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 /// How long a new connection may wait for a running node. A node starts in about a second and restarts in a few.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Passes connections from `listener` to the first of `nodes` that accepts them, until `stop`.
+/// Forwards each connection from `listener` to the first of `nodes` that accepts it, until `stop` is cancelled.
 pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: CancellationToken) {
     let nodes: Arc<[SocketAddr]> = nodes.into();
     loop {
@@ -26,7 +26,7 @@ pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: C
             Ok((client, _)) => {
                 tokio::spawn(forward(client, Arc::clone(&nodes), stop.clone()));
             }
-            // Accept errors are transient, such as a lack of file descriptors or a client that has disconnected.
+            // Errors from `accept` are transient, such as a lack of file descriptors or a client that has disconnected.
             Err(_) => sleep(Duration::from_millis(50)).await,
         }
     }

@@ -1,7 +1,7 @@
 //! Lists this user's running demos, so that `bramble demo unplug` finds them automatically.
 //!
-//! Each demo holds a lock on a file that contains the path of its folder. The lock is released however the
-//! demo exits, and the next reader removes leftover files.
+//! Each demo locks a file that contains the path of the demo's folder. The lock is released no matter how the demo
+//! exits, and leftover files are removed the next time the list is read.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -15,7 +15,7 @@ use std::{
 
 use tempfile::NamedTempFile;
 
-/// Marks a demo as running until it is dropped.
+/// A guard that marks a demo as running until the guard is dropped.
 #[derive(Debug)]
 pub(super) struct Registration(#[expect(dead_code, reason = "dropping it removes the file")] NamedTempFile);
 
@@ -44,7 +44,8 @@ pub(super) fn running() -> Vec<PathBuf> {
 }
 
 fn running_in(registry: &Path) -> Vec<PathBuf> {
-    // The registry may be in a world-writable folder, where another user could have created it.
+    // Check who owns the registry. Its parent folder may be world-writable, so another user could have created the
+    // registry.
     let is_ours = |metadata: &fs::Metadata| metadata.uid() == rustix::process::getuid().as_raw();
     if !fs::metadata(registry).is_ok_and(|metadata| is_ours(&metadata)) {
         return Vec::new();

@@ -27,16 +27,16 @@ use node::VirtualBoard;
 /// The delay before restarting a node that exited.
 const RESTART_PAUSE: Duration = Duration::from_secs(3);
 
-/// Time between two passes.
+/// How often the supervisor checks its node's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a node may take to stop gracefully.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// Makes the C library release large blocks of memory as soon as they are freed. Checking a password briefly
-/// takes 19 MiB, which the process would otherwise hold permanently. A node has few threads, so it needs few
-/// arenas. The 1 MiB upload buffer is retained, because releasing and reallocating it slows uploads by a
-/// fifth.
+/// Environment variables that make the C allocator return large blocks of memory to the system as soon as they are
+/// freed. A password check needs 19 MiB for a moment, and the process would otherwise hold that memory permanently. A
+/// node has few threads, so it needs few malloc arenas. The 1 MiB upload buffer is retained, because releasing and
+/// reallocating it slows uploads by a fifth.
 const ALLOCATOR_ENV: [(&str, &str); 3] = [
     ("MALLOC_MMAP_THRESHOLD_", "262144"),
     ("MALLOC_TRIM_THRESHOLD_", "1048576"),
@@ -73,7 +73,7 @@ pub(super) struct SupervisorConfig {
     pub(super) demo: PathBuf,
     /// Stops the containers of an unplugged node.
     pub(super) power: PowerStrip,
-    /// Passed to all nodes. The leader sets it as the admin password.
+    /// The admin password. Every node receives it, and the leader sets it.
     pub(super) password: String,
     /// Whether each node has a capped share of the CPU. The portal shows this on the race page.
     pub(super) is_capped: bool,
@@ -141,8 +141,8 @@ pub(super) async fn supervise(
     }
 }
 
-/// Reboots or shuts down a virtual Pi at its node's request, and returns the message to print. After a
-/// shutdown it stays off until it is plugged in again.
+/// Reboots or shuts down a virtual Pi when its node process asks for that, and returns the message to print. After a
+/// shutdown, the Pi stays off until it is plugged in again.
 fn apply_power_action(pi: &VirtualPi, action: PowerAction) -> Result<String> {
     Ok(match action {
         PowerAction::Reboot => format!("{} is rebooting.", pi.name),
@@ -203,20 +203,21 @@ fn start(pi: &VirtualPi, config: &SupervisorConfig) -> Result<Child> {
         .args(["--virtual-board", &board])
         .arg("--demo")
         .arg(&config.demo)
-        // The computer's own lights do not belong to the virtual Pis.
+        // Virtual Pis must not control the host computer's LEDs.
         .args(["--light", "none"])
         // The demo holds the other end of this pipe, so its nodes exit if it is killed.
         .stdin(Stdio::piped())
         .stdout(log.try_clone().context("failed to open the log twice")?)
         .stderr(log)
-        // Only the demo receives Ctrl-C. It then stops its nodes gracefully.
+        // Give the node its own process group, so that only the demo receives Ctrl-C and can stop the nodes gracefully.
         .process_group(0)
         .kill_on_drop(true);
     if let Some(address) = pi.metrics {
         command.args(["--metrics", &address.to_string()]);
     }
     if let Some(address) = pi.https {
-        // Passed as a variable, because earlier versions of this program would reject the flag.
+        // Pass the port in an environment variable, because earlier versions of this program would reject
+        // `--https-port`.
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR_ENV);

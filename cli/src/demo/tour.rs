@@ -199,7 +199,8 @@ impl Tour<'_> {
         Ok(())
     }
 
-    /// Picks a node to unplug. It must run a replica and must not be the leader, which may be the only controller.
+    /// Picks a node to unplug. The node must run a replica. The leader is never picked, because it may be the only
+    /// controller.
     async fn pick_victim<'n>(&self, nodes: &'n [VirtualPi]) -> Result<Option<&'n VirtualPi>> {
         let function = self.function().await?;
         let members: Vec<v1::Node> = self.client.get("/api/v1/nodes").await?;

@@ -172,7 +172,7 @@ fn password(args: &LoginArgs, user: &str, url: &str, out: &Out) -> Result<String
 pub(crate) async fn logout(args: LogoutArgs, out: &Out) -> Result<(), Failure> {
     let file = LoginFile::for_current_user();
     let mut logins = file.read()?;
-    // The default is the gateway that other commands use.
+    // By default, sign out of the gateway that other commands would use.
     let url = args.target.url(None, logins.newest()).await?;
     if !logins.remove(&url) {
         return out.line(format!("Not signed in to {url}."));

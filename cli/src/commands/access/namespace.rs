@@ -163,7 +163,8 @@ fn name(text: &str) -> Result<String, IdError> {
 }
 
 impl Limits {
-    /// Returns the change for a namespace whose current quota is `before`.
+    /// Builds the request that applies these limits to a namespace. Limits that were not given keep their values from
+    /// `before`.
     fn change(self, before: Quota) -> ChangeNamespace {
         fn after<T>(limit: Option<Limit<T>>, before: Option<T>) -> Option<T> {
             limit.map_or(before, |Limit(limit)| limit)
@@ -279,7 +280,7 @@ async fn create(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
         name: name.clone(),
         ..FunctionNamespace::default()
     };
-    // The trailing slash matches what other clients send.
+    // The trailing slash matches what other OpenFaaS clients send.
     api.send_json(Method::POST, "/system/namespace/", &namespace.marked())
         .await?;
     if limits != Limits::default() {
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn update_changes_only_given_limits_and_none_removes_one() {
+    fn update_changes_only_the_specified_limits() {
         let before: Quota = serde_json::from_str(r#"{"functions":5,"memory":"1Gi"}"#).unwrap();
         let line = [
             "update", "lab", "--memory", "none", "--cpu", "500m", "--egress", "lan",
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn topic_prefixes_are_granted_as_a_list_and_revoked_with_none() {
+    fn publish_flag_accepts_a_list_of_topic_prefixes_or_none() {
         let granted = |text| {
             let line = CommandLine::try_parse_from(["update", "lab", "--publish", text]).ok()?;
             line.args.limits.change(Quota::default()).publish_prefixes

@@ -25,7 +25,7 @@ pub(crate) struct SharesArgs {
     target: Target,
 }
 
-/// Parses `RESOURCE=AMOUNT`; the amount `default` is `None`.
+/// Parses `RESOURCE=AMOUNT`. The returned amount is `None` if `AMOUNT` is the word `default`.
 pub(crate) fn parse(text: &str) -> Result<(Resource, Option<Amount>), String> {
     let (resource, amount) = text
         .split_once('=')
@@ -34,7 +34,7 @@ pub(crate) fn parse(text: &str) -> Result<(Resource, Option<Amount>), String> {
     Ok((resource.parse()?, amount.transpose()?.map(Amount::Number)))
 }
 
-/// Prints each namespace's usage beside its shares.
+/// Prints how much of each shared resource each namespace uses, next to the namespace's limit.
 pub(crate) async fn list(args: SharesArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let namespaces = match args.name {
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_an_amount_or_the_default() {
+    fn share_flag_accepts_an_amount_or_the_word_default() {
         let megabyte = Some(Amount::Number(1 << 20));
         assert_eq!(parse("key-value=1Mi"), Ok((Resource::KeyValue, megabyte)));
         assert_eq!(parse("secrets=default"), Ok((Resource::Secrets, None)));

@@ -1,5 +1,5 @@
-//! `bramble app cp`. A thread reads or writes the local files, and exchanges chunks of a tar archive with the
-//! connection.
+//! `bramble app cp`. A separate thread reads or writes the local files. A channel carries the tar archive in chunks
+//! between that thread and the HTTP connection.
 
 use std::{
     io::{self, BufRead as _, BufWriter, IsTerminal as _, Read, Write},
@@ -68,7 +68,7 @@ pub(crate) struct CopyArgs {
     target: Target,
 }
 
-/// The number of bytes copied so far, and the archive's expected size, or 0 if that is unknown.
+/// The bytes copied so far (`done`), and the archive's expected size (`total`, which is 0 if unknown).
 #[derive(Debug, Default)]
 struct Progress {
     done: AtomicU64,
@@ -159,7 +159,8 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
                 .and_then(|_| sink.flush())
                 .map_err(|error| Failure::failed(format!("cannot read standard input: {error}"))),
         };
-        // If the connection has stopped reading, its response has the reason.
+        // If the channel is closed, the upload has already ended. Do not report this error then, because the HTTP
+        // response gives the real reason.
         if let Err(error) = sent
             && !sender.is_closed()
         {
@@ -185,7 +186,7 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
     api.content(response?).await.map(drop)
 }
 
-/// Passes on the archive from standard input, which may be compressed with gzip.
+/// Copies a tar archive from standard input to `sink`, decompressing it if it is gzipped.
 fn read_archive(sink: &mut impl Write) -> io::Result<u64> {
     let mut stdin = io::stdin().lock();
     if stdin.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
@@ -250,7 +251,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     };
     tokio::select! {
         () = forward => {}
-        // This lets the thread delete its temporary files.
+        // On Ctrl-C, send an error instead of exiting, so that the extraction thread can delete its temporary files.
         Ok(()) = tokio::signal::ctrl_c(), if !is_stream => {
             _ = sender.send(Err(io::Error::other("it was cancelled"))).await;
         }
@@ -271,7 +272,7 @@ fn print(archive: &mut ChannelReader) -> Result<(), Failure> {
     Ok(stdout.flush()?)
 }
 
-/// Passes bytes to the connection.
+/// A writer that sends bytes to the HTTP connection through a channel.
 struct ChannelWriter(mpsc::Sender<io::Result<Bytes>>);
 
 impl Write for ChannelWriter {

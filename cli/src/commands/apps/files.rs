@@ -22,16 +22,16 @@ use crate::{
     },
 };
 
-/// A path in an app or in kept volumes.
+/// A path in an app, or in volumes that were kept after their app was removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Remote {
-    /// The app's name, or the id of the kept volumes.
+    /// The app's name, or the id of the volumes that were kept from a removed app.
     owner: String,
     path: String,
 }
 
 impl Remote {
-    /// Parses `APP:PATH`. Any other text is a local path.
+    /// Parses `APP:PATH`. Returns `None` for any other text, which is then treated as a local path.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (owner, path) = text.split_once(':')?;
         let is_valid = api::ids::is_dns_label(owner) || owner.parse::<Generation>().is_ok();
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn remote_paths_start_with_an_app_or_id_and_a_colon() {
+    fn remote_path_requires_an_app_name_or_id_before_the_colon() {
         for (text, owner) in [
             ("shop:/etc/a:b", Some("shop")),
             ("0.17:data", Some("0.17")),

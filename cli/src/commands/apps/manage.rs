@@ -20,10 +20,10 @@ use crate::commands::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How many consecutive polls may fail, as they do during an election.
+/// How many consecutive status polls may fail before giving up. Polls fail during a leader election, for example.
 const MAX_FAILED_POLLS: u32 = 15;
 
-/// Extra time for formatting a large disk.
+/// The time added to the request timeout for formatting a large disk.
 const FORMAT_EXTRA_TIME: Duration = Duration::from_secs(600);
 
 /// Arguments of `app move`.
@@ -100,7 +100,7 @@ pub(super) fn encoded(part: &str) -> String {
 }
 
 impl Named {
-    /// Sends a request to the app's path followed by `rest`, and returns the connection.
+    /// Sends a request to the app's API path with `rest` appended, and returns the API connection for reuse.
     pub(super) async fn send(
         &self,
         method: Method,

@@ -22,13 +22,14 @@ fn has_kept_volumes(apps: &Apps, name: &str) -> bool {
     apps.kept.iter().any(|kept| kept.reusable && kept.app == name)
 }
 
-/// Marks a project as sent by a command that honours `COMPOSE_PROJECT_NAME`.
+/// Adds a marker variable to show that the project was deployed by a CLI version that honours `COMPOSE_PROJECT_NAME`.
 pub(super) fn marked(mut project: Project) -> Project {
     project.variables.insert(MARK.to_owned(), String::new());
     project
 }
 
-/// Returns the app's name if it was deployed by 0.7, which ignored `COMPOSE_PROJECT_NAME`. Its volumes belong to that name.
+/// Returns the app's old name if version 0.7, which ignored `COMPOSE_PROJECT_NAME`, deployed the app under a different
+/// name. The app's volumes belong to that old name.
 pub(super) async fn earlier_name(api: &Api, apps: &Apps, loaded: &Loaded) -> Result<Option<String>, Failure> {
     let mut unnamed = loaded.project.clone();
     let is_from_shell = unnamed
@@ -46,7 +47,8 @@ pub(super) async fn earlier_name(api: &Api, apps: &Apps, loaded: &Loaded) -> Res
     let is_new = !has_kept_volumes(apps, name) && apps.apps.iter().all(|app| app.name != *name);
     let is_unclear = if let Some(old) = project(api, apps, &earlier).await? {
         let check = compose::read(None, &old).check;
-        // 0.7 stored `.env`, but not a value from the shell or from --env-file.
+        // Version 0.7 stored `.env`, but not a project name from the shell or from --env-file. In that case, the old
+        // app may or may not be this project.
         let may_be_same = is_from_shell && !old.variables.contains_key(MARK);
         let is_same =
             check.name.as_ref() == Some(name) || (may_be_same && old.compose == loaded.project.compose);
@@ -65,7 +67,8 @@ pub(super) async fn earlier_name(api: &Api, apps: &Apps, loaded: &Loaded) -> Res
     Ok(None)
 }
 
-/// Reports whether the deployment creates or replaces an app, and which variables lose their values.
+/// Tells the user whether the deployment creates or replaces an app, and which previously set variables will lose their
+/// values.
 pub(super) async fn announce(api: &Api, apps: &Apps, loaded: &Loaded, out: &Out) -> Result<(), Failure> {
     let name = &loaded.name;
     let Some(old) = project(api, apps, name).await? else {

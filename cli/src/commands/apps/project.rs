@@ -1,4 +1,4 @@
-//! Collects a Compose file, its variables and the files that it refers to. Also `bramble app check`.
+//! Collects a Compose file, its variables and the files that it refers to. Also implements `bramble app check`.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -20,7 +20,7 @@ use crate::commands::{
     output::{out::Out, table},
 };
 
-/// The names that are tried in a folder, in Compose's order.
+/// The Compose file names to look for in a folder, in the order that Docker Compose tries them.
 const FILE_NAMES: [&str; 4] = [
     "compose.yaml",
     "compose.yml",
@@ -67,7 +67,7 @@ pub(super) struct Loaded {
     pub(super) name: String,
     pub(super) project: Project,
     pub(super) check: AppCheck,
-    /// The Compose file, or the name of the store's entry.
+    /// The path of the Compose file or, for a ready-made app, its name in the store.
     pub(super) file: PathBuf,
 }
 
@@ -95,7 +95,7 @@ impl Loaded {
         folder_of(&self.file)
     }
 
-    /// Returns the findings in the form that editors understand: `FILE:LINE: …`.
+    /// Formats the Compose file's errors and warnings as `FILE:LINE: …`, which editors understand.
     pub(super) fn findings(&self) -> impl Iterator<Item = String> {
         self.check.findings.iter().map(
             |Finding {
@@ -186,7 +186,7 @@ impl Source {
                     .extend(value_of(name).map(|value| (name.clone(), value)));
             }
             if self.store.is_none() && project.variables == before.variables {
-                // A path can change once `.env` has been read.
+                // Read `.env` before any other file, because its variables can change the other files' paths.
                 let has_env = project.files.contains_key(".env")
                     || !folder.join(".env").is_file()
                     || is_link_out(".env");
@@ -260,7 +260,8 @@ impl Source {
     }
 }
 
-/// Returns a variable of this process. `PWD` is left to the reader, so that `$PWD/data` means `./data`.
+/// Returns an environment variable of this process, except `PWD`. The Compose parser handles `PWD` itself, so that
+/// `$PWD/data` means `./data`.
 fn inherited(name: &str) -> Option<String> {
     env::var(name).ok().filter(|_| name != "PWD")
 }
@@ -309,7 +310,7 @@ fn folder_of(file: &Path) -> &Path {
         .unwrap_or(Path::new("."))
 }
 
-/// Whether `path` exists, and a link takes it out of `folder`.
+/// Whether `path` exists and resolves, through a symlink, to a location outside `folder`.
 fn leads_outside(folder: &Path, path: &str) -> bool {
     let resolved = (fs::canonicalize(folder), fs::canonicalize(folder.join(path)));
     matches!(resolved, (Ok(folder), Ok(target)) if !target.starts_with(&folder))

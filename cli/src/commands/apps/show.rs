@@ -22,7 +22,7 @@ use crate::commands::{
 
 pub(super) const APPS: &str = "/api/v1/apps";
 
-/// Extra time for deleting a large volume.
+/// The time added to the request timeout for deleting a large volume.
 const DELETE_EXTRA_TIME: Duration = Duration::from_secs(600);
 
 /// Arguments of `app volumes`.

@@ -23,13 +23,15 @@ use crate::commands::{
     output::{out::Out, table},
 };
 
-/// Extra time for the bramble to look up the images.
+/// The time added to the request timeout, so that the bramble can look up the app's images.
 pub(super) const LOOKUP_EXTRA_TIME: Duration = Duration::from_secs(120);
 
-/// How many consecutive polls must find an app failing, since the first ones can still describe its previous version.
+/// How many consecutive polls must report a failure before the app counts as failed. The first polls may still describe
+/// the app's previous version.
 const FAILING_POLLS: u32 = 20;
 
-/// How many consecutive polls must find an app running, since a misconfigured server exits just after it has started.
+/// How many consecutive polls must report "running" before the app counts as started. A misconfigured server may exit
+/// just after starting.
 const RUNNING_POLLS: u32 = 3;
 
 /// Arguments of `app up`.
@@ -168,7 +170,7 @@ fn context(folder: &Path, build: &Build, out: &Out) -> Result<Context, Failure> 
     Ok(Context::with_dockerfile(files, dockerfile, build.args.clone()))
 }
 
-/// Removes the stages after `stage`, because the builder always builds the last one.
+/// Removes the Dockerfile stages after `stage`, because the image builder always builds the last stage.
 fn up_to(dockerfile: &str, stage: &str) -> Option<String> {
     let lines: Vec<_> = dockerfile.lines().collect();
     let is_from = |line: &&str| {

@@ -63,8 +63,8 @@ impl Target {
         }
     }
 
-    /// Returns the gateway's URL. `stack` is the URL in the stack file, and `login` is that of the last
-    /// login.
+    /// Returns the gateway's URL. `stack` is the gateway URL from the stack file, and `login` is the URL that the user
+    /// last signed in to.
     pub(crate) async fn url(&self, stack: Option<&str>, login: Option<&str>) -> Result<String, Failure> {
         let sources = GatewaySources {
             flag: self.gateway.clone(),
@@ -116,7 +116,7 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// Fetches `path`. Returns `None` if the response was printed as JSON.
+    /// Fetches and parses `path`. With `--json`, prints the response instead and returns `None`.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, out: &Out) -> Result<Option<T>, Failure> {
         let api = self.target.connect(None).await?;
         if self.json {
@@ -150,7 +150,7 @@ impl Api {
         self.client.base()
     }
 
-    /// Converts a client error.
+    /// Converts an HTTP client error to a command failure with a message and an exit code.
     pub(crate) fn failure(&self, error: ClientError) -> Failure {
         Failure::from_client_error(error, self.base(), self.client.has_credentials())
     }
@@ -199,7 +199,8 @@ impl Api {
         response.map_err(|error| self.failure(error))
     }
 
-    /// Like [`Self::send_json_with_extra_time`], but returns the bramble's question if it needs confirmation.
+    /// Like [`Self::send_json_with_extra_time`], but if the bramble asks for confirmation, returns its prompt as the
+    /// inner `Err`.
     pub(crate) async fn propose(
         &self,
         method: Method,
@@ -221,7 +222,7 @@ impl Api {
         }
     }
 
-    /// Sends JSON, and waits `extra` longer for the response.
+    /// Sends JSON, with the response timeout extended by `extra`.
     pub(crate) async fn send_json_with_extra_time(
         &self,
         method: Method,
@@ -270,7 +271,7 @@ impl Api {
             .to_bytes())
     }
 
-    /// Suggests a similar name if the failure is that the function `name` does not exist.
+    /// If `failure` means that the function `name` does not exist, adds a similar function name as a suggestion.
     pub(crate) async fn with_suggestion(&self, failure: Failure, name: &FunctionName) -> Failure {
         if failure.exit != crate::commands::failure::Exit::NotFound {
             return failure;
@@ -346,10 +347,10 @@ pub(crate) fn format_name(name: &str, namespace: &str) -> String {
     }
 }
 
-/// Fetches `url` from anywhere, without credentials.
+/// Fetches `url`, which may be on any host, without sending credentials.
 ///
 /// # Errors
-/// [`Failure`] that names the address.
+/// A [`Failure`] whose message includes the URL.
 pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
     let mut url = url.to_owned();
     for _ in 0..MAX_REDIRECTS {

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use http::Uri;
 
-/// The default URL of a gateway on this computer. In a stack file it is treated as unset, because tools write
-/// it there by default.
+/// The default URL of a gateway on this computer. This URL is ignored in a stack file, because tools write it there by
+/// default.
 pub(crate) const LOCAL: &str = "http://127.0.0.1:8080";
 
 /// The default URL of a bramble on a home or school network.
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn gateway_precedence_is_flag_stack_environment_login() {
+    fn gateway_url_comes_from_the_highest_priority_source() {
         let rows = [
             (sources("a", "b", "c", "d"), Some("http://a")),
             (sources("", "b", "c", "d"), Some("http://b")),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_http_to_public_hosts_is_exposed() {
+    fn only_plain_http_to_public_hosts_counts_as_insecure() {
         for url in [
             "http://127.0.0.1:8080",
             "http://bramble.local",

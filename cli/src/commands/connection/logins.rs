@@ -7,8 +7,8 @@
 //!   token: YWRtaW46cGFzc3dvcmQ=
 //! ```
 //!
-//! [`Logins`] parses, changes and formats the file (pure), and [`LoginFile`] locates, reads and writes it.
-//! Entries of kinds other than `basic` are preserved but never used.
+//! [`Logins`] parses, changes and formats the contents without I/O, and [`LoginFile`] locates, reads and writes the
+//! file. Entries whose `auth` is not `basic` are preserved but never used.
 
 use std::{
     ffi::OsString,
@@ -49,7 +49,7 @@ struct Login {
     options: Option<Vec<LoginOption>>,
 }
 
-/// An option of a non-basic login.
+/// An extra setting of a login that does not use basic authentication, such as an OAuth client id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 struct LoginOption {
     #[serde(default)]
@@ -59,10 +59,10 @@ struct LoginOption {
 }
 
 impl Logins {
-    /// Parses the file.
+    /// Parses the contents of the login file.
     ///
     /// # Errors
-    /// A message with the line number.
+    /// If the file is invalid. The message includes the line number.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.trim().is_empty() {
             return Ok(Self::default());
@@ -101,7 +101,7 @@ impl Logins {
         self.put(gateway, &STANDARD.encode(format!("{user}:{password}")));
     }
 
-    /// Saves a login as the newest, replacing any older one for the same gateway.
+    /// Saves a login and makes it the most recent one. Replaces any earlier login for the same gateway.
     pub(crate) fn put(&mut self, gateway: &str, token: &str) {
         self.remove(gateway);
         self.auths.get_or_insert_default().push(Login {
@@ -144,17 +144,18 @@ impl Logins {
     }
 }
 
-/// Whether `login` is for `gateway`, whichever tool wrote it.
+/// Whether `login` is for `gateway`. The saved URL is normalised first, because another tool may have written it.
 fn is_for_gateway(login: &Login, gateway: &str) -> bool {
     gateway::normalize(&login.gateway).is_ok_and(|saved| saved == gateway)
 }
 
-/// The file's path.
+/// The path of the file that holds the saved logins.
 #[derive(Clone, Debug)]
 pub(crate) struct LoginFile(PathBuf);
 
 impl LoginFile {
-    /// Locates the user's file. Its folder is `OPENFAAS_CONFIG` if set, `.openfaas` in CI, and `~/.openfaas` otherwise.
+    /// Locates the user's login file. Its folder is `$OPENFAAS_CONFIG` if that is set, `./.openfaas` in CI, and
+    /// `~/.openfaas` otherwise.
     pub(crate) fn for_current_user() -> Self {
         Self::from_environment(|name| std::env::var_os(name))
     }
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn new_login_replaces_the_old_one_and_becomes_the_newest() {
+    fn signing_in_again_replaces_the_saved_login_for_that_gateway() {
         let mut logins = Logins::default();
         logins.put("http://a", "1");
         logins.put("http://b", "2");

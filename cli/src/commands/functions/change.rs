@@ -101,7 +101,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
         Err(failure) => return Err(api.with_suggestion(failure, &name).await),
     };
     out.line(match args.replicas {
-        // The gateway sends a notice if a label limits the function to a different number of replicas.
+        // The gateway sends a notice if a scaling label prevents the requested number of replicas.
         _ if !notice.is_empty() => notice,
         0 => format!(
             "{} is scaled to zero. The next call will start a replica.",
@@ -117,7 +117,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes functions. A missing one is reported, and the others are still removed.
+/// Removes functions. If a function does not exist, reports that and still removes the others.
 pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let mut names = Vec::new();
     let mut gateway = None;

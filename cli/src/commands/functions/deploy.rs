@@ -102,7 +102,7 @@ pub(crate) struct DeployFlags {
 }
 
 impl DeployFlags {
-    /// Creates or updates the function without waiting for it.
+    /// Flags that create or update a function without waiting for it to become ready.
     pub(crate) const UPDATE: Self = Self {
         update: true,
         replace: false,
@@ -136,7 +136,7 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
         )
     })?;
     let gateway = stack.gateway().map(str::to_owned);
-    // Everything is read and checked before anything is sent.
+    // Read and validate every function before deploying any of them.
     let mut deployments = Vec::new();
     for (name, function) in selection.select(stack)? {
         deployments.push(from_stack(&name, function, &args.spec, out)?);
@@ -147,7 +147,7 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
         match send(&api, deployment, &args.how, out).await {
             Ok(()) => {}
             Err(failure) if deployments.len() == 1 || failure.exit != Exit::Failed => return Err(failure),
-            // One bad function does not hold up the others.
+            // If one function fails to deploy, continue with the others.
             Err(failure) => {
                 out.note(format!("{}: {}", deployment.service, failure.message));
                 failed.push(deployment.service.as_str());
@@ -178,8 +178,8 @@ pub(crate) fn from_stack(
     deployment::build(name, function, files, flags)
 }
 
-/// Deploys one function. Like other clients, it tries an update first and creates the function if that finds
-/// none.
+/// Deploys one function. Like other OpenFaaS clients, tries an update first, and creates the function if it does not
+/// exist yet.
 pub(crate) async fn send(
     api: &Api,
     deployment: &FunctionDeployment,
@@ -207,7 +207,7 @@ pub(crate) async fn send(
         .source
         .as_ref()
         .and_then(api::functions::source::Source::requirements);
-    // The bramble responds when it has downloaded the packages.
+    // Allow extra time, because the bramble responds only after it has downloaded the function's Python packages.
     let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
     let updated = if flags.update && !flags.replace {
         match api

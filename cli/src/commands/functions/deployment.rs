@@ -1,6 +1,7 @@
-//! Builds a deployment from a function in a stack file and the flags. Does no I/O.
+//! Builds a deployment from a stack file entry and the command-line flags. Does no I/O.
 //!
-//! Flags add to the file and take precedence, except that constraints in the file replace those from flags.
+//! Flags are merged with the stack file's settings, and take precedence. Constraints are the exception: if the stack
+//! file has any, `--constraint` is ignored.
 
 use std::collections::BTreeMap;
 
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_override_env_files_which_override_the_stack() {
+    fn flags_override_env_files_and_env_files_override_the_stack_file() {
         let function = StackFunction {
             image: Some("x".to_owned()),
             environment: Some(texts(&[("a", "stack"), ("b", "stack"), ("c", "stack")])),
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_merged_but_stack_constraints_replace_flags() {
+    fn secret_flags_are_merged_but_stack_file_constraints_win() {
         let flags = SpecFlags {
             secret: owned(&["one", "two"]),
             constraint: owned(&["arch=arm64"]),
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_normalised_and_unitless_memory_gets_a_hint() {
+    fn durations_and_memory_limits_in_a_stack_file_are_validated() {
         let stack = |settings: &str| {
             format!(
                 "version: 1.0\nprovider:\n  name: openfaas\nfunctions:\n  hello:\n    image: bramble/sh:latest\n    {settings}\n"
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_image_and_malformed_pairs_are_reported() {
+    fn missing_image_and_malformed_env_flags_are_reported() {
         let failure = build(
             "f",
             StackFunction::default(),

@@ -1,7 +1,7 @@
 //! `bramble invoke`: sends a request to a function and prints the response unchanged.
 //!
-//! Bodies are streamed in both directions. The user's password is never sent with a call, because an open function
-//! would see it. Calls to protected functions use a call key instead.
+//! Bodies are streamed in both directions. The user's password is never sent with a call, because an unprotected
+//! function would receive it. Calls to protected functions instead use a separate credential, the call key.
 
 use std::{io::IsTerminal, path::PathBuf, time::Instant};
 
@@ -134,7 +134,8 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
             response
         }
     } else {
-        // A streamed body cannot be sent twice, so the key is requested in advance.
+        // Request the call key up front, because a streamed body cannot be sent again if the call turns out to need
+        // authentication.
         if may_sign_in && let Some(key) = protection::call_key(&args.function).await {
             headers.insert(CALL_KEY_HEADER, key);
         }
@@ -192,7 +193,7 @@ async fn not_found_failure(args: &InvokeArgs, name: &FunctionName, url: &str) ->
         ));
     }
     let failure = Failure::not_found("");
-    // Only signed-in users can list the existing names.
+    // Suggesting a similar name needs the function list, which only signed-in users can read.
     let signed_in: Result<Api, Failure> = args.function.target.connect(None).await;
     match signed_in {
         Ok(api) => api.with_suggestion(failure, name).await,
@@ -221,7 +222,7 @@ fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
         let subpath = utf8_percent_encode(subpath.trim_start_matches('/'), PATH_ENCODE_SET);
         path = format!("{path}/{subpath}");
     }
-    // Text copied from a URL is already encoded.
+    // Decode before encoding, so that text copied from a URL is not encoded twice.
     let encode = |text: &str| -> String {
         let bytes: Vec<u8> = percent_decode_str(text).collect();
         form_urlencoded::byte_serialize(&bytes).collect()
@@ -245,8 +246,8 @@ fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
         ))
     })?;
     for text in &args.header {
-        // faas-cli also accepts an equals sign. Neither separator can occur in a name, but both can in a
-        // value.
+        // Accept `=` as well as `:`, as faas-cli does. Split at the first of them, because neither can occur in a
+        // header name, but both can occur in a value.
         let (name, value) = text.split_once([':', '=']).ok_or_else(|| invalid(text))?;
         let name: HeaderName = name.trim().parse().map_err(|_| invalid(text))?;
         let value = HeaderValue::from_str(value.trim()).map_err(|_| invalid(text))?;

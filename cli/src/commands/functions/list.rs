@@ -122,7 +122,7 @@ fn warnings(nodes: &[Node]) -> Vec<String> {
     nodes_by_warning.into_iter().map(line).collect()
 }
 
-/// Returns a note on the nodes that are needed for quorum.
+/// Returns a note that lists the nodes that must stay on to keep the quorum.
 fn quorum_note(nodes: &[Node]) -> Option<String> {
     let needed = nodes.iter().filter(|node| node.keep_on);
     let names: Vec<&str> = needed.map(|node| node.name.as_str()).collect();
@@ -135,7 +135,7 @@ fn quorum_note(nodes: &[Node]) -> Option<String> {
     })
 }
 
-/// Returns a note on the nodes whose power supply cannot be measured.
+/// Returns a note that lists the nodes without a voltage sensor.
 fn unmeasured_power_note(nodes: &[Node]) -> Option<String> {
     let is_unmeasured = |node: &&Node| node.sensors.as_ref().is_some_and(Sensors::lacks_voltage_sensor);
     let names: Vec<&str> = nodes
@@ -146,8 +146,8 @@ fn unmeasured_power_note(nodes: &[Node]) -> Option<String> {
     (!names.is_empty()).then(|| format!("Power supply not measured: {}.", names.join(", ")))
 }
 
-/// Returns a node's role and its controller preference. A controller without a vote is not shown as a
-/// controller.
+/// Returns a node's role, and whether it is pinned or excluded as a controller. A non-voting controller is not shown as
+/// a controller.
 fn role(node: &Node) -> String {
     let current = match (node.leader, node.controller && node.votes != Some(false)) {
         (true, _) => "leader",

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stack_file_is_created_and_then_appended_to() {
+    fn new_function_creates_or_extends_the_stack_file() {
         let first = with_function(None, "hello", "python3-http").unwrap();
         assert_eq!(
             first,
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_to_append_to_a_stack_file_explains_the_fix() {
+    fn error_suggests_a_fix_if_the_stack_file_cannot_be_extended() {
         let stack = "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n";
         let duplicate = with_function(Some(stack), "a", "node").unwrap_err();
         assert!(duplicate.contains("function a already exists"), "{duplicate}");

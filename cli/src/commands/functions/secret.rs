@@ -1,4 +1,4 @@
-//! `bramble secret`: manages secrets. Only functions can read their values; the API never returns them.
+//! `bramble secret`: manages secrets. Only functions can read a secret's value; the API never returns it.
 
 use std::{
     io::{self, IsTerminal, Read as _},
@@ -21,7 +21,7 @@ use crate::commands::{
     suggest,
 };
 
-/// Maximum size of a value, the same as the bramble's limit.
+/// The maximum size of a secret's value. The server enforces the same limit.
 const MAX_VALUE_BYTES: u64 = 1 << 20;
 
 /// Subcommands of `secret`.
@@ -231,8 +231,8 @@ enum SecretValue {
     Bytes(Vec<u8>),
 }
 
-/// Decodes a value. Some editors add a byte order mark or write UTF-16, which functions would treat as part
-/// of the value.
+/// Decodes a secret's value. Some editors add a byte order mark or write UTF-16, and functions would treat those extra
+/// bytes as part of the secret.
 fn decode_value(bytes: Vec<u8>, trim: bool) -> Result<SecretValue, SecretError> {
     if text::is_utf16_without_bom(&bytes) {
         return Err(SecretError::Utf16);

@@ -139,7 +139,7 @@ impl StoreFlags {
     }
 }
 
-/// Parses a store. The older format is a plain list of functions.
+/// Parses a function store's JSON. Also accepts the older format, which is a plain list of functions.
 fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
     let (text, _) = api::text::decode_verbatim(bytes);
     let list = || serde_json::from_str::<Vec<StoreEntry>>(&text).ok();
@@ -385,7 +385,7 @@ async fn image(entry: &StoreEntry, platform: Option<&str>, api: &Api) -> Result<
     }
 }
 
-/// Converts a node's platform to the name that stores use.
+/// Converts a node's platform, such as `linux/amd64`, to its name in function stores, such as `x86_64`.
 fn store_platform(platform: &str) -> &str {
     match platform {
         "linux/amd64" => "x86_64",
@@ -405,7 +405,7 @@ mod tests {
         {"title":"Figlet","name":"figlet","images":{"armhf":"z"},"example":{"method":"GET","body_base64":"AA=="}}]}"#;
 
     #[test]
-    fn both_store_formats_are_parsed() {
+    fn current_and_legacy_store_formats_are_parsed() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(entries.len(), 2);
         assert_eq!(platforms(&entries[0].images), "arm64 x86_64");
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_matches_name_or_title_and_suggests_near_misses() {
+    fn store_lookup_matches_titles_and_suggests_similar_names() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(find(&entries, "NodeInfo").unwrap().name, "nodeinfo");
         assert!(

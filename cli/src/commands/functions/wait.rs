@@ -14,14 +14,14 @@ use crate::commands::{
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How long a function may appear stuck before the wait fails. Nodes can return, and a replica that crashed
-/// once may start next time.
+/// How long a function may appear stuck before the command gives up. Offline nodes can come back, and a replica that
+/// crashed once may start on the next attempt.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long to retry an unresponsive bramble, which may be electing a leader.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The ids of the reasons that a node reports when it cannot provide a function's packages or data files.
+/// The message ids that a node reports when it cannot provide a function's packages or data files.
 const PACKAGE_FAILURES: [&str; 6] = [
     "files.no-room",
     "files.unavailable",
@@ -55,8 +55,8 @@ enum Progress {
     Stuck,
 }
 
-/// Returns the progress of `function`. Only replicas of its latest version are considered, and they are ready
-/// only if they have its latest source code.
+/// Returns the rollout progress of `function`. Only replicas of the latest version are considered, and a replica is
+/// ready only if it also has the latest source code.
 fn progress(function: &v1::Function) -> Progress {
     let wanted = usize::try_from(function.status.replicas).unwrap_or(usize::MAX);
     let code = function.source.map(|source| source.version);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_is_ready_once_every_replica_has_its_latest_code() {
+    fn function_is_ready_once_every_replica_has_the_latest_code() {
         let with_code = |codes: [Option<u64>; 2]| {
             let source = SourceInUse {
                 runtime: Runtime::Python,
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_installation_of_packages_is_reported() {
+    fn failed_package_installation_is_reported() {
         let mut behind = function(1, &[("ready", 9, Some(9))], false);
         behind.source = Some(SourceInUse {
             runtime: Runtime::Python,
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_replicas_count_as_ready_and_failures_as_stuck() {
+    fn rollout_is_ready_at_zero_replicas_and_stuck_on_failure() {
         let state = |wanted, replicas: &[_], refused| progress(&function(wanted, replicas, refused));
         assert_eq!(state(0, &[], false), Progress::Ready { ready: 0 });
         assert_eq!(state(1, &[("failing", 9, None)], false), Progress::Stuck);

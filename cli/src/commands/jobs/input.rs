@@ -24,7 +24,7 @@ pub(super) enum Format {
     Text,
 }
 
-/// Set when the input ends: the number of items, or the error that cut it short.
+/// Holds the number of items once the input has ended, or the error that stopped the reading.
 pub(super) type InputResult = Arc<OnceLock<io::Result<u64>>>;
 
 /// Streams standard input as the request body. A read error ends the stream cleanly, so that earlier items still get

@@ -53,7 +53,7 @@ pub(crate) struct MapArgs {
     unordered: bool,
 }
 
-/// An item's result, or the error that ends the job.
+/// One line of a job's response: an item's result, or the error that ends the job.
 #[derive(Deserialize)]
 struct Line {
     status: u16,
@@ -72,7 +72,7 @@ pub(crate) async fn map(args: MapArgs, out: &Out) -> Result<(), Failure> {
     let mut progress = Progress::default();
     let mut pending = Vec::new();
     let is_complete = loop {
-        // The bar would overwrite what the user is typing.
+        // Hide the progress bar during interactive input, because it would overwrite what the user is typing.
         let shows_bar = !is_interactive || end.get().is_some();
         if shows_bar {
             let total = end.get().and_then(|end| end.as_ref().ok().copied());
@@ -141,7 +141,7 @@ fn with_hint(mut failure: Failure) -> Failure {
     failure
 }
 
-/// Prints and counts the results in `lines`. Fails at a line that ends the job.
+/// Prints and counts the results in `lines`. Fails if a line reports an error that ends the whole job.
 fn print(lines: &[u8], progress: &mut Progress, out: &Out) -> Result<(), Failure> {
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
         let Line { status, error } = serde_json::from_slice(line).map_err(|_| {

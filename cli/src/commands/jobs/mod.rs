@@ -1,4 +1,4 @@
-//! `bramble job`, which manages jobs. [`map`] starts one.
+//! `bramble job`, which manages jobs. The command that starts a job is in [`map`].
 
 mod input;
 pub(super) mod map;

@@ -2,11 +2,11 @@
 
 const BAR_WIDTH: u64 = 30;
 
-/// Counts the items in JSON input without storing them. The coordinator checks that they are valid.
+/// Counts the items in JSON input without storing them. Validation is left to the node that coordinates the job.
 #[derive(Debug, Default)]
 pub(super) struct ItemCounter {
     lines: u64,
-    /// The length of the latest outermost array.
+    /// The number of elements in the most recent top-level JSON array.
     elements: Option<u64>,
     depth: u64,
     in_line: bool,
@@ -44,7 +44,7 @@ impl ItemCounter {
         self.depth += u64::from(matches!(byte, b'[' | b'{'));
     }
 
-    /// The number of outermost values.
+    /// The number of top-level JSON values.
     pub(super) fn lines(&self) -> u64 {
         self.lines
     }
@@ -55,7 +55,7 @@ impl ItemCounter {
     }
 }
 
-/// The results so far.
+/// Counts of the job results received so far.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) done: u64,
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn items_are_counted_in_arrays_and_in_lines() {
+    fn items_are_counted_in_json_arrays_and_json_lines() {
         for (input, lines, array_length) in [
             ("", 0, None),
             ("[ ]", 1, Some(0)),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bar_appears_once_the_total_is_known() {
+    fn progress_bar_appears_once_the_total_is_known() {
         assert_eq!(
             Progress { done: 2, failed: 1 }.line(None, 3),
             "2 done, 1 failed, 3 s"

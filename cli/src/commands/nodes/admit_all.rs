@@ -1,4 +1,5 @@
-//! `bramble nodes admit --all`: blinks the waiting nodes, asks for confirmation, and admits only those that it listed.
+//! `bramble nodes admit --all`: lists the waiting nodes, blinks their lights, asks for confirmation, and admits only
+//! the listed nodes.
 
 use api::v1::{AdmitListed, AdmittedNodes, Identify, WaitingNode};
 use http::Method;
@@ -64,7 +65,7 @@ pub(super) async fn run(api: &Api, is_confirmed: bool, out: &Out) -> Result<(), 
     }
 }
 
-/// Blinks the lights of the nodes that are still waiting, or stops them if `seconds` is 0.
+/// Blinks the lights of the nodes that are still waiting, or stops the blinking if `seconds` is 0.
 async fn blink(api: &Api, nodes: &[WaitingNode], seconds: u32) -> Result<(), Failure> {
     let body = Identify {
         seconds: Some(seconds),

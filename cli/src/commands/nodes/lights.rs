@@ -18,7 +18,8 @@ use crate::commands::{
     output::out::Out,
 };
 
-/// How often the signal is set again, because the player drops a signal that is not refreshed.
+/// How often the preview sets the light signal again, because the signal player stops showing a signal that is not
+/// refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `identify`.
@@ -92,7 +93,7 @@ fn parse_quiet_hours(text: &str) -> Result<Quiet, String> {
     }
 }
 
-/// Parses the duration of each signal.
+/// Parses how long the preview shows each light signal.
 fn parse_signal_duration(text: &str) -> Result<Duration, String> {
     let seconds: Option<f64> = text.parse().ok();
     seconds
@@ -156,7 +157,7 @@ async fn save_settings(api: &Api, settings: &LightSettings) -> Result<(), Failur
     Ok(())
 }
 
-/// Plays every documented signal at the default brightness.
+/// Shows every documented light signal in turn, at the default brightness.
 async fn play(light: LightConfig, signal_duration: Duration, out: &Out) -> Result<(), Failure> {
     let lamp = match lamp::open(&light, Path::new("/")) {
         Ok(Some(lamp)) => lamp,
@@ -189,7 +190,7 @@ async fn play(light: LightConfig, signal_duration: Duration, out: &Out) -> Resul
     Ok(())
 }
 
-/// Reports a failed light on standard error.
+/// Prints a status light error to standard error.
 #[expect(clippy::print_stderr, reason = "errors belong on standard error")]
 fn report_error(error: &dyn std::error::Error) {
     eprintln!("bramble: {}", api::text::with_causes(error));

@@ -289,7 +289,7 @@ fn table(nodes: &[WaitingNode]) -> Table {
     table
 }
 
-/// Returns a note on anything to check before admitting `node`.
+/// Returns a note about anything that the user should check before admitting `node`.
 fn note(node: &WaitingNode) -> String {
     match &node.replaces {
         Some(old) => format!("appears to be {old} with a new card"),
@@ -329,7 +329,7 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
             "node {name} is not in this bramble; run `bramble nodes` to list all nodes"
         )));
     };
-    // Prefer the new value, because the controller that responds may be lagging.
+    // Show the value that was just set, because the responding controller may not have applied the change yet.
     let allowed = allow.unwrap_or(node.devices_allowed);
     for line in device_lines(name, &node.devices, &allowed) {
         out.line(line)?;
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn note_flags_removed_and_reflashed_nodes() {
+    fn removed_and_reflashed_nodes_get_an_admission_note() {
         let mut node = waiting_node(1, "desk");
         assert_eq!(note(&node), "");
         node.removed = true;

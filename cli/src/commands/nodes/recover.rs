@@ -1,4 +1,4 @@
-//! `bramble recover`: continues from one node's copy of the state after a permanent loss of quorum.
+//! `bramble recover`: restores the bramble from one node's copy of the state after a permanent loss of quorum.
 
 use std::{
     io::{self, BufRead as _, IsTerminal as _},

@@ -29,7 +29,7 @@ pub(crate) fn milliseconds(time: Duration) -> String {
     }
 }
 
-/// Formats a count that is stored as a float: `1200`.
+/// Formats a floating-point count as a whole number, such as `1200`.
 pub(crate) fn count(number: f64) -> String {
     format!("{number:.0}")
 }

@@ -1,4 +1,4 @@
-//! The output of a command: a terminal with a width and colours, or a pipe with neither.
+//! Writes a command's output. Output to a terminal is coloured and fitted to its width, and piped output is plain.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -66,7 +66,7 @@ impl Out {
         self.raw(table.render(self.width, self.colour).as_bytes())
     }
 
-    /// Writes the bramble's JSON unchanged, ending with a newline.
+    /// Writes a JSON response unchanged, adding a final newline if it has none.
     pub(crate) fn json(&self, body: &[u8]) -> Result<(), Failure> {
         let end: &[u8] = if body.ends_with(b"\n") { b"" } else { b"\n" };
         self.raw(body)?;
@@ -91,7 +91,7 @@ impl Out {
     /// Replaces the progress line. Does nothing unless standard error is a terminal.
     pub(crate) fn progress(&self, text: &str) {
         if self.shows_progress {
-            // A serial console reports no columns.
+            // A serial console reports a width of zero, so fall back to 80 columns.
             let size = rustix::termios::tcgetwinsize(io::stderr()).ok();
             let columns = size
                 .filter(|size| size.ws_col > 0)

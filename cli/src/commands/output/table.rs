@@ -11,7 +11,7 @@ const GAP: usize = 2;
 /// Minimum width to which a column is shortened.
 const MIN_WIDTH: usize = 8;
 
-/// The colour of a cell, by meaning.
+/// The meaning of a cell, which determines its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
     /// Unstyled text.
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_align_with_wide_characters() {
+    fn wide_characters_do_not_break_column_alignment() {
         assert_eq!(
             table().render(None, false),
             "NAME  COUNT  IMAGE               NODES\n\
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_do_not_count_as_width() {
+    fn colour_codes_do_not_affect_column_width() {
         let mut table = Table::new([Column::new("STATE"), Column::new("WHAT")]);
         table.row([Cell::toned("up", Tone::Good), "a".into()]);
         assert!(table.render(None, true).contains("\x1b[32mup\x1b[0m     a"));
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_shortened_to_whole_characters() {
+    fn shortening_never_splits_a_character() {
         assert_eq!(shorten("日本語", 5), "日本…");
         assert_eq!(shorten("日本語", 4), "日…");
         assert_eq!(shorten("abc", 3), "abc");

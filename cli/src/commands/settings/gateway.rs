@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn omitted_flags_keep_settings_and_none_resets_them() {
+    fn setting_is_kept_if_omitted_and_reset_by_none() {
         let defaults = GatewaySettings::default();
         let all = changed(
             "--timeout 5m --trusted-proxies 10.0.0.1,fd00::/8 --public-port 8090 --base-path /pi",

@@ -1,5 +1,5 @@
-//! Reads image archives: the output of `docker save`, and OCI archives. Older engines cannot read OCI
-//! archives, so a Docker manifest is appended to those.
+//! Reads image archives: the output of `docker save`, and OCI archives. Older Docker engines cannot read an OCI
+//! archive, so a Docker manifest is appended to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,8 @@ use serde::Deserialize;
 use serde_json::json;
 use tar::{Builder, Header};
 
-/// Size limit for entries read into memory: manifests and configs are small, and layers are skipped.
+/// The size limit for archive entries that are read into memory. Manifests and configs fit, and larger entries such as
+/// layers are skipped.
 const MAX_ENTRY_BYTES: u64 = 4 << 20;
 
 /// Total size limit for the entries read into memory.
@@ -128,7 +129,7 @@ impl Oci {
             let annotation = |key: &str| entry.annotations.get(key);
             let name = annotation("io.containerd.image.name")
                 .or_else(|| annotation("org.opencontainers.image.ref.name"));
-            // Some tools put only the tag in this annotation.
+            // Accept only a full image name, because some tools put just the tag in this annotation.
             name.filter(|name| name.contains([':', '/']) && name.parse::<Reference>().is_ok())
                 .cloned()
         });
@@ -153,7 +154,7 @@ impl Oci {
             let Ok(settings) = serde_json::from_slice::<Config>(settings) else {
                 continue;
             };
-            // Attestations are stored like images.
+            // Skip build attestations, which are stored like images but name no real operating system.
             if settings.os.is_empty() || settings.os == "unknown" {
                 continue;
             }
@@ -175,7 +176,8 @@ impl Oci {
         Ok(Self { name, images, end })
     }
 
-    /// Returns the entries to append to the archive so that every engine loads `image` as `name`.
+    /// Returns the tar entries to append to the archive, so that any Docker version loads `image` under the name
+    /// `name`.
     pub(super) fn tail(&self, image: &Image, name: &str) -> Vec<u8> {
         let manifest =
             json!([{"Config": image.config, "RepoTags": [name], "Layers": image.layers}]).to_string();

@@ -275,8 +275,8 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
     }
 }
 
-/// Streams a file unchanged. With `rest`, streams it decompressed up to that offset, followed by the given
-/// bytes.
+/// Streams a file unchanged. If `rest` is `Some((offset, bytes))`, instead streams the decompressed file up to
+/// `offset`, followed by `bytes`.
 pub(crate) fn file(
     path: PathBuf,
     rest: Option<(u64, Vec<u8>)>,
@@ -290,7 +290,7 @@ pub(crate) fn file(
                 .and_then(|()| send_chunks(tail.as_slice(), &sender)),
         };
         if let Err(error) = sent {
-            // The receiver is gone if the connection broke.
+            // Ignore a failed send, which only means that the connection has already broken.
             _ = sender.blocking_send(Err(error));
         }
     });

@@ -1,4 +1,4 @@
-//! Reads a stack file from the disk or the web, and its environment from this process.
+//! Reads a stack file from disk or from a URL, and substitutes this process's environment variables in it.
 
 use std::{
     fs, io,
@@ -67,8 +67,8 @@ pub(crate) fn environment(files: &[String], out: &Out) -> Result<StringMap, Fail
     Ok(all)
 }
 
-/// Returns the command of the template `lang`, if the template is in this folder. Otherwise the image
-/// supplies the command.
+/// Returns the `fprocess` command of the template `lang`, if that template exists under `./template`. Otherwise, the
+/// image supplies the command.
 pub(crate) fn template_process(lang: &str) -> Option<String> {
     let (_, template) = template(lang)?;
     template.fprocess.filter(|process| !process.is_empty())
@@ -95,7 +95,7 @@ fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
     }
 }
 
-/// Decodes a file in whatever encoding an editor used, and reports any guesses.
+/// Decodes a file in whatever encoding an editor used, and prints a note for anything that had to be guessed.
 fn decode_file(name: &str, bytes: &[u8], out: &Out) -> String {
     let (text, guesses) = yaml::decode_leniently(bytes);
     for guess in guesses {

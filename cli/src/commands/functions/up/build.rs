@@ -1,5 +1,5 @@
-//! Builds an image on the bramble, using the protocol of OpenFaaS's remote builder: it uploads one archive,
-//! and receives a log and the result.
+//! Builds an image on the bramble, using the protocol of OpenFaaS's remote builder. The CLI uploads one archive, and
+//! receives the build log and the result.
 
 use std::{
     collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::PathBuf, pin::pin, time::Duration,
@@ -48,7 +48,7 @@ pub(in crate::commands) struct Context {
 enum Content {
     /// A file on this computer.
     File(PathBuf),
-    /// Embedded text.
+    /// Text that is compiled into this program.
     Text(&'static str),
     /// Text that was prepared for this build.
     Prepared(String),
@@ -66,11 +66,11 @@ struct BuildUpdate {
 }
 
 impl Context {
-    /// Combines the files of `function` with those of the template `lang`, taken from this folder or else
-    /// from the built-in templates.
+    /// Combines the files of `function` with the files of the template `lang`. A template in the working directory
+    /// takes precedence over a built-in template.
     ///
     /// # Errors
-    /// [`Failure`] that names the missing file or template, and the fix.
+    /// A [`Failure`] that names the missing file or template and suggests a fix.
     pub(super) fn new(
         lang: &str,
         function: &StackFunction,
@@ -116,7 +116,7 @@ impl Context {
         Self { files, arguments }
     }
 
-    /// Returns the tar archive that is sent as the request to build `image`.
+    /// Returns the body of the build request for `image`, which is a tar archive.
     fn pack(&self, image: &str) -> io::Result<Vec<u8>> {
         let settings = serde_json::json!({"image": image, "buildArgs": self.arguments});
         let mut archive = tar::Builder::new(Vec::new());

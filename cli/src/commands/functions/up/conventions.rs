@@ -1,4 +1,5 @@
-//! Sets `handler_template` from a function's `lang`, and reports when that changes a deployed function.
+//! Sets the `handler_template` variable from a function's `lang`, and tells the user if the deployed function has a
+//! different value.
 
 use std::fs;
 
@@ -15,7 +16,8 @@ use crate::commands::{
     output::out::Out,
 };
 
-/// Returns the runtime that runs handlers written for `lang`, unless a template in this folder replaces it.
+/// Returns the runtime for handlers written for `lang`, or `None` if a template in the working directory replaces that
+/// runtime.
 pub(super) fn runtime_of_image(lang: &str) -> Option<Runtime> {
     let runtime = templates::nearest(lang)?.runtime?;
     let Some((folder, _)) = stack::source::template(lang) else {
@@ -27,7 +29,8 @@ pub(super) fn runtime_of_image(lang: &str) -> Option<Runtime> {
         .then_some(runtime)
 }
 
-/// Selects the conventions of `lang`, unless the user set the variable. Returns whether the user left it unset.
+/// Sets `handler_template` to the handler conventions of `lang`, unless the user has set that variable. Returns whether
+/// the user left it unset.
 ///
 /// # Errors
 /// A usage error if the user's value is not valid for `runtime`.
@@ -48,13 +51,13 @@ pub(super) fn select(
     Ok(true)
 }
 
-/// Prints a notice if the function is already deployed with other conventions.
+/// Prints a notice if the function is already deployed with a different `handler_template`.
 pub(super) async fn report_change(api: &Api, deployment: &FunctionDeployment, out: &Out) {
     let Ok(name) = connect::function(&deployment.service, Some(&deployment.namespace)) else {
         return;
     };
     let path = format!("/system/function/{}?namespace={}", name.name(), name.namespace());
-    // The function may be new. The deployment itself reports any other error.
+    // Ignore errors, because the function may not exist yet. The deployment request reports any other problem.
     let Ok(deployed) = api.get::<FunctionStatus>(&path).await else {
         return;
     };
@@ -85,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notice_appears_only_on_change_and_explains_how_to_revert() {
+    fn template_change_notice_explains_how_to_revert() {
         assert_eq!((notice("", ""), notice("node", "node")), (None, None));
         let selected = notice("", "python3").unwrap();
         assert!(

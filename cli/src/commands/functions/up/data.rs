@@ -20,7 +20,7 @@ pub(super) type Data = BTreeMap<String, Vec<u8>>;
 
 /// Whether all nodes support data files.
 pub(super) async fn is_supported(api: &Api) -> bool {
-    // If the user may not list the nodes, the upload reports any problem.
+    // If the user is not allowed to list the nodes, assume support. The upload then reports any problem.
     let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await.unwrap_or_default();
     nodes.iter().all(|node| {
         node.version
@@ -53,7 +53,7 @@ pub(super) async fn upload(api: &Api, name: &FunctionName, data: Data, out: &Out
     }
     let mut files = Vec::from_iter(data);
     files.retain(|(path, contents)| stored.get(path) != Some(&DataFile::of(contents)));
-    // Files that shrink go first, to make room for the others.
+    // Upload the files that have become smaller first, to make room for the other files.
     files.sort_by_key(|(path, contents)| {
         stored
             .get(path)

@@ -13,7 +13,7 @@ use crate::commands::{failure::Failure, output::out::Out};
 /// Maximum total size of the files, the same as the bramble's limit for a build.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Maximum number of skipped files that the notice names.
+/// Maximum number of file names listed in the notice about skipped files.
 const MAX_LISTED: usize = 3;
 
 /// Maps each file's `/`-separated relative path to its location on this computer.
@@ -72,14 +72,14 @@ impl Walk {
             let name = format!("{path}{}", entry.file_name().to_string_lossy());
             let kind = entry.file_type()?;
             if kind.is_dir() {
-                // A later rule may include part of an ignored folder again.
+                // Visit ignored folders too, because a later `.dockerignore` rule may re-include some of their files.
                 let result = self.visit(&entry.path(), &format!("{name}/"));
                 if !self.ignored.is_ignored(&name) {
                     result?;
                 }
                 continue;
             }
-            // The build needs its Dockerfile, regardless of the rules.
+            // The build needs the Dockerfile, even if `.dockerignore` excludes it.
             if self.ignored.is_ignored(&name) && name != "Dockerfile" {
                 continue;
             }

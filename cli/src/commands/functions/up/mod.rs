@@ -95,7 +95,7 @@ struct Project {
     is_bare_folder: bool,
 }
 
-/// The plan for one function.
+/// Everything that is needed to build and deploy one function.
 #[derive(Debug)]
 struct Plan {
     deployment: FunctionDeployment,
@@ -271,7 +271,8 @@ fn plan(
                 "Deploying {name} as source code ({}), without a build.",
                 source.runtime
             ))?;
-            // The template's command applies only to an image built from that template.
+            // Clear `lang`, because the template's `fprocess` command applies only to an image built from that
+            // template.
             function.lang = None;
             function.image = Some(source.runtime.image().to_owned());
             let mut deployment = deploy::from_stack(name, function, &args.spec, out)?;
@@ -284,7 +285,8 @@ fn plan(
                 selects_conventions,
             });
         }
-        // Building an image would not fix a typo in the requirements.
+        // Fail instead of falling back to an image build, because a build would not fix a typo in the Python
+        // requirements.
         Some(Err(reason)) if reason.contains(": invalid requirement `") => {
             return Err(with_name(Failure::usage(reason)));
         }
@@ -349,7 +351,8 @@ fn unused_settings(
     notes
 }
 
-/// Whether `path` belongs to the project rather than to the function. With `handler: .`, they share a folder.
+/// Whether `path` belongs to the project rather than to the function. With `handler: .`, the project and the function
+/// share one folder.
 fn is_project_file(path: &str) -> bool {
     let tool_folders = ["build/", "template/", ".secrets/"];
     tool_folders.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
@@ -361,8 +364,8 @@ fn strip_dot_prefix(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
     path.strip_prefix(".").unwrap_or(path)
 }
 
-/// Returns the function's source code, or the reason that it needs an image. Returns `None` if source code is
-/// not an option.
+/// Returns the function's source code, or the reason why the function needs an image build instead. Returns `None` if
+/// `--build` was given or the template cannot be deployed as source code.
 fn as_source(
     lang: &str,
     function: &StackFunction,
@@ -370,7 +373,7 @@ fn as_source(
     copied: &[String],
     args: &UpArgs,
 ) -> Option<Result<(Source, Data), String>> {
-    // A template that the user has fetched takes precedence over a built-in one with another name.
+    // If the user has downloaded the template, do not substitute a built-in template with a different name.
     let is_fetched = stack::source::template(lang).is_some();
     let template = if is_fetched {
         templates::find(lang)
@@ -391,7 +394,8 @@ fn as_source(
     Some(match (set, omitted) {
         (Some((setting, _)), _) => Err(format!("{setting} is set")),
         (None, Some(path)) => Err(format!("source code cannot contain {path}")),
-        // A fetched template can also compile packages, and install them from URLs.
+        // Build an image if the function uses a downloaded template and lists packages, because that template can also
+        // compile packages and install them from URLs.
         (None, None) => match source::packages(files).filter(|_| is_fetched) {
             Some(list) => Err(format!("{list} lists packages")),
             None => source::collect(runtime, files),
@@ -481,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn project_files_are_excluded_from_a_function_in_the_same_folder() {
+    fn project_files_in_the_handler_folder_are_not_deployed() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name).display().to_string();
         for name in ["build", "template", ".secrets"] {
@@ -516,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_file_that_the_stack_file_copies_needs_an_image() {
+    fn copying_a_hidden_file_requires_an_image_build() {
         let args = TestCli::parse_from(["up"]).args;
         let copied = ["./common".to_owned(), "./.env".to_owned()];
         let source = as_source(
@@ -530,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn build_settings_without_an_effect_are_reported() {
+    fn ignored_build_settings_are_reported() {
         let text = "provider: {name: openfaas}\n\
                     configuration: {templates: [{name: node, source: https://example.org/templates}]}\n\
                     functions: {a: {platforms: linux/arm64, build_secrets: {a: b}}}";

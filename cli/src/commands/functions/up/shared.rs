@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_keep_their_paths_and_must_be_inside_the_project() {
+    fn shared_files_must_be_inside_the_project() {
         let root = tempfile::tempdir().unwrap();
         let project = root.path().join("project");
         fs::create_dir_all(project.join("lib/common")).unwrap();
