@@ -1,4 +1,4 @@
-//! Embeds the built-in course. It holds model answers, so it is kept apart from the static files.
+//! Embeds the built-in course. The course contains model answers, so it is kept apart from the public static files.
 
 use std::{fmt::Write as _, path::Path};
 
@@ -7,7 +7,7 @@ use crate::{files_below, read, relative_path};
 /// Prefixes of linter directives, which are stripped from the embedded files.
 const DIRECTIVES: [&str; 2] = ["# mypy:", "# ruff:"];
 
-/// Returns the code that `src/course.rs` includes. `course` has the files as `LANGUAGE/NN-name/PATH`.
+/// Returns the code that `src/course.rs` includes. The `course` folder is laid out as `LANGUAGE/NN-name/PATH`.
 pub(crate) fn to_rust(course: &Path) -> String {
     let mut rust = String::from("&[\n");
     for file in files_below(course) {

@@ -19,13 +19,14 @@ use crate::{
 /// The manual's table of contents.
 const CONTENTS: &str = "docs/README.md";
 
-/// The part of the table of contents that is only for contributors.
+/// The heading that starts the contributors' part of the table of contents.
 const INTERNALS: &str = "\n## Internals";
 
-/// The lesson plans contain answers, so they are not guides. The portal has its own pages for them.
+/// The folder of the lesson plans. They contain answers, so the portal shows them on separate pages and not in the
+/// public help.
 const PLANS: &str = "docs/teaching/plans/";
 
-/// Translated guides, such as `de/teaching/pupils.md` for that page of the manual.
+/// The folder of translated guides. For example, `de/teaching/pupils.md` translates `docs/teaching/pupils.md`.
 const TRANSLATIONS: &str = "web/guides";
 
 /// The types of file that guides can show or offer for download.
@@ -78,7 +79,7 @@ pub(crate) fn build(repository: &Path, pack: &mut Pack) -> Help {
 }
 
 impl Manual<'_> {
-    /// Returns the code for one part of the table of contents.
+    /// Generates the Rust code for one topic in the table of contents.
     fn topic(&mut self, text: &str) -> String {
         let (title, list) = markdown::split_title(text);
         let html = self.render(CONTENTS, list).html;
@@ -88,10 +89,10 @@ impl Manual<'_> {
         format!("Topic {{ title: {title:?}, html: {html:?}, guides: &[\n{guides}] }},\n")
     }
 
-    /// Returns the code for one guide and its translations.
+    /// Generates the Rust code for one guide and its translations.
     fn guide(&mut self, label: &str, path: &str) -> String {
         let mut text = read(&self.repository.join(path));
-        // An annotated settings file is its own documentation.
+        // A guide that is not Markdown is a commented settings file, so show it as a code block.
         if path.strip_suffix(".md").is_none() {
             text = format!("# {label}\n````\n{text}````");
         }
@@ -107,7 +108,7 @@ impl Manual<'_> {
         self.version(label, path, "en", &text, &translations)
     }
 
-    /// Returns the code for a guide in one language, and adds it to the search index.
+    /// Generates the Rust code for a guide in one language, and adds the guide to the search index.
     fn version(&mut self, label: &str, path: &str, language: &str, text: &str, translations: &str) -> String {
         let (title, body) = markdown::split_title(text);
         let Document { html, sections } = self.render(path, body);
@@ -149,7 +150,8 @@ impl Manual<'_> {
         } else if self.guides.contains(&path) {
             Target::Url(address(&path) + anchor)
         } else if ATTACHMENTS.iter().any(|extension| path.ends_with(extension)) {
-            // The hash of all files is not known yet. Under any other version, browsers revalidate the file before using it.
+            // Static URLs normally contain a hash of all files, but that hash is not known yet. With `current` in its
+            // place, the file is still served, and browsers revalidate it before each use.
             let url = format!("/ui/static/current/{path}");
             self.attachments.insert(path);
             Target::Url(url)
@@ -181,7 +183,7 @@ fn join(page: &str, link: &str) -> String {
     path.join("/")
 }
 
-/// Returns a guide's address, such as `/ui/help/operating/lights` for the README in that folder of the manual.
+/// Returns a guide's URL path. For example, `docs/operating/lights/README.md` becomes `/ui/help/operating/lights`.
 fn address(path: &str) -> String {
     let name = path.trim_start_matches("docs/").trim_end_matches(".md");
     format!("/ui/help/{}", name.trim_end_matches("/README").to_lowercase())

@@ -68,8 +68,8 @@ fn main() {
     }
 }
 
-/// Blanks the comment lines of a script or style sheet. This saves about a fifth of its size and keeps the line numbers in
-/// errors.
+/// Replaces the comment lines of a script or style sheet with empty lines. This makes the file about a fifth smaller,
+/// and line numbers in error messages stay correct.
 fn without_comments(code: &str) -> String {
     let mut in_comment = false;
     let mut output = String::new();
@@ -89,7 +89,8 @@ fn without_comments(code: &str) -> String {
     output
 }
 
-/// Returns a module with the meaning of each status light signal: the translation `lights.<name>`, or the title of its drawing.
+/// Returns a JavaScript module that describes each status light signal. A description is the translation
+/// `lights.<name>`, or else the title of the signal's drawing.
 fn light_meanings(drawings: &[PathBuf], language: &Language) -> String {
     let mut module =
         String::from("// Meanings of the light signals, by drawing name.\n\nexport const WORDS = {\n");

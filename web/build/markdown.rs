@@ -74,7 +74,8 @@ pub(crate) fn render(markdown: &str, mut resolve: impl FnMut(&str) -> Target) ->
                     continue;
                 }
             }
-            // Alignments become style attributes, which the content security policy forbids.
+            // Remove column alignments, because they would be rendered as style attributes, which the content security
+            // policy forbids.
             Event::Start(Tag::Table(alignments)) => alignments.fill(Alignment::None),
             Event::Html(html) | Event::InlineHtml(html) => event = Event::Text(html.clone()),
             _ => {}
@@ -112,7 +113,7 @@ fn sections(events: &[Event<'_>]) -> Vec<Section> {
     sections
 }
 
-/// Returns the text that an event contributes to a search result.
+/// Returns the plain text of a Markdown parser event, for the search index.
 fn plain_text<'a>(event: &'a Event<'_>) -> &'a str {
     match event {
         Event::Text(text) | Event::Code(text) => text,

@@ -1,5 +1,5 @@
-//! Builds the table of static files: each one plain and gzipped, plus one hash over all of them. A Pi therefore never compresses
-//! them, and browsers never request an unchanged file twice.
+//! Builds the table of static files. It holds a plain and a gzipped copy of each file, so a Pi never has to compress
+//! them. It also holds one hash of all files, so browsers never request an unchanged file twice.
 
 use std::{
     fmt::Write as _,
@@ -35,7 +35,7 @@ impl Pack {
         self.add_for(None, path, content);
     }
 
-    /// Adds a file for each language, or only once if all versions are identical.
+    /// Adds one version of a file per language, or a single shared version if they are all identical.
     pub(crate) fn add_versions(&mut self, path: &str, versions: Versions) {
         let (_, first) = &versions[0];
         if versions.iter().all(|(_, content)| content == first) {

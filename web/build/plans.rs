@@ -1,4 +1,5 @@
-//! Renders the lesson plans from Markdown. The English ones are in `docs/`, but not in the help, which is public.
+//! Renders the lesson plans from Markdown. The English plans are in `docs/`, but are left out of the portal's help
+//! because the help is public.
 
 use std::{fmt::Write as _, path::Path};
 
@@ -37,7 +38,7 @@ pub(crate) fn to_rust(english: &Path, translations: &Path) -> String {
     rust + "]\n"
 }
 
-/// Reads a plan, and replaces the line that links to its task's notes with the answers in them.
+/// Reads a lesson plan. A line that links to a task's `teacher/notes.md` is replaced with the answers from that file.
 fn with_answers(plan: &Path) -> String {
     let expand = |line: &str| {
         let mut links = markdown::links(line).into_iter();
@@ -51,7 +52,7 @@ fn with_answers(plan: &Path) -> String {
     read(plan).lines().map(expand).collect()
 }
 
-/// Returns the page of the portal that a page of the manual describes.
+/// Maps a link to a manual page to the URL of the corresponding portal page.
 fn portal_page(link: &str) -> &'static str {
     match link.rsplit('/').next() {
         Some("lessons.md") => "/ui/lessons",

@@ -1,5 +1,6 @@
-//! Reads `texts/<language>/`: the portal's own texts from `<topic>.toml`, the translations of the API's messages from `messages/`
-//! and of the runtimes' errors from `runtime/`, and the patterns for events without an id from `legacy/events.toml`.
+//! Reads the files in `texts/<language>/`. `<topic>.toml` holds the portal's own texts, `messages/` translates the
+//! API's messages, and `runtime/` translates the runtimes' errors. `legacy/events.toml` holds the patterns for
+//! translating old events that have no message id.
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
@@ -11,7 +12,7 @@ use crate::{files_below, pack::Pack, read, relative_path};
 /// The content of one file in each language, as pairs of language code and content.
 pub(crate) type Versions = Vec<(String, String)>;
 
-/// All languages, by code.
+/// The texts of all languages, keyed by language code.
 pub(crate) struct Texts(BTreeMap<String, Language>);
 
 /// The texts of one language.
@@ -21,7 +22,7 @@ pub(crate) struct Language {
     texts: BTreeMap<String, Value>,
     /// Translations of messages, by feature (the part of the id before the first dot) and then by id.
     messages: BTreeMap<String, Table>,
-    /// Tables of patterns for events without an id.
+    /// Patterns for translating old events that have no message id.
     legacy: Table,
 }
 
@@ -33,8 +34,8 @@ impl Texts {
         Self(languages.map(|path| read(&path)).collect())
     }
 
-    /// Replaces the key in each `t("topic.key"` and `parts("topic.key"` of `script` with its text. Unknown keys are left for a test
-    /// to report.
+    /// Inlines texts into `script`: in each call such as `t("topic.key")` or `parts("topic.key")`, the key is replaced
+    /// with its text. Unknown keys stay unchanged, so that a test can report them.
     pub(crate) fn inline_into(&self, script: &str) -> Versions {
         let call = Regex::new(r#"\b(t|parts)\("([a-z_]+\.[a-z0-9_]+)""#).expect("the pattern is valid");
         self.versions(|language| {

@@ -18,7 +18,7 @@ struct AppPage {
     name: String,
 }
 
-/// The file browser. `name` may also identify the volumes kept from a removed app.
+/// The file browser for an app's volumes. `name` may also be a removed app whose volumes were kept.
 #[derive(Template)]
 #[template(path = "apps/files.html")]
 struct FilesPage {
@@ -26,7 +26,7 @@ struct FilesPage {
     name: String,
 }
 
-/// The editor. `name` is empty for a new app.
+/// The Compose file editor. `name` is empty for a new app.
 #[derive(Template)]
 #[template(path = "apps/edit.html")]
 struct EditPage {
@@ -44,7 +44,7 @@ impl EditPage {
     }
 }
 
-/// Renders the list of apps, kept volumes, USB disks and ready-made apps.
+/// Renders the page that lists apps, volumes kept from removed apps, USB disks and ready-made apps.
 pub(crate) async fn list(visit: Visit) -> Response {
     visit.show("apps", "apps", |frame| ListPage { frame }).await
 }

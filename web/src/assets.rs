@@ -1,8 +1,8 @@
-//! Serves the portal's static files, which `build/` embeds in the program. The portal loads nothing from the SD card or the
-//! Internet.
+//! Serves the portal's static files, which `build/` embeds in the program. The portal loads nothing from the SD card or
+//! the Internet.
 //!
-//! Their URL contains the language and a hash of all files, and modules import each other by relative path, so browsers can cache
-//! every file until the program changes.
+//! Each file's URL contains the language and a hash of all files, and modules import each other by relative path.
+//! Browsers can therefore cache every file until the program changes.
 
 use axum::{
     extract::{Path, Request},
@@ -61,8 +61,8 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
         return StatusCode::NOT_FOUND.into_response();
     };
     let request_headers = request.headers();
-    // During a rolling update, a page of one version may request a file from a node of another. It gets this node's file, and
-    // must not cache it under the wrong version.
+    // During a rolling update, a page may request a file from a node that runs a different version. The node serves its
+    // own version of the file, so the browser must not cache it under the requested version.
     let cache_control = if version == VERSION {
         "public, max-age=31536000, immutable"
     } else {
@@ -104,7 +104,7 @@ mod tests {
     /// The maximum compressed size of the editor component, which only the code page loads.
     const MAX_EDITOR_BYTES: usize = 150_000;
 
-    /// Records the compressed sizes of `path` and everything that it imports in `sizes`.
+    /// Adds the compressed size of `path`, and of every file that it imports, to `sizes`.
     fn load(path: &str, language: Language, sizes: &mut BTreeMap<String, usize>) {
         let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
         let size = file.gzip.unwrap_or(file.content).len();
@@ -133,9 +133,9 @@ mod tests {
     }
 
     #[test]
-    fn every_import_exists_including_dynamic_ones() {
+    fn every_static_and_dynamic_import_resolves() {
         let import = regex_lite::Regex::new(r#"\b(?:from |import |import\()"(\.[^"]+)""#).unwrap();
-        // The translations exist only in languages other than English.
+        // Check the German files, because the translation modules do not exist for English.
         let german = Language::named("de").unwrap();
         for file in packed::FILES
             .iter()
@@ -169,8 +169,9 @@ mod tests {
     }
 
     #[test]
-    fn the_management_api_is_reached_only_through_api_js() {
-        // These call functions or load public files, which must not get the session key.
+    fn only_api_js_calls_the_management_api() {
+        // These scripts may bypass api.js. They call functions or load public files, and such requests must not carry
+        // the session key.
         let public = [
             "help/search.js",
             "invoke.js",

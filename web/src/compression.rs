@@ -1,7 +1,7 @@
 //! Compresses pages for browsers that accept gzip. Static files are already compressed by the build.
 //!
 //! The size of a compressed page leaks information about its content, so pages must not contain long-lived secrets.
-//! Scripts fetch those from the API, which does not compress its responses.
+//! Scripts fetch such secrets from the API, which does not compress its responses.
 
 use std::io::Write as _;
 
@@ -37,7 +37,7 @@ pub(crate) async fn compress_pages(request: Request, next: Next) -> Response {
 }
 
 async fn gzip(body: Body) -> Option<Vec<u8>> {
-    // Pages are rendered in memory, so there is no need for a limit.
+    // Pages are already rendered in memory, so reading the body needs no size limit.
     let page = to_bytes(body, usize::MAX).await.ok()?;
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(&page).ok()?;
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_pages_are_compressed_and_only_for_clients_that_accept_it() {
+    async fn compression_applies_only_to_pages_requested_with_gzip() {
         for (path, accepted, is_compressed) in [
             ("/page", "gzip, deflate, br", true),
             ("/page", "br;q=1.0, gzip;q=0.8", true),

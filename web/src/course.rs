@@ -45,7 +45,7 @@ struct Entry {
     env_vars: Texts,
 }
 
-/// GET `/ui/course.json`. Only teachers get it, because it contains the answers.
+/// GET `/ui/course.json`. Only teachers may read the course, because it contains the answers.
 pub(crate) async fn list(State(controller): State<Controller>, headers: HeaderMap) -> Response {
     let user = match controller.auth().identify(&Method::GET, &headers).await {
         Ok(signed_in) => signed_in.user,
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_task_of_the_course_has_a_title_checks_and_an_answer() {
+    fn every_course_task_is_complete() {
         for language in Language::all() {
             let course = entries(language);
             assert_eq!(course[0].name, "greeting");

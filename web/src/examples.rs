@@ -1,7 +1,7 @@
-//! Templates for new functions: the files in `web/examples/`. The first line of each is a comment with its title.
+//! Templates for new functions: the files in `web/examples/`. The first line of each file is a comment with its title.
 //!
-//! Other clients can offer them too, because each includes the `source` and `envVars` of a deployment. Comments are
-//! translated by `web/texts/<language>/examples/comments.toml`.
+//! Each template includes the `source` and `envVars` for a deployment, so clients other than the portal can use it too.
+//! The translations of the templates' comments are in `web/texts/<language>/examples/comments.toml`.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::texts::Language;
 
-/// Builds the runtime, name and code of each example from the file with that name.
+/// Expands to a list of (runtime, name, code) tuples. Each example's code is read from the file named after it.
 macro_rules! examples {
     ($($runtime:ident in $folder:literal, $ending:literal: $($name:literal)+;)+) => {
         &[$($((
@@ -125,7 +125,7 @@ mod tests {
         }
     }
 
-    /// Returns the comments that users see, except for the indented ones that contain code.
+    /// Returns the example comments that users see. Comments with indented text are skipped, because they contain code.
     fn comments(language: Language) -> BTreeSet<String> {
         let files = all(language).into_iter().flat_map(|example| example.source.files);
         let text: String = files.map(|(_, code)| code).collect();

@@ -15,7 +15,8 @@ use crate::{
     session::{self, START},
 };
 
-/// Sample codes in the two generated formats: one for class cards, and one for brambles whose SD cards have no code.
+/// Sample first-visit codes in the two generated formats. The setup page that prints the class card generates the first
+/// format. A bramble generates the second if its SD cards have no code.
 const EXAMPLES: [&str; 2] = ["k7q2m-9fdx3", "k7q2-m9fd"];
 
 #[derive(Template)]
@@ -25,7 +26,7 @@ struct FirstVisitPage {
     problem: Option<Message>,
     code: String,
     example: &'static str,
-    /// Whether the error concerns the password, which then gets the focus.
+    /// Whether the error concerns the password. If so, the password field gets the focus.
     at_password: bool,
 }
 
@@ -39,7 +40,8 @@ pub(crate) struct FirstVisitForm {
     session_key: String,
 }
 
-/// Returns a sample in the same format as `code`. It is empty for a custom code, whose format must not be revealed.
+/// Returns a sample code in the same format as `code`. Returns an empty string for a custom code, whose format must not
+/// be revealed.
 fn sample_code(code: &str) -> &'static str {
     let has_same_format = |example: &&str| example.split('-').map(str::len).eq(code.split('-').map(str::len));
     EXAMPLES.into_iter().find(has_same_format).unwrap_or_default()

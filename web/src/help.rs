@@ -12,10 +12,10 @@ use crate::pages::{Frame, Visit, render};
 /// The page with the first steps and the table of contents.
 pub(crate) const HOME: &str = "/ui/help";
 
-/// The list of terms, which a script fills in.
+/// The glossary page. A script fills in the terms.
 const GLOSSARY: &str = "/ui/help/glossary";
 
-/// The short guide that pupils get on every page.
+/// The short guide that every page links to when the user is a pupil.
 pub(crate) const FOR_PUPILS: &str = "/ui/help/teaching/pupils";
 
 /// One part of the manual, such as "Teaching".
@@ -55,7 +55,7 @@ fn guides() -> impl Iterator<Item = &'static Guide> {
     TOPICS.iter().flat_map(|topic| topic.guides)
 }
 
-/// Returns the address of the guide for the page that `module` fills.
+/// Returns the URL of the guide for a portal page. `module` is the name of that page's script.
 pub(crate) fn guide_for(module: &str) -> &'static str {
     match module {
         "overview" => "/ui/help/getting-started/portal",
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn every_link_to_a_guide_has_a_target() {
+    fn links_to_guides_are_not_broken() {
         let link = Regex::new(r#""(/ui/help[^"]*)""#).unwrap();
         let (code, _) = include_str!("help.rs").split_once("#[cfg(test)]").unwrap();
         let mut files = [scripts(), templates(), vec![("help.rs".into(), code.into())]].concat();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn links_outside_the_guides_point_to_existing_contributor_files() {
+    fn repository_links_in_guides_point_to_existing_contributor_files() {
         let mention = Regex::new(r"\(<code>([^<]+)</code> in the source code\)").unwrap();
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for found in guides().flat_map(|guide| mention.captures_iter(guide.html)) {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guide_for_pupils_has_the_same_sections_in_german() {
+    fn pupil_guide_has_the_same_sections_in_german_and_english() {
         let english = guides().find(|guide| guide.address == FOR_PUPILS).unwrap();
         let german = english.in_language("de");
         assert_eq!(
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn lesson_plans_are_not_guides_because_they_contain_answers() {
+    fn lesson_plans_are_excluded_from_the_public_help() {
         assert!(guides().all(|guide| !guide.address.contains("/plans/")));
     }
 
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn guides_load_only_embedded_pictures_and_leave_out_the_internals() {
+    fn help_contains_no_external_pictures_or_internals_pages() {
         let source = Regex::new(r#"<[^>]* src="([^"]*)""#).unwrap();
         for guide in guides() {
             assert!(!guide.address.contains("internals"), "{}", guide.address);

@@ -1,7 +1,8 @@
-//! The pages of a node that cannot reach a controller, because it has not joined a bramble yet or too many Pis are off.
+//! The status pages that a node shows while it cannot reach a controller, because it has not joined a bramble yet or
+//! too many Pis are off.
 //!
-//! Users cannot sign in here, so the pages show only information that is available to anyone on the network. Their script polls
-//! [`PATH`] until a controller responds.
+//! Users cannot sign in here, so the pages show only information that is available to anyone on the network. The pages
+//! poll [`PATH`] until a controller responds.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -30,7 +31,7 @@ use crate::{
 /// The path that an open page polls for updates. A controller responds with 204 once the portal is available.
 pub(crate) const PATH: &str = "/ui/meanwhile";
 
-/// The maximum number of Pis, and of functions, on a page.
+/// The maximum number of Pis listed on a status page. The same limit applies to functions.
 const MOST: usize = 48;
 
 /// The reason why no controller is available.
@@ -72,7 +73,7 @@ pub enum Step {
     },
     /// The node was refused admission.
     Refused {
-        /// The bramble's reason, as a sentence.
+        /// The reason that the bramble gave for refusing the node, as a sentence.
         reason: Message,
     },
     /// The node was removed from its bramble.
@@ -88,7 +89,7 @@ pub struct FoundPi {
     pub tail: String,
 }
 
-/// A member's view of the bramble while no controller responds.
+/// What a member node knows about its bramble while no controller responds.
 #[derive(Clone, Debug)]
 pub struct Alone {
     /// The reason why there is no leader, or `None` while an election may still succeed.

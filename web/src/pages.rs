@@ -1,4 +1,5 @@
-//! The pages for signed-in users. Each is a template with a script. Other visitors get the sign-in page.
+//! The pages for signed-in users. Each page is a template with a script. Visitors who are not signed in get the sign-in
+//! page.
 
 use std::{convert::Infallible, fmt::Display};
 
@@ -24,7 +25,8 @@ pub(crate) struct Frame {
     pub(crate) name: String,
     /// The signed-in user; empty on the sign-in page.
     pub(crate) user: String,
-    /// The name in the header: a pupil's name as they typed it, or otherwise the user's name.
+    /// The name shown in the page header. For a pupil, this is the name that they typed when joining. For anyone else,
+    /// it is the username.
     pub(crate) display_name: String,
     /// The user's permissions on this page.
     pub(crate) rights: Rights,
@@ -32,12 +34,12 @@ pub(crate) struct Frame {
     pub(crate) here: &'static str,
     /// The module in `static/pages/` that fills the page.
     pub(crate) module: &'static str,
-    /// The reason why changes are not possible, while there is no leader.
+    /// Explains why changes are not possible. Set only while the bramble has no leader.
     pub(crate) standstill: Option<Message>,
 }
 
 impl Frame {
-    /// Creates the frame for a visitor who is not signed in.
+    /// Creates the shared template data for a visitor who is not signed in.
     pub(crate) fn signed_out(nonce: String, language: Language, name: String) -> Self {
         Self {
             nonce,
@@ -57,7 +59,7 @@ impl Frame {
         assets::base_url(self.language)
     }
 
-    /// Returns the address of the guide for this page, or for pupils if the user is one.
+    /// Returns the URL of the guide for this page. Pupils always get the pupils' guide instead.
     pub(crate) fn guide(&self) -> &'static str {
         if !self.user.is_empty() && !self.rights.has_password {
             return help::FOR_PUPILS;
@@ -76,7 +78,8 @@ impl Frame {
             .replace(&format!("{{{placeholder}}}"), &value.to_string())
     }
 
-    /// Returns the value of the attribute `data-i18n` for an element that shows `message`. It is empty if no translation applies.
+    /// Returns the `data-i18n` attribute value for an element that shows `message`, or an empty string if no
+    /// translation applies.
     pub(crate) fn message_id(&self, message: &Message) -> String {
         let id = message
             .id()
@@ -137,11 +140,12 @@ impl FromRequestParts<Controller> for Visit {
     }
 }
 
-/// Pages that are also open to users who can only call functions.
+/// Pages that every signed-in user may open, including users whose only permission is to call functions.
 const PAGES_FOR_ALL_USERS: [&str; 2] = ["people", "docs"];
 
 impl Visit {
-    /// Returns the frame for any visitor. Its script translates elements that have a `data-i18n` attribute.
+    /// Returns the shared template data without any user details. It selects the `door` script, which translates
+    /// elements that have a `data-i18n` attribute.
     pub(crate) fn frame(&self) -> Frame {
         let language = Language::of(&self.headers);
         Frame {
@@ -156,10 +160,10 @@ impl Visit {
         self.controller.standstill()
     }
 
-    /// Returns the frame for a signed-in user.
+    /// Returns the shared template data for a signed-in user.
     fn frame_for(&self, user: String) -> Frame {
         let state = self.controller.state();
-        // A pupil's account has the name of their namespace.
+        // A pupil's account and namespace have the same name.
         let namespace = state.namespace(&user);
         let pupil = namespace.as_ref().and_then(|namespace| namespace.pupil.as_ref());
         Frame {
@@ -170,7 +174,7 @@ impl Visit {
         }
     }
 
-    /// Returns the frame for a page that does not require signing in.
+    /// Returns the shared template data for a page that does not require signing in.
     pub(crate) async fn public_frame(&self) -> Frame {
         match self.controller.auth().identify_for_page(&self.headers).await {
             Ok(signed_in) => self.frame_for(signed_in.user),
@@ -184,8 +188,8 @@ impl Visit {
         Self { namespace, ..self }
     }
 
-    /// Renders the page that `make` creates if the user is signed in. Otherwise renders the sign-in page, which redirects back
-    /// here.
+    /// If the user is signed in, renders the page that `make` creates. Otherwise renders the sign-in page, which
+    /// redirects to the requested page afterwards.
     pub(crate) async fn show<T: Template>(
         self,
         here: &'static str,
@@ -228,7 +232,7 @@ impl Visit {
     }
 }
 
-/// Returns a page that must not be cached.
+/// Renders `page` as a response that browsers must not cache.
 pub(crate) fn render(status: StatusCode, page: &impl Template) -> Response {
     match page.render() {
         Ok(text) => (status, [(header::CACHE_CONTROL, "no-store")], Html(text)).into_response(),
@@ -253,11 +257,11 @@ macro_rules! page {
 }
 
 page!(
-    /// The nodes and the replicas on each.
+    /// The overview page, which shows each node and its replicas.
     overview, OverviewPage, "overview.html", "overview"
 );
 page!(
-    /// The steps for adding a node, and the nodes that are waiting.
+    /// The page that explains how to add a node and lists the nodes waiting for admission.
     add_pi, AddPiPage, "add_pi.html", "overview"
 );
 page!(

@@ -1,4 +1,5 @@
-//! The printable lesson plans, `/ui/plans/NAME`. They contain answers, so only teachers see more than the worksheet.
+//! The printable lesson plans, `/ui/plans/NAME`. The plans contain answers, so teachers see the whole plan and everyone
+//! else sees only the worksheet.
 
 use askama::Template;
 use axum::{extract::Path, response::Response};
@@ -18,7 +19,7 @@ pub(crate) struct Plan {
     worksheet: &'static str,
 }
 
-/// The versions of each plan are next to each other, with English last.
+/// All lesson plans. The language versions of each plan are adjacent, with English last.
 static PLANS: &[Plan] = include!(concat!(env!("OUT_DIR"), "/plans.rs"));
 
 impl Language {
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_german_plans_have_the_same_structure_as_the_english_ones() {
+    fn german_and_english_plans_have_the_same_structure() {
         let block = Regex::new("<(h2|h3|p|li|tr|pre|a)[ >]").unwrap();
         let blocks = |plan: &Plan| -> Vec<_> { block.find_iter(plan.html).map(|tag| tag.as_str()).collect() };
         for (english, german) in Language::default()

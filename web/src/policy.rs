@@ -1,14 +1,15 @@
 //! The Content-Security-Policy of the portal's pages.
 //!
-//! Scripts and styles need a nonce that is unique to each response. `'self'` would not be safe, because functions are served from
-//! the same origin. The policy also forbids frames from other sites, forms that post to them, and turning data into HTML
-//! (`require-trusted-types-for`). The preview of a response has its own policy (see [`crate::preview`]).
+//! Scripts and styles need a nonce that is unique to each response. `'self'` would not be safe, because functions are
+//! served from the same origin. The policy also forbids frames from other sites, forms that post to other sites, and
+//! inserting strings as HTML (`require-trusted-types-for`). The preview of a function's response has its own policy
+//! (see [`crate::preview`]).
 
 use axum::{extract::Request, middleware::Next, response::Response};
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use http::{HeaderName, HeaderValue, header};
 
-/// The nonce of one response, which identifies its scripts and styles.
+/// The nonce that marks the scripts and styles of one response as trusted.
 #[derive(Clone, Debug)]
 pub(crate) struct Nonce(pub(crate) String);
 

@@ -1,12 +1,13 @@
-//! The frame in which the portal previews a function's HTML response.
+//! The iframe in which the portal previews a function's HTML response.
 //!
-//! It has its own content security policy, because the portal's would block the page's styles and scripts. The document contains
-//! no data: `static/preview.js` sends it the response.
+//! The iframe has its own content security policy, because the portal's policy would block the previewed page's styles
+//! and scripts. The document served here contains no data. `static/preview.js` sends it the response to show.
 
 use axum::response::{Html, IntoResponse};
 use http::header;
 
-/// The sandbox also applies if the document is opened outside the portal's frame.
+/// The preview's content security policy. Its sandbox applies even if the document is opened outside the portal's
+/// iframe.
 const POLICY: &str = "sandbox allow-forms allow-modals allow-scripts; frame-ancestors 'self'";
 
 const DOCUMENT: &str = concat!(
@@ -30,7 +31,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_preview_is_sandboxed_and_only_the_portal_can_embed_it() {
+    async fn preview_is_sandboxed_and_embeddable_only_by_the_portal() {
         let response = frame().await.into_response();
         let policy = &response.headers()[header::CONTENT_SECURITY_POLICY];
         let (sandbox, rest) = policy.to_str().unwrap().split_once("; ").unwrap();

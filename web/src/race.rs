@@ -1,4 +1,4 @@
-//! The race page, `/ui/race`, which runs one job on more and more Pis.
+//! The race page, `/ui/race`, which repeats the same job on an increasing number of Pis.
 
 use std::{env, sync::Arc};
 
@@ -12,7 +12,7 @@ use crate::pages::{Frame, Visit};
 #[template(path = "race.html")]
 struct RacePage {
     frame: Frame,
-    /// Whether the Pis are the demo's virtual ones, which the page can unplug.
+    /// Whether this is a demo, in which case the page can unplug the virtual Pis.
     has_plugs: bool,
     /// Whether the Pis compete for one computer's cores, which makes the speed-up meaningless.
     shares_cores: bool,

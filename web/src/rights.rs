@@ -10,7 +10,7 @@ use cluster::{
     },
 };
 
-/// The permission to upload, build and remove images, which requires changing functions in all namespaces.
+/// The permission to upload, build and remove images. Only users who may change functions in all namespaces have it.
 const CHANGE_IMAGES: &str = "change_images";
 
 /// A user's permissions on one page.
@@ -28,7 +28,8 @@ pub(crate) struct Rights {
 }
 
 impl Rights {
-    /// Returns the permissions of the user `name` in `namespace`, or in their home namespace if it is `None`.
+    /// Returns the permissions of the user `name` in `namespace`. If `namespace` is `None`, uses the namespace for that
+    /// user's new functions.
     pub(crate) fn of(state: &State, name: &str, namespace: Option<&str>) -> Self {
         let Some(user) = state.users().get(name) else {
             return Self::default();
@@ -36,7 +37,7 @@ impl Rights {
         let home = home(user);
         let namespace = namespace.unwrap_or(home);
         let has = |permission: &Permission| match permission {
-            // View permissions apply to all namespaces.
+            // The `View*` permissions apply to all namespaces.
             Permission::ViewFunctions | Permission::ViewNodes | Permission::ViewInfo => {
                 user.role.may(*permission)
             }
@@ -60,7 +61,8 @@ impl Rights {
     }
 }
 
-/// Whether the page offers an action. A paused lesson does not hide it, because pauses are short.
+/// Whether the page offers an action to this user. Actions stay visible while a lesson is paused, because pauses are
+/// short.
 fn is_offered(state: &State, user: &str, permission: Permission, namespace: Option<&str>) -> bool {
     matches!(
         allows(state, user, permission, namespace),
@@ -68,7 +70,8 @@ fn is_offered(state: &State, user: &str, permission: Permission, namespace: Opti
     )
 }
 
-/// Returns the default namespace, unless the user is limited to others.
+/// Returns the namespace for a user's new functions: the default namespace if they may use it, otherwise their first
+/// allowed namespace.
 fn home(user: &User) -> &str {
     match &user.namespaces {
         Some(allowed) if !allowed.contains(DEFAULT_NAMESPACE) => {

@@ -79,7 +79,7 @@ fn safe_redirect_target(to: &str) -> &str {
     }
 }
 
-/// Shows the sign-in page, even to a signed-in user. Redirects to the first visit while there are no users.
+/// Shows the sign-in page, even to a signed-in user. Redirects to the first-visit page while there are no users.
 pub(crate) async fn sign_in_page(visit: Visit, Query(query): Query<SignInQuery>) -> Response {
     if visit.controller.awaits_first_visit() {
         return Redirect::to("/ui/first-visit").into_response();
@@ -87,7 +87,7 @@ pub(crate) async fn sign_in_page(visit: Visit, Query(query): Query<SignInQuery>)
     render_form(StatusCode::OK, &visit, &query.to, visit.standstill())
 }
 
-/// Opens a session.
+/// Handles the sign-in form and opens a session.
 pub(crate) async fn sign_in(mut visit: Visit, Form(form): Form<SignInForm>) -> Response {
     if is_cross_origin(&visit.headers) {
         return refuse_cross_origin();
@@ -126,7 +126,7 @@ pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, F
     let expired = format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0");
     match visit.controller.auth().sign_out(&visit.headers).await {
         Ok(()) => with_cookie(&expired, Redirect::to(START)),
-        // A browser that has lost its key must still be able to discard its cookie.
+        // A browser that has lost its session key must still be able to discard its session cookie.
         Err(AuthError::NoSessionKey) => with_cookie(
             &expired,
             render_form(StatusCode::UNAUTHORIZED, &visit, START, None),
@@ -141,13 +141,13 @@ pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, F
     }
 }
 
-/// Whether the browser reports a cross-origin request. Other clients send neither header, and a web page cannot make them send
-/// requests.
+/// Whether `Sec-Fetch-Site` or `Origin` indicates a cross-origin request. Non-browser clients send neither header.
+/// Accepting them is safe, because a web page cannot make them send requests.
 pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
     const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
     let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("null"));
     if let Some(site) = text(&SEC_FETCH_SITE) {
-        // `none`: the user's own action, such as reloading a page.
+        // `none` means that the user started the request, for example by reloading a page.
         return !matches!(site, "same-origin" | "none");
     }
     match text(&header::ORIGIN) {

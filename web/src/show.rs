@@ -16,7 +16,7 @@ struct ShowPage {
     frame: Frame,
     /// The code from the read-only link, if the visitor used one.
     code: Option<String>,
-    /// Whether the Pis are the demo's virtual ones, which the page can unplug.
+    /// Whether the page can unplug Pis, which is possible only with the demo's virtual Pis.
     has_plugs: bool,
 }
 
@@ -33,7 +33,8 @@ pub(crate) struct Link {
     code: Option<String>,
 }
 
-/// Renders the page. With a code it is read-only even for signed-in users, so that they see the same view as the class.
+/// Renders the projector page. If the URL has the read-only link's code, the page is read-only even for signed-in
+/// users, so that they see the same view as the class.
 pub(crate) async fn page(
     visit: Visit,
     visitor: Option<Extension<Visitor>>,

@@ -34,7 +34,7 @@ impl Language {
             .map(Self)
     }
 
-    /// Returns the supported language that the request prefers.
+    /// Returns the supported language that ranks highest in the request's `Accept-Language` header.
     pub(crate) fn of(headers: &HeaderMap) -> Self {
         let parse_preference = |preference: &str| {
             let mut parts = preference.split(';').map(str::trim);
@@ -63,7 +63,8 @@ impl Language {
         self.0.translated_features
     }
 
-    /// Returns the text for `topic.key`, or the key itself if the text is missing, which a test prevents.
+    /// Returns the text for `topic.key`, or the key itself if the text is missing. A test checks that no text is
+    /// missing.
     pub(crate) fn text(self, key: &'static str) -> &'static str {
         self.find(key).unwrap_or(key)
     }
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_found_by_its_key() {
+    fn text_is_looked_up_by_key_and_language() {
         let text = |code| Language::named(code).unwrap().text("door.sign_in");
         assert_eq!((text("en"), text("de")), ("Sign in", "Anmelden"));
     }

@@ -11,14 +11,14 @@ use std::{
 use regex_lite::Regex;
 use toml::{Table, Value};
 
-/// The texts of each id: one text, or the singular and the plural.
+/// Maps each message id to either a single text, or a singular and a plural form.
 type Messages = BTreeMap<String, Vec<String>>;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// Lists the files below `folder` that have this extension, without tests, build output and hidden folders.
+/// Lists the files below `folder` that have this extension. Skips tests, build output and hidden folders.
 fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
@@ -122,7 +122,7 @@ fn every_message_is_translated_with_the_same_placeholders() {
     let placeholders = |texts: &[String]| -> BTreeSet<String> {
         let found = texts.iter().flat_map(|text| placeholder.captures_iter(text));
         let names = found.filter_map(|found| Some(found.get(1)?.as_str().to_owned()));
-        // Plural forms need `count` even if no text shows it.
+        // A message with plural forms needs the `count` argument even if neither form displays it.
         names
             .chain((texts.len() > 1).then(|| "count".to_owned()))
             .collect()

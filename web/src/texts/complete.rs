@@ -51,7 +51,7 @@ fn keys(code: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut keys = BTreeMap::new();
     for (topic, content) in files(&format!("texts/{code}"), ".toml", |_| false) {
         for (key, text) in content.parse::<Table>().unwrap() {
-            // The singular may spell out the number, so only the plural is compared.
+            // Compare only the plural form's placeholders, because the singular may use a word instead of `{count}`.
             let text = text.get("other").unwrap_or(&text);
             let text = Value::as_str(text).filter(|text| !text.is_empty());
             let text = text.unwrap_or_else(|| panic!("{code}: {topic}.{key} has no text"));
