@@ -1,7 +1,7 @@
-//! Runs two built-in functions on the process engine until it is killed; the engine's tests kill it.
+//! A helper for the process engine's tests. It runs two built-in functions until a test kills it.
 //!
-//! `process_engine sandbox …` is the sandbox program that the engine needs, as `bramble sandbox` is in a node.
-//! `process_engine BUILTIN_DIR RUN_DIR` prints one line per replica, process id and address, and waits.
+//! `process_engine sandbox …` acts as the engine's sandbox program, like `bramble sandbox` on a node. `process_engine
+//! BUILTIN_DIR RUN_DIR` prints a line with each replica's process id and address, and then waits.
 
 #![expect(
     clippy::print_stdout,

@@ -117,7 +117,7 @@ pub struct Agent {
     stick_mounter: Mounter,
     update_on_stick: watch::Sender<Vec<UpdateId>>,
     apps: Apps,
-    /// The addresses on which apps' ports are published. `None` means all.
+    /// The addresses on which apps' ports are published. An entry of `None` means all addresses.
     app_addresses: Vec<Option<IpAddr>>,
 }
 
@@ -223,7 +223,7 @@ impl Agent {
         }
     }
 
-    /// Reports the state of the bramble's name to the leader.
+    /// Reports the status of the bramble's `.local` name to the leader.
     #[must_use]
     pub fn with_name_status(self, name_status: watch::Receiver<NameStatus>) -> Self {
         Self { name_status, ..self }
@@ -238,7 +238,7 @@ impl Agent {
         }
     }
 
-    /// Publishes apps' ports on these addresses. `None` means all.
+    /// Publishes apps' ports on these addresses. An entry of `None` means all addresses.
     #[must_use]
     pub fn with_app_addresses(self, app_addresses: Vec<Option<IpAddr>>) -> Self {
         Self {
@@ -307,7 +307,7 @@ impl Agent {
         self.runs.clone()
     }
 
-    /// Returns a handle that identifies local functions by their requests.
+    /// Returns a handle that determines which local function sent a request.
     pub fn callers(&self) -> Callers {
         self.callers.clone()
     }
@@ -317,7 +317,7 @@ impl Agent {
         self.sync_outputs.notice.subscribe()
     }
 
-    /// Returns the invocation counts, which must be saved at a planned stop.
+    /// Returns the invocation counts, which must be saved when the node stops gracefully.
     pub fn counts(&self) -> Counts {
         self.counts.clone()
     }
@@ -343,8 +343,9 @@ impl Agent {
         self.reconciler_outputs.bridge.subscribe()
     }
 
-    /// Runs until `stop` is cancelled. Containers keep running afterwards, as they do if this process is killed, and
-    /// the next agent adopts them. Child processes exit. The agent waits for an engine or leader that does not respond.
+    /// Runs the agent until `stop` is cancelled. Containers keep running after the agent stops or is killed, and the
+    /// next agent adopts them. Replicas that are child processes exit. If the engine or the leader does not respond,
+    /// the agent keeps waiting.
     ///
     /// The future is boxed so that the agent is compiled once, not into every program that uses it.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {

@@ -2,8 +2,8 @@
 
 use api::Message;
 
-/// Prepares a message for a report. Drops an id that is larger than 2 KiB, because its arguments can repeat
-/// output of any length from Docker.
+/// Prepares a message for a report to the leader. Drops the translation id if it exceeds 2 KiB, because the id's
+/// arguments can contain arbitrarily long output from Docker.
 pub(crate) fn message(message: Message) -> Message {
     message.filter_id(|id| id.to_header().is_some())
 }
@@ -13,7 +13,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_id_is_dropped_and_the_text_is_kept() {
+    fn oversized_message_id_is_dropped_but_the_text_is_kept() {
         let bounded = |output: &str| message(api::message!("example.output", "{output}", output));
         let long = "x".repeat(3000);
 

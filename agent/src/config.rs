@@ -25,8 +25,8 @@ pub struct AgentConfig {
     pub version: String,
     /// The address of this node's node-to-node port.
     pub address: OwnAddress,
-    /// The node's directory. It holds the files that running replicas need, the measured speed of the card and, between
-    /// a planned stop and the next start, the latest invocation totals.
+    /// The node's state directory. It holds the files that running replicas need and the measured speed of the card.
+    /// After a graceful stop, it also holds the invocation totals until the next start.
     pub state_dir: PathBuf,
     /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
@@ -43,7 +43,7 @@ pub struct AgentConfig {
 
 impl AgentConfig {
     /// Returns whether this node has its own hardware. A virtual Pi has no SD card or power supply, and must not report
-    /// the host's problems, unless it was given its own root directory.
+    /// the host's problems. A virtual Pi with its own root directory counts as having hardware.
     pub(crate) fn has_own_hardware(&self) -> bool {
         self.virtual_board.is_none() || self.root != Path::new("/")
     }
@@ -60,7 +60,7 @@ pub enum EngineConfig {
     },
     /// Replicas run as child processes.
     Process {
-        /// Program and first arguments that run [`crate::engine::process::sandbox::exec`]: `bramble sandbox`.
+        /// The command prefix that runs [`crate::engine::process::sandbox::exec`], normally `bramble sandbox`.
         sandbox: Vec<OsString>,
     },
     /// Replicas are simulated in memory, for tests that run whole brambles.

@@ -1,4 +1,5 @@
-//! Lists the USB disks for volumes, and asks the system to format one, because the node is not allowed to.
+//! Lists the USB disks that can hold volumes. The node process may not format disks, so it asks a system service to do
+//! that.
 //!
 //! ```text
 //! /run/bramble-disks/asked/sda-12    created by the node, and removed by the system when it has finished
@@ -64,7 +65,7 @@ impl Disks {
         self.mount_point(&self.find(id)?)
     }
 
-    /// Erases the disk `id`, and waits until it is ready for volumes. It then has a new id.
+    /// Formats the disk `id`, and waits until it is ready for volumes. Formatting gives the disk a new id.
     pub(crate) async fn format(&self, id: &str) -> Result<(), Message> {
         let disk = self.find(id).ok_or_else(|| {
             message!(
@@ -142,8 +143,8 @@ impl Disks {
         self.available().find(|disk| self.id(disk) == id)
     }
 
-    /// Returns a disk's id. An unformatted disk's id is valid only until it is unplugged, so that a delayed request
-    /// cannot erase another disk.
+    /// Returns a disk's id. An unformatted disk's id is valid only until the disk is unplugged, so that a delayed
+    /// format request cannot erase a different disk.
     fn id(&self, disk: &UsbDisk) -> String {
         disk.uuid.clone().unwrap_or_else(|| {
             let boot =
@@ -230,7 +231,7 @@ mod tests {
             self.mount("8:0", &format!("/{FOLDER}/mounted/{UUID}"));
         }
 
-        /// Formats the disk while `system` handles the request.
+        /// Requests formatting, and calls `system` to simulate the system's formatting service.
         async fn format(&self, system: impl FnOnce()) -> Result<(), Message> {
             let request_file = self.path("run/bramble-disks/asked/sda-12");
             let system = async {
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_formatted_disk_has_a_path_only_while_it_is_mounted() {
+    async fn formatted_disk_has_a_path_only_while_mounted() {
         let machine = Machine::new();
         let blank = Disk {
             id: BLANK.to_owned(),
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_disk_that_is_in_use_or_was_replaced_is_never_formatted() {
+    async fn busy_or_replaced_disk_is_never_formatted() {
         let machine = Machine::new();
         machine.mount("8:2", STICK_MOUNT_POINT);
         assert!(machine.refusal(BLANK).await.contains("backup"));
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn format_timeouts_errors_and_mount_failures_are_reported() {
+    async fn failures_to_format_or_mount_a_disk_are_reported() {
         let machine = Machine::new();
         assert!(machine.refusal(BLANK).await.contains("too long"));
         let unmounted = machine.format(|| ()).await.unwrap_err();

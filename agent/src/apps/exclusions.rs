@@ -1,4 +1,5 @@
-//! Leaves the content of volumes out of a backup. Their folders and markers stay, so a restored copy is still intact.
+//! Excludes the content of selected volumes from a backup. Their empty folders and marker files are still archived, so
+//! that the restored volume copy is intact.
 
 use api::backup::EXCLUDE_HEADER;
 use http::HeaderMap;

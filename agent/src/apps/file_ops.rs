@@ -1,4 +1,5 @@
-//! Describes file operations on a copy. The node has no access to its apps' files, so a tool executes the operations.
+//! Describes file operations on a copy of an app's volumes. The node has no access to its apps' files, so a helper
+//! container executes the operations.
 //!
 //! Paths are relative to the copy's folder, and contain no control characters.
 
@@ -7,7 +8,8 @@ use std::{collections::BTreeMap, path::Path};
 use super::{host::Host, storage::Storage};
 use crate::engine::EngineError;
 
-/// The folder for files that are about to be renamed or deleted. It is neither moved nor backed up.
+/// The folder for files that are about to be renamed or deleted. This folder is left out when the app is moved or
+/// backed up.
 pub(super) const STAGING: &str = "staging";
 
 /// A user id and a group id.
@@ -22,7 +24,7 @@ pub(super) enum Entry {
         owner: Owner,
         mode: u32,
     },
-    /// A link, a special file, or a file that is too large to have been sent.
+    /// A link, a special file, or a file that is too large to have been uploaded with the Compose file.
     Other,
 }
 
@@ -54,7 +56,7 @@ impl<H: Host> Storage<H> {
     /// Executes the operations in order, and stops at the first error.
     pub(super) async fn execute(&self, folder: &Path, operations: &[Operation]) -> Result<(), EngineError> {
         H::execute(self, folder, operations).await?;
-        // Measure again, because the leader uses the measurements to determine which volumes exist.
+        // Measure the volumes again, because the leader uses the reported sizes to determine which volumes exist.
         self.measure.notify_one();
         Ok(())
     }

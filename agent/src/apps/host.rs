@@ -1,7 +1,7 @@
 //! Traits for the I/O that apps need from a node: containers, disks and the network.
 //!
-//! They contain no policy. `pi` implements them for a real node, and the simulation has a fake that can lose power. Any
-//! future may be dropped, and its operation may then still take effect.
+//! The traits make no decisions. The `pi` module implements them for a real node, and the simulation implements them
+//! for a fake node that can lose power. Callers may drop any returned future, but its operation may still take effect.
 
 use std::{
     collections::BTreeSet,
@@ -35,7 +35,7 @@ use crate::engine::{
 /// An operation in progress.
 pub(super) type Io<'a, T = ()> = BoxFuture<'a, Result<T, EngineError>>;
 
-/// A copy's archive, streamed to another disk. The stream ends with an error unless it is complete.
+/// An archive of a volume copy, streamed to another disk. If the archive is incomplete, the stream ends with an error.
 pub(super) type Archive = BoxStream<'static, io::Result<Bytes>>;
 
 /// The type of a directory entry.
@@ -59,7 +59,7 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
     /// Returns the mount point of the USB disk `disk` if it is mounted, or the folder on the card if `disk` is `None`.
     fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf>;
 
-    /// Returns the reserve on the card, if the card can fill up.
+    /// Returns the space that apps must leave free on the SD card, or `None` if the card cannot fill up.
     fn reserve(&self) -> Option<&Reserve>;
 
     /// Returns the type of the entry at `path`, without following a link.
@@ -70,13 +70,13 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
 
     fn read(&self, file: &Path) -> io::Result<String>;
 
-    /// Changes a folder or file that belongs to the node.
+    /// Changes a folder or file that is owned by the node rather than by an app.
     fn apply<'a>(storage: &'a Storage<Self>, operation: &'a DiskOperation) -> Io<'a>;
 
-    /// Changes the files in a copy, which belong to its services. Stops at the first error.
+    /// Changes files in a volume copy. These files are owned by the app's services. Stops at the first error.
     fn execute<'a>(storage: &'a Storage<Self>, folder: &'a Path, operations: &'a [Operation]) -> Io<'a>;
 
-    /// Describes each of `paths` that exists in the copy.
+    /// Describes each of `paths` that exists in the volume copy.
     fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries>;
 
     /// Writes the volumes and markers in `folder` to an archive. The `excluded` volumes are archived as empty folders.
@@ -90,11 +90,11 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
     /// Extracts an archive into `folder`, without syncing it.
     fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, chunks: mpsc::Receiver<Bytes>) -> Io<'a>;
 
-    /// Keeps the sizes of the volumes in the copy's report up to date.
+    /// Measures the volumes repeatedly, and updates their sizes in the report for the leader.
     fn measure<'a>(shared: &'a Shared<Self>, storage: &'a Storage<Self>) -> BoxFuture<'a, ()>;
 }
 
-/// The containers of apps. The methods of the same names in `engine::docker::apps` describe each operation.
+/// Operations on apps' containers. Each is documented on the method of the same name in `engine::docker::apps`.
 pub(super) trait Containers: Debug + Send + Sync + 'static {
     fn app_containers(&self, copy: Option<Generation>) -> Io<'_, Vec<AppContainer>>;
     fn app_image<'a>(
@@ -131,6 +131,6 @@ pub(super) trait Network {
     /// Adds the node's USB disks to the report, sends it to the leader, and returns the response.
     fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>>;
 
-    /// Requests the copy `source` from the node `from`, in order to fill `copy`.
+    /// Downloads the volume copy `source` from the node `from`, as the content for the local copy `copy`.
     fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive>;
 }

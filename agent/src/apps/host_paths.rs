@@ -1,4 +1,4 @@
-//! Makes the volumes that replace host paths behave like the bind mounts that the Compose file asks for.
+//! Bramble replaces a Compose file's host paths with volumes. This module makes those volumes behave like bind mounts.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,9 @@ use super::{
 };
 use crate::engine::EngineError;
 
-/// Hides the images' content behind these volumes, and gives each an owner that a service can write as. With Docker Compose,
-/// the user would do that with `chown`. `images` has the image id of each service.
+/// Stops image content from being copied into host-path volumes, and sets each such volume's owner so that a service
+/// can write to it. With Docker Compose, the user would set the owner with `chown`. `images` has the image id of each
+/// service.
 pub(super) async fn adapt<H: Host>(
     storage: &Storage<H>,
     model: &mut Model,

@@ -1,25 +1,25 @@
-//! Decides how to create, complete and delete a copy, without I/O.
+//! Decides how to create, complete and delete a copy of an app's volumes. Performs no I/O.
 //!
 //! ```text
 //! DISK/apps/BRAMBLE/APP-GENERATION/volumes/NAME   a volume
-//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   its marker, which proves that it was created (see `sent_files`)
+//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   a marker that proves the volume was created (see `sent_files`)
 //! DISK/apps/BRAMBLE/APP-GENERATION.part/          a copy that is being received or deleted
 //! MEMORY/apps/GENERATION/                         read-only files of services, and the pipes of tools
 //! ```
 //!
-//! A copy gets and loses its final name in one rename, so it is either complete or absent after a power cut.
+//! A single rename completes a copy or starts its deletion, so the copy is either complete or absent after a power cut.
 
 use std::path::{Path, PathBuf};
 
 use api::apps::{File, Files};
 
-/// The folders that every complete copy has.
+/// The folders that every complete volume copy has.
 pub(super) const FOLDERS: [&str; 2] = ["volumes", "created"];
 
-/// A change to a folder or file that belongs to the node.
+/// A change to a folder or file that is owned by the node rather than by an app.
 #[derive(Debug)]
 pub(super) enum DiskOperation {
-    /// Creates a folder that only the node can enter, and its parents.
+    /// Creates a folder, including any missing parents. Only the node can enter the folder.
     CreatePrivateFolder(PathBuf),
     /// Creates a folder that every user can read.
     CreateFolder(PathBuf),
@@ -37,7 +37,7 @@ pub(super) enum DiskOperation {
     Sync(PathBuf),
 }
 
-/// The paths of one copy.
+/// The paths of one copy of an app's volumes.
 #[derive(Debug)]
 pub(super) struct Layout {
     disk: PathBuf,
@@ -59,7 +59,7 @@ impl Layout {
         DiskOperation::Sync(self.disk.clone())
     }
 
-    /// Creates an empty partial folder, replacing any existing one.
+    /// Creates an empty `.part` folder for an incomplete volume copy, replacing any existing one.
     pub(super) fn begin(&self) -> Vec<DiskOperation> {
         vec![
             DiskOperation::Remove(self.partial.clone()),
@@ -67,7 +67,7 @@ impl Layout {
         ]
     }
 
-    /// Syncs the partial folder, then renames it to the copy's final name.
+    /// Flushes the `.part` folder to disk, then renames it to the volume copy's final name.
     pub(super) fn complete(&self) -> Vec<DiskOperation> {
         let rename = DiskOperation::Rename {
             from: self.partial.clone(),
@@ -76,12 +76,12 @@ impl Layout {
         vec![self.sync(), rename, self.sync()]
     }
 
-    /// Syncs an existing copy, and removes any partial folder left by a retry.
+    /// Flushes an existing volume copy to disk, and removes any `.part` folder left by a retry.
     pub(super) fn confirm(&self) -> Vec<DiskOperation> {
         vec![DiskOperation::Remove(self.partial.clone()), self.sync()]
     }
 
-    /// Creates the copy without any volumes.
+    /// Creates the folders of a new, empty volume copy.
     pub(super) fn create(&self) -> Vec<DiskOperation> {
         let mut operations = self.begin();
         operations.extend(FOLDERS.map(|name| DiskOperation::CreateFolder(self.partial.join(name))));
@@ -89,10 +89,10 @@ impl Layout {
         operations
     }
 
-    /// Deletes the partial folder, and the copy if it `exists`.
+    /// Deletes the `.part` folder. Also deletes the complete volume copy if `exists` is true.
     pub(super) fn delete(&self, exists: bool) -> Vec<DiskOperation> {
         let remove = || DiskOperation::Remove(self.partial.clone());
-        // A half-deleted copy must not look complete.
+        // Rename the folder first, so that a half-deleted volume copy never looks complete.
         let rename = DiskOperation::Rename {
             from: self.folder.clone(),
             to: self.partial.clone(),

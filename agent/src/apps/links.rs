@@ -1,7 +1,7 @@
 //! Connects this node's functions to the apps that their namespaces may use.
 //!
-//! A function resolves an app's name to a virtual address. The firewall redirects connections to those addresses to this
-//! node, which identifies the function by its own address.
+//! A function resolves an app's name to a virtual address. The firewall redirects connections for virtual addresses to
+//! this node, which identifies the function by the connection's source address.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{engine::CallerIdentity, replicas::callers::Callers};
 
-/// The time between checks of the firewall. Another program may have reloaded it.
+/// How often to check the firewall rules, in case another program has reloaded the firewall.
 const FIREWALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option<IpAddr>>, callers: Callers) {
@@ -60,7 +60,7 @@ pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option
     }
 }
 
-/// Returns the service that a function asked for, if its namespace may use it.
+/// Returns the app service that a function is connecting to, if the function's namespace may use that service.
 fn destination(
     shared: &Shared,
     callers: &Callers,

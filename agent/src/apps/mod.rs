@@ -8,9 +8,9 @@
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `sync` | exchanges reports and orders with the leader, and tracks the lease |
-//! | `worker`, `plan` | carries out the task for one copy; `plan` decides |
-//! | `services`, `steps` | starts and restarts containers; `steps` decides |
-//! | `storage`, `layout` | creates and deletes the copy's folder; `layout` decides |
+//! | `worker`, `plan` | carries out the leader's task for one copy of an app's volumes; `plan` makes the decisions |
+//! | `services`, `steps` | starts and restarts containers; `steps` makes the decisions |
+//! | `storage`, `layout` | creates and deletes the copy's folder; `layout` makes the decisions |
 //! | `transfer`, `usage` | sends, receives and measures the copy's files |
 //! | `host`, `pi`, `tools` | the traits for all I/O on copies, and their implementation on a real node |
 //! | `simulation` | tests all of the above against the leader's decisions, on fake nodes that lose power |
@@ -91,7 +91,8 @@ pub use web::{WebClient, WebError};
 /// The delay before retrying a failed request to Docker or the leader.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long containers left by a previous agent may run without orders. Their app's lease may be about to expire.
+/// How long containers left by a previous agent may run before the leader's first orders arrive. The time is limited
+/// because this node's lease to run their app may be about to expire.
 const FIRST_ORDERS_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The grace period for a service that must stop urgently.
@@ -117,29 +118,29 @@ struct Pi {
 #[derive(Debug)]
 struct Shared<H: Host = Pi> {
     host: Arc<H>,
-    /// Set once the agent runs, if it has Docker.
+    /// The container engine. Set when the agent starts, if the node has Docker.
     engine: OnceLock<Arc<H::Engine>>,
-    /// Written by `sync`. `None` until the leader has responded.
+    /// The leader's latest orders, written by `sync`. `None` until the leader has responded.
     orders: watch::Sender<Option<Arc<Orders>>>,
-    /// Whether the leader has responded within the lease.
+    /// Whether the leader has responded within the lease period.
     has_lease: watch::Sender<bool>,
-    /// The report for the leader. Each worker updates its own copy's entry, and notifying the channel triggers an
-    /// immediate sync.
+    /// The report for the leader. Each worker updates the entry for its own volume copy. Notifying this channel
+    /// triggers an immediate sync.
     report: watch::Sender<Report>,
-    /// Changes when a container exits or changes its health.
+    /// Notified when a container exits or its health changes.
     events: watch::Sender<()>,
-    /// The copies that have a worker.
+    /// The storage of each volume copy that has a worker task.
     copies: Mutex<BTreeMap<Generation, Arc<Storage<H>>>>,
-    /// The addresses of the running services, by copy and service.
+    /// The addresses of the running services, keyed by volume copy and service name.
     addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
     limits: relay::Limits,
-    /// The clients of this node's UDP ports whose apps are on 0.7 nodes.
+    /// The clients of this node's published UDP ports, for apps that run on a node with Bramble 0.7.
     udp_senders: udp::Clients,
-    /// The clients of the UDP services that run here, through any node.
+    /// The clients of the UDP services that run on this node, whichever node they connect through.
     udp_sockets: udp::Clients,
 }
 
-/// Gives code that runs only on a real node, such as port forwarding, direct access to the fields of [`Pi`].
+/// Exposes the fields of [`Pi`] directly. Used by code that runs only on a real node, such as port forwarding.
 impl Deref for Shared {
     type Target = Pi;
 
@@ -158,7 +159,7 @@ fn forbidden() -> Message {
 /// The parts of the agent and the node that apps depend on.
 #[derive(Debug)]
 pub(crate) struct Dependencies {
-    /// The addresses on which to publish ports. `None` means all.
+    /// The addresses on which to publish ports. An entry of `None` means all addresses.
     pub(crate) listen: Vec<Option<IpAddr>>,
     /// The address at which functions reach this node.
     pub(crate) bridge: watch::Receiver<Option<IpAddr>>,
@@ -178,7 +179,7 @@ impl Apps {
         })))
     }
 
-    /// Lets this node run apps. Without Docker, it only forwards connections to other nodes.
+    /// Lets this node run apps on `engine`. A node without Docker only forwards connections to other nodes.
     pub(crate) fn use_engine(&self, engine: Arc<DockerEngine>) {
         _ = self.0.engine.set(engine);
     }
@@ -187,7 +188,8 @@ impl Apps {
     pub(crate) async fn run(self, dependencies: Dependencies, stop: CancellationToken) {
         let (shared, mut notice) = (&self.0, dependencies.notice);
         let has_apps = || shared.host.has_apps();
-        // A disk must be listed before the first app can be deployed or restored to it.
+        // Sync even without apps if there is a USB disk, because the leader must know about the disk before the first
+        // app can be deployed or restored to it.
         let has_disk = || {
             shared
                 .disks
@@ -253,7 +255,7 @@ impl<H: Host> Shared<H> {
         self.orders.borrow().clone().unwrap_or_default()
     }
 
-    /// Starts a worker for each copy in the leader's orders, and removes the containers of all other copies.
+    /// Starts a worker for each volume copy in the leader's orders, and removes the containers that use any other copy.
     async fn supervise(self: &Arc<Self>) {
         let Some(engine) = self.engine.get() else {
             return;
@@ -261,7 +263,8 @@ impl<H: Host> Shared<H> {
         let mut updates = self.orders.subscribe();
         let deadline = Instant::now() + FIRST_ORDERS_TIMEOUT;
         let (mut workers, mut running) = (JoinSet::new(), BTreeMap::new());
-        // Ending the wait early would stop apps whenever the node restarts.
+        // Wait for the leader's first orders. Without them, every container would look stray, so restarting the agent
+        // would stop its apps.
         _ = tokio::time::timeout_at(deadline, updates.changed()).await;
         while engine.remove_tools(None).await.is_err() {
             sleep(RETRY_DELAY).await;
@@ -279,7 +282,7 @@ impl<H: Host> Shared<H> {
                 is_ordered
             });
             while workers.try_join_next().is_some() {}
-            // Remove stray containers first, because their app may be about to start on another copy.
+            // Remove stray containers first, because their app may be about to start with another copy of its volumes.
             if self.remove_strays(&orders).await.is_err() {
                 _ = timeout(RETRY_DELAY, updates.changed()).await;
                 continue;
@@ -303,7 +306,7 @@ impl<H: Host> Shared<H> {
         }
     }
 
-    /// Removes the containers of copies that are not in `orders`. Their data stays.
+    /// Removes the containers whose volume copy is not in `orders`. The volumes are kept.
     async fn remove_strays(&self, orders: &Orders) -> Result<(), EngineError> {
         let Some(engine) = self.engine.get() else {
             return Ok(());

@@ -84,7 +84,7 @@ impl Apps {
         })
     }
 
-    /// Waits briefly for an order for `copy` that satisfies `allows`.
+    /// Waits briefly until the leader's order for `copy` satisfies `allows`.
     async fn wait_for_order(
         &self,
         copy: Generation,
@@ -109,7 +109,8 @@ impl Apps {
                 imported = transfer::import(&self.0, &storage, archive) => imported.map_err(|error| error.message())?,
             }
         } else {
-            // An earlier attempt may have ended between the rename and the sync.
+            // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before
+            // flushing.
             storage.sync().await.map_err(|error| error.message())?;
         }
         self.0
@@ -143,7 +144,7 @@ impl Apps {
         let target = Target::parse(multiplexed.unwrap_or(target)).ok_or_else(forbidden)?;
         let permits = match target.protocol {
             Protocol::Tcp => Some(self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?),
-            // UDP clients have their own limit.
+            // UDP clients have a separate limit from TCP connections.
             Protocol::Udp => None,
         };
         let service: Box<dyn Connection> = match multiplexed {

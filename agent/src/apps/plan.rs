@@ -1,4 +1,4 @@
-//! Decides the next step for a copy, without I/O. `worker` executes it.
+//! Decides the next step for a copy of an app's volumes, without I/O. `worker` executes the step.
 //!
 //! ```text
 //! Unknown ── Stop ──► Stopped ── RemoveContainers ──► Empty
@@ -6,7 +6,8 @@
 //!  Serve             Create, FetchImages, Receive, Sync or Delete ──► Done
 //! ```
 //!
-//! A worker returns to `Unknown` after a failure, and whenever its order or its obstacle changes.
+//! A worker returns to `Unknown` after a failure, and whenever the leader's order or the obstacle that blocks it
+//! changes.
 
 use std::time::Duration;
 
@@ -24,23 +25,23 @@ const MAX_ATTEMPTS: u32 = 5;
 /// The conditions on a node that can keep an app from running.
 #[derive(Clone, Debug)]
 pub(super) struct Facts {
-    /// Explains why the copy is unusable, if it or one of its volumes is missing.
+    /// Explains why the volume copy is unusable. Set if the whole copy or one of its volumes is missing.
     pub(super) damage: Option<Message>,
     pub(super) has_lease: bool,
     pub(super) is_card_full: bool,
 }
 
-/// The reason why a copy cannot be used.
+/// The reason why a volume copy cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Obstacle {
     Missing(Message),
     Blocked(Message),
 }
 
-/// The purpose of a copy.
+/// What a copy of an app's volumes is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// The copy that the app runs on. Stopped containers are kept for their logs.
+    /// The volume copy that the app runs on. Its stopped containers are kept so that their logs can be read.
     Home,
     /// A standby copy, the target of a transfer, or unused volumes.
     Spare,
@@ -55,10 +56,10 @@ impl Role {
     }
 }
 
-/// A worker's progress with its order.
+/// How far a worker has got with the leader's order for its volume copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Containers may be running on the copy.
+    /// Containers that use the volume copy may still be running.
     Unknown,
     /// All of the copy's containers are stopped.
     Stopped,
@@ -70,20 +71,20 @@ pub(super) enum State {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Keep the services running, as `steps` decides.
+    /// Keep the services running. The `steps` module decides when to start each one.
     Serve,
     Stop {
         is_urgent: bool,
     },
     RemoveContainers,
-    /// Create the copy without any volumes.
+    /// Create the folders of a new, empty volume copy.
     Create,
     FetchImages,
     Receive {
         from: NodeId,
         source: Generation,
     },
-    /// Make the copy durable.
+    /// Flush the volume copy to disk.
     Sync,
     Delete,
     /// Report this phase and problem, and wait for a change.
@@ -130,7 +131,8 @@ pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
     facts.is_card_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move apps from the card to a USB disk or another Pi, or free some space")))
 }
 
-/// Returns the next step. `exists` is true if the copy's folder has its final name.
+/// Returns the next step. `exists` is true if the volume copy's folder exists under its final name, which means that it
+/// is complete.
 pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, state: State) -> Step {
     let idle = |phase| Step::Idle(phase, None);
     match (state, order.task, obstacle) {
@@ -146,7 +148,8 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
         (State::Done, _, None) | (_, Task::Keep, None) => idle(CopyPhase::Present),
         (_, Task::Prepare, None) => Step::FetchImages,
         (_, Task::Discard, None) => Step::Delete,
-        // An earlier attempt may have ended between its rename and its last sync.
+        // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before
+        // flushing.
         (_, Task::Create | Task::Await | Task::Receive { .. }, None) if exists => Step::Sync,
         (_, Task::Create, None) => Step::Create,
         (_, Task::Await, None) => idle(CopyPhase::Pending),
@@ -154,8 +157,8 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
     }
 }
 
-/// Returns the retry delay after this many failures, or `None` to give up. Only transfers are abandoned, because the
-/// app still has its old copy.
+/// Returns the retry delay after this many failures, or `None` to give up. Only transfers are ever abandoned, which is
+/// safe because the app still has its original volumes.
 pub(super) fn retry_delay(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
     let is_transfer = matches!(task, Task::Prepare | Task::Receive { .. });
     let gives_up = is_transfer && (failures >= MAX_ATTEMPTS || is_out_of_space);
@@ -190,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_obstacle_stops_the_app_at_once_and_is_reported() {
+    fn missing_volume_lost_lease_or_full_card_stops_the_app() {
         let damaged = Facts {
             damage: Some("a volume is missing".into()),
             ..HEALTHY
@@ -222,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_home_copy_keeps_its_stopped_containers() {
+    fn stopped_containers_are_kept_only_for_the_active_volume_copy() {
         let present = || Step::Idle(CopyPhase::Present, None);
         assert_eq!(steps(Task::Keep, 1, HEALTHY, true), [STOP, present()]);
         assert_eq!(
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_existing_copy_is_synced_and_never_filled_again() {
+    fn existing_volume_copy_is_synced_instead_of_recreated() {
         let (from, source) = (NodeId::from_number(1), Generation::default());
         for task in [Task::Create, Task::Await, Task::Receive { from, source }] {
             assert_eq!(
@@ -247,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn only_transfers_stop_retrying() {
+    fn only_transfers_have_a_retry_limit() {
         assert_eq!(retry_delay(Task::Prepare, 4, false), Some(RETRY_DELAY * 4));
         assert_eq!(retry_delay(Task::Prepare, 5, false), None);
         assert_eq!(retry_delay(Task::Prepare, 1, true), None);

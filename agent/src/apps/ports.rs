@@ -21,7 +21,7 @@ use super::{
     udp,
 };
 
-/// The time between checks for new addresses, while a port is published on each address separately.
+/// How often to check for new IP addresses, when a port has to be bound to each of the node's addresses separately.
 const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the addresses at which other computers reach this node.
@@ -79,7 +79,8 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
                 }
                 match listen(shared, address, port.published, &target).await {
                     Ok(task) => _ = listeners.insert((port, address), (target.clone(), task)),
-                    // The port may be taken only on loopback, as port 53 is by systemd-resolved.
+                    // Try each of the node's addresses instead, because the port may be in use only on loopback. For
+                    // example, systemd-resolved uses port 53 there.
                     Err(_)
                         if own.iter().any(is_ipv4)
                             && address.is_none_or(|address| address.is_unspecified()) =>
@@ -94,7 +95,8 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
                 }
             }
         }
-        // The virtual Pis of a demo share their ports, so only one of them can listen.
+        // Report blocked ports only on real hardware. A demo's virtual Pis share one machine, so only one of them can
+        // listen on each port.
         if shared.config.has_own_hardware() {
             shared.report.send_if_modified(|report| {
                 std::mem::replace(&mut report.blocked_ports, blocked.clone()) != blocked

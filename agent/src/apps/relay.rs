@@ -25,7 +25,8 @@ pub(super) const BUFFER_SIZE: usize = 32 << 10;
 /// The time limit for reaching a service.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum number of forwarded TCP connections: in total, and for one app's ports or one namespace's functions.
+/// Limits on forwarded TCP connections. The first is the total. The second applies to each app's published ports, and
+/// to each namespace's functions.
 const MAX_CONNECTIONS: (usize, usize) = (1024, 256);
 
 pub(super) trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -62,14 +63,14 @@ pub(super) enum TunnelError {
     Refused,
 }
 
-/// The group whose limit a connection counts towards.
+/// A group of connections that share one connection limit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Party {
     /// The clients of an app's published ports.
     Clients(String),
     /// The functions of a namespace.
     Functions(String),
-    /// Another node, which applies these limits itself.
+    /// Another node, which has already applied the per-app and per-namespace limits to its connections.
     Node(api::NodeId),
 }
 
@@ -178,7 +179,7 @@ impl Shared {
         ))
     }
 
-    /// Forwards a TCP client's connection in the background, or closes it if the party has too many.
+    /// Forwards a TCP client's connection in the background, or closes it if `party` has reached its connection limit.
     pub(super) fn forward(self: &Arc<Self>, mut client: TcpStream, target: Target, party: Party) {
         let Some(permits) = self.limits.admit(party) else {
             return;
@@ -210,7 +211,7 @@ pub fn enable_keepalive(socket: &impl AsFd) {
     _ = sockopt::set_tcp_keepintvl(socket, Duration::from_secs(10));
 }
 
-/// Copies in both directions until both have ended, or either fails.
+/// Copies data between `client` and `service` until both directions have closed or one fails.
 pub(super) async fn join(mut client: impl Connection, mut service: Box<dyn Connection>) {
     _ = copy_bidirectional_with_sizes(&mut client, &mut service, BUFFER_SIZE, BUFFER_SIZE).await;
 }

@@ -2,8 +2,8 @@
 //!
 //! Apps are stopped when the free space falls below [`CARD_RESERVE`]. Apps on a USB disk can still write to the card
 //! outside their volumes, so they are stopped at half that threshold. An app can fill the card between two checks, so a
-//! preallocated reserve file holds part of the space and is deleted when that happens. Allocating the file writes no
-//! data.
+//! preallocated reserve file occupies part of the reserved space and is deleted if the card fills up. Allocating the
+//! file writes no data.
 
 use std::{
     fs,
@@ -13,13 +13,16 @@ use std::{
 use api::apps::sync::CARD_RESERVE;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-/// The part of the reserve held by the reserve file. The same amount must be freed before apps start again.
+/// The size of the reserve file, a quarter of the reserved space. Stopped apps restart only when the free space is this
+/// far above their threshold.
 const QUARTER: u64 = CARD_RESERVE / 4;
 
-/// Maximum extra size of the reserve file to cover the blocks that only root may use, which are 1 % of a card.
+/// The most that is added to the reserve file's size to make up for the blocks that only root may use. Those blocks are
+/// 1 % of a card.
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
 
-/// Whether an app must stop, given the card's [room](Reserve::room) and the previous result.
+/// Whether an app must stop, given the card's [free space](Reserve::room). `was_reached` is the previous result, and
+/// adds a margin before the app may restart.
 pub(super) fn is_reached(room: u64, is_on_card: bool, was_reached: bool) -> bool {
     let needed = if is_on_card {
         CARD_RESERVE
@@ -29,7 +32,7 @@ pub(super) fn is_reached(room: u64, is_on_card: bool, was_reached: bool) -> bool
     room < needed + if was_reached { QUARTER } else { 0 }
 }
 
-/// The reserve on this node's card.
+/// The space on this node's card that apps must leave free.
 #[derive(Debug)]
 pub(super) struct Reserve {
     card: PathBuf,
@@ -44,7 +47,8 @@ impl Reserve {
         }
     }
 
-    /// Returns the space that the node can use, and the further space that only a service running as root can take.
+    /// Returns the free bytes that the node can use, and the additional free bytes that only a service running as root
+    /// can use.
     fn space(&self) -> Option<(u64, u64)> {
         let stats = statvfs(&self.card).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
@@ -60,7 +64,8 @@ impl Reserve {
         self.file.metadata().is_ok_and(|file| file.len() >= QUARTER)
     }
 
-    /// Returns the free space, including the reserve file's quarter but not its allowance for root.
+    /// Returns the card's free space. The reserve file's base size counts as free, but the extra part that covers
+    /// root-only blocks does not.
     pub(super) fn room(&self) -> Option<u64> {
         let (free, root_share) = self.space()?;
         Some(if self.is_held() {
@@ -96,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn apps_on_the_card_stop_first_and_all_need_a_margin_to_start_again() {
+    fn apps_need_more_free_space_to_restart_than_to_keep_running() {
         for (is_on_card, stops_below, starts_at) in [(true, 256, 320), (false, 128, 192)] {
             let lowest = |was_reached| (0..).find(|mib| !is_reached(mib << 20, is_on_card, was_reached));
             assert_eq!(

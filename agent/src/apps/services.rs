@@ -69,7 +69,7 @@ pub(super) async fn stop(
 #[derive(Debug)]
 struct Resolved {
     version: u64,
-    /// The model, with a volume for each path that only an image declares as one.
+    /// The app's model, extended with the volumes that its images declare and its Compose file does not.
     model: Model,
     /// The image id of each service.
     images: BTreeMap<String, String>,
@@ -109,7 +109,8 @@ impl Resolved {
             MountSource::Volume { name, .. } => self.model.volumes.get(name),
             _ => None,
         });
-        // Include the start time of the container whose network is shared, because a restart gives it a new network.
+        // If the service shares another container's network, include that container's start time, because restarting it
+        // creates a new network.
         let shared = containers
             .iter()
             .find(|container| Some(&container.service) == service.network_of.as_ref());
@@ -121,8 +122,8 @@ impl Resolved {
             self.aliases(name),
             shared,
         ));
-        // Version 0.7 cannot confine a container with `NET_RAW`. The suffix makes it replace the container after a
-        // rollback.
+        // Bramble 0.7 cannot confine a container that has `NET_RAW`. After a rollback to 0.7, the suffix makes the
+        // fingerprint differ, so the container is replaced.
         if service.cap_add.contains(NET_RAW) {
             format!("{settings}-raw")
         } else {
@@ -149,7 +150,7 @@ impl Resolved {
 #[derive(Debug)]
 pub(super) struct Services {
     started: Instant,
-    /// The latest version whose exited containers have been removed.
+    /// The latest app version for which exited containers have already been removed.
     version: Option<u64>,
     resolved: Option<Resolved>,
     histories: BTreeMap<String, History>,
@@ -167,7 +168,7 @@ impl Default for Services {
 }
 
 impl Services {
-    /// Takes every step that is due, and returns the time until the next one.
+    /// Runs all service steps that are due, and returns the time until the next step is due.
     pub(super) async fn reconcile<H: Host>(
         &mut self,
         shared: &Arc<Shared<H>>,
@@ -200,7 +201,7 @@ impl Services {
         self.version = Some(order.version);
         let resolved = self.resolved.take().expect("it was set above");
         let pause = self.converge(shared, storage, order, &resolved).await;
-        // After an error, the images are checked again.
+        // On an error, forget the resolved images, so that the next pass checks them again.
         self.resolved = pause.is_ok().then_some(resolved);
         pause
     }
@@ -220,7 +221,7 @@ impl Services {
                 let has_settings = service.is_some_and(|service| {
                     resolved.fingerprint(&container.service, service, &containers) == container.fingerprint
                 });
-                // The files are in memory, so they are missing after a reboot.
+                // A service's read-only files are stored in memory, so they are missing after a reboot.
                 has_settings && (container.state.is_live() || storage.has_service_files(&container.service))
             };
             let (current, outdated): (Vec<_>, Vec<_>) = containers.iter().cloned().partition(is_current);

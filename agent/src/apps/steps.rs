@@ -13,17 +13,17 @@ use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
 /// The initial and maximum delay before a restart.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-/// A run of at least this length resets the backoff.
+/// The restart backoff is reset once a container has run for this long.
 const STABLE_RUN: Duration = Duration::from_secs(60);
 
-/// A service's runs since this process started. Times are relative to an arbitrary epoch.
+/// The history of a service's starts and exits since the agent started. Times are relative to an arbitrary epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// When the container was last started, or first seen running.
     pub(super) started: Option<Duration>,
     /// When the container was seen to exit or failed to start. Cleared by the next start.
     ended: Option<Duration>,
-    /// The number of short runs in a row.
+    /// The number of consecutive failed starts or early exits.
     failures: u32,
     pub(super) restarts: u32,
     /// The error from the last attempt to start the container.
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_waits_for_the_condition_of_its_dependency() {
+    fn service_waits_until_its_depends_on_condition_is_met() {
         let healthy = ContainerState::Running(Health::Healthy);
         for (condition, too_early, ready) in [
             (Condition::Started, ContainerState::Created, RUNNING),

@@ -1,4 +1,4 @@
-//! Checks and changes the files of one copy. `layout` describes them.
+//! Checks and changes the files in one copy of an app's volumes. The `layout` module describes the folder structure.
 
 use std::{
     collections::BTreeMap,
@@ -47,9 +47,10 @@ pub(super) struct Storage<H: Host = Pi> {
     pub(super) copy: Generation,
     pub(super) host: Arc<H>,
     pub(super) engine: Arc<H::Engine>,
-    /// The copy's lock. It must be held to start, stop or pause the copy's containers, or to fill the copy.
+    /// The volume copy's lock. It must be held to start, stop or pause the copy's containers, or to import data into
+    /// the copy.
     pub(super) gate: Arc<Mutex<()>>,
-    /// Requests a measurement of the volumes before the next regular one.
+    /// Notified to measure the volumes' sizes now, instead of at the next regular interval.
     pub(super) measure: Notify,
     disk: Option<String>,
     /// The copy's path on its disk.
@@ -85,7 +86,7 @@ impl<H: Host> Storage<H> {
         })
     }
 
-    /// Returns the folder of the complete copy.
+    /// Returns the volume copy's folder, or an error if the copy is incomplete.
     pub(super) fn folder(&self) -> Result<PathBuf, Message> {
         let folder = self.disk()?.join(&self.relative);
         let is_complete = FOLDERS
@@ -94,12 +95,12 @@ impl<H: Host> Storage<H> {
         is_complete.then_some(folder).ok_or_else(|| message!("apps.volumes-missing", "the app's volumes are missing from its Pi, so it was not started; remove it and restore a backup"))
     }
 
-    /// Returns the folder, if it still has every volume that was created in it. Otherwise the app must not start, and the
-    /// copy must not replace a standby copy or a backup.
+    /// Returns the copy's folder, or an error if a volume that was created in it is missing. An app must not start on
+    /// such a damaged copy, and the copy must not replace a standby copy or a backup.
     pub(super) fn intact_folder(&self) -> Result<PathBuf, Message> {
         let folder = self.folder()?;
         let names = |list: &str| self.host.list(&folder.join(list)).into_iter();
-        // A link could make Docker mount any folder of the node.
+        // Treat a symbolic link as a missing volume, because it could make Docker mount any folder on the node.
         let is_missing = |name: &OsString| {
             let found = self.host.kind(&folder.join("volumes").join(name));
             matches!(found, None | Some(Kind::Link))
@@ -129,7 +130,7 @@ impl<H: Host> Storage<H> {
         is_full
     }
 
-    /// Whether the copy is on a card that has run into its reserve.
+    /// Whether the volume copy is stored on the card and the card is too full for the app to run.
     pub(super) fn is_full(&self) -> bool {
         self.disk.is_none() && self.is_card_full()
     }
@@ -154,18 +155,18 @@ impl<H: Host> Storage<H> {
         Ok(layout.partial)
     }
 
-    /// Syncs the filled folder, then renames it to the copy's final name.
+    /// Flushes the folder returned by `begin` to disk, then renames it to the volume copy's final name.
     pub(super) async fn complete(&self) -> Result<(), EngineError> {
         self.apply(self.layout()?.complete()).await?;
         self.folder().map(drop).map_err(EngineError::Refused)
     }
 
-    /// Makes an existing copy durable.
+    /// Flushes an existing volume copy to disk.
     pub(super) async fn sync(&self) -> Result<(), EngineError> {
         self.apply(self.layout()?.confirm()).await
     }
 
-    /// Creates the copy without any volumes.
+    /// Creates the folders of a new, empty volume copy.
     pub(super) async fn create(&self) -> Result<(), EngineError> {
         self.apply(self.layout()?.create()).await
     }
@@ -196,7 +197,7 @@ impl<H: Host> Storage<H> {
         .await
     }
 
-    /// Writes a service's read-only files, and returns everything that it mounts.
+    /// Writes a service's read-only files, and returns all of the service's bind mounts.
     pub(super) async fn binds(
         &self,
         service: &str,
@@ -231,7 +232,7 @@ impl<H: Host> Storage<H> {
         };
         let binds: Vec<_> = mounts.iter().enumerate().map(bind).collect();
         self.apply(operations).await?;
-        // A node without a time zone uses UTC, as containers do.
+        // Skip the `/etc/localtime` mount if the node has no such file. The node and the container then both use UTC.
         Ok(binds
             .into_iter()
             .filter(|bind| bind.source != Path::new("/etc/localtime") || bind.source.exists())

@@ -10,7 +10,7 @@ use crate::publish::publish;
 
 const RESPONSE_TIMEOUT: Duration = MAX_WAIT.saturating_add(Duration::from_secs(5));
 
-/// The minimum time between requests, which batches changes that come in quick succession.
+/// The minimum time between requests to the leader, so that rapid changes are sent together.
 const MIN_INTERVAL: Duration = Duration::from_millis(30);
 
 pub(super) async fn run<H: Host>(shared: &Shared<H>) {
@@ -23,8 +23,9 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             renewed.is_some_and(|renewed| renewed.elapsed() < LEASE),
         );
         let mut report = reports.borrow_and_update().clone();
-        // The leader holds a request open only if its digest is current. Constant changes could cancel every such
-        // request, so a lease renewal omits the digest and is not cancelled by changes.
+        // If a request has the current digest, the leader delays its response (long polling), and any local change
+        // cancels the request. Constant changes could then prevent the lease from being renewed. A renewal therefore
+        // omits the digest, and changes do not cancel it.
         let must_renew = renewed.is_none_or(|renewed| renewed.elapsed() > LEASE / 4);
         if !must_renew {
             report.digest.clone_from(&digest);

@@ -1,5 +1,6 @@
-//! Accesses the files in a copy on a real node. They belong to many users, so fixed scripts do this in a restricted container
-//! (`engine::docker::apps::tool`). Their input and output pass through a folder in memory, and never become part of a script.
+//! Accesses the files in a volume copy on a real node. The files belong to many different users, so the node runs fixed
+//! shell scripts in a restricted container (`engine::docker::apps::tool`). Input and output pass through a folder in
+//! memory, and are never inserted into a script's text.
 
 use std::{
     collections::BTreeSet,
@@ -30,10 +31,10 @@ use crate::engine::{
     docker::apps::{Bind, Tool},
 };
 
-/// Runs each line as a command whose arguments are separated by tabs.
+/// A script that runs each line of `/io/commands` as a command with tab-separated arguments.
 const EXECUTE: &str = "set -f; IFS='\t'; while read -r command; do $command; done </io/commands";
 
-/// Describes each path in one line.
+/// A script that prints one line of information for each path in its input.
 const INSPECT: &str = r#"{ read -r limit; while IFS= read -r path; do
     if [ -L "$path" ]; then echo other
     elif [ -d "$path" ]; then echo folder
@@ -67,7 +68,7 @@ impl Storage {
         Ok(folder)
     }
 
-    /// Runs a shell script in `folder`, which is read-only unless `name` is `write`.
+    /// Runs a shell script in `folder`. The folder is mounted read-only unless the tool's `name` is `"write"`.
     pub(super) async fn run_tool(
         &self,
         name: &str,
@@ -156,7 +157,7 @@ pub(super) async fn inspect(
     folder: &Path,
     paths: BTreeSet<String>,
 ) -> Result<Entries, EngineError> {
-    // Reusing the tool name of `execute` stops any abandoned tool that is still writing.
+    // Use the same tool name as `execute`, so that starting this tool stops any abandoned one that is still writing.
     let scratch = storage.scratch("write")?;
     let list: String = paths.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
     fs::write(scratch.join("paths"), format!("{MAX_PROJECT_BYTES}\n{list}")).map_err(io_failed)?;
@@ -214,7 +215,7 @@ pub(super) async fn unpack(
     let scratch = storage.scratch("write")?;
     let path = make_pipe(&scratch)?;
     let forward = async {
-        // This fails until the tool has opened its end.
+        // Opening the pipe fails until the tool has opened the other end.
         let mut pipe = loop {
             match pipe::OpenOptions::new().open_sender(&path) {
                 Ok(pipe) => break pipe,
@@ -223,7 +224,7 @@ pub(super) async fn unpack(
         };
         _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
         while let Some(chunk) = chunks.recv().await {
-            // Write errors are ignored, because tar's exit status shows whether it finished.
+            // Ignore errors from writing, because tar's exit status shows whether tar finished.
             _ = pipe.write_all(&chunk).await;
         }
         Ok::<_, EngineError>(())

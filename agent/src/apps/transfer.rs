@@ -1,4 +1,4 @@
-//! Sends and receives a copy as an archive, in constant memory.
+//! Sends and receives a volume copy as an archive, in constant memory.
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
@@ -22,8 +22,8 @@ use super::{
 };
 use crate::engine::{EngineError, docker::apps::ContainerState};
 
-/// The time limit for one chunk. An app is paused while its volumes are sent, so a stalled reader must not block it for
-/// long.
+/// The time limit for sending one chunk. An app is paused while its volumes are sent, so a stalled reader must not keep
+/// the app paused for long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The time between progress reports.
@@ -44,8 +44,9 @@ pub(super) async fn send_chunk(chunks: &mpsc::Sender<Bytes>, chunk: Bytes) -> Re
         .map_err(|_| interrupted())
 }
 
-/// Streams the copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it,
-/// because only that order keeps a moving app from writing afterwards.
+/// Streams the volume copy as an archive, for a backup or to the `reader` of a transfer. A transfer waits until the
+/// leader's order names that reader, because only that order stops an app that is being moved from writing after the
+/// export.
 ///
 /// A running app is paused during the export, so the archive is crash-consistent.
 pub(super) async fn export<H: Host>(
@@ -79,7 +80,7 @@ fn start_export<H: Host>(
         let lease_ends = async { lease.wait_for(|has_lease| !has_lease).await.is_ok() };
         let sent = tokio::select! {
             biased;
-            // Abort when the lease expires, because the worker needs the lock to stop the app in time.
+            // Abort when the lease expires, because the worker needs the volume copy's lock to stop the app in time.
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = chunks.closed() => Err(interrupted()),
@@ -129,7 +130,7 @@ async fn send<H: Host>(
     H::pack(storage, folder, excluded, chunks).await
 }
 
-/// Fills the copy from the copy `source` on the node `from`.
+/// Downloads the volume copy `source` from the node `from` into the local copy.
 pub(super) async fn fetch<H: Host>(
     shared: &Shared<H>,
     storage: &Storage<H>,
@@ -140,7 +141,7 @@ pub(super) async fn fetch<H: Host>(
     import(shared, storage, archive).await
 }
 
-/// Fills the copy from an archive. The copy appears only if the stream ends without an error.
+/// Unpacks an archive into the local volume copy. The copy is marked complete only if the stream ends without an error.
 pub(super) async fn import<H: Host>(
     shared: &Shared<H>,
     storage: &Storage<H>,
@@ -156,7 +157,7 @@ pub(super) async fn import<H: Host>(
         {
             let chunk = chunk.map_err(|_| interrupted())?;
             received += chunk.len() as u64;
-            // Send errors are ignored, because the result of `unpack` shows whether it finished.
+            // Ignore errors from `send`, because the result of `unpack` shows whether unpacking finished.
             _ = chunks.send(chunk).await;
             if reported.elapsed() >= PROGRESS_INTERVAL {
                 if storage.is_full() {

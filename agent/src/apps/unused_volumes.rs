@@ -26,7 +26,7 @@ impl<H: Host> Storage<H> {
     }
 }
 
-/// Deletes a volume, if `version` of its app is current and was found not to use it.
+/// Deletes a volume, but only if `version` is the app's current version and does not use the volume.
 pub(super) async fn delete(
     shared: &Shared,
     storage: &Storage,
@@ -49,7 +49,8 @@ pub(super) async fn delete(
     if !is_unused || shared.order(storage).is_none_or(|order| order.version != version) {
         return Err(forbidden());
     }
-    // A power cut must leave neither a marker without its volume, nor half a volume.
+    // Remove the marker first and rename the volume before deleting it, so that a power cut cannot leave an orphaned
+    // marker or a half-deleted volume.
     let operations = [
         Operation::Remove(STAGING.to_owned()),
         Operation::Remove(format!("created/{name}")),
@@ -64,7 +65,7 @@ pub(super) async fn delete(
     let folder = storage.folder()?;
     let deleted = tokio::select! {
         deleted = storage.execute(&folder, &operations) => deleted.map_err(|error| error.message()),
-        // Abort when the lease expires, because the worker needs the lock to stop the app in time.
+        // Abort when the lease expires, because the worker needs the volume copy's lock to stop the app in time.
         () = until_lease_ends(shared) => Err(forbidden()),
     };
     deleted?;

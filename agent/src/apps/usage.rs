@@ -1,6 +1,7 @@
-//! Measures the size of a copy's volumes, and estimates their daily writes.
+//! Measures the size of an app's volumes, and estimates how much is written to them per day.
 //!
-//! The kernel counts writes per container. They are divided among the container's volumes that have changed.
+//! The kernel counts written bytes per container, not per volume. A container's count is therefore divided among those
+//! of its volumes that have changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +14,8 @@ use tokio::time::{Instant, timeout};
 
 use super::{Shared, storage::Storage};
 
-/// The shortest and the longest time between measurements. Each one starts a container, which writes to the card.
+/// The shortest and the longest time between measurements. Each measurement starts a container, and doing so writes to
+/// the card.
 const INTERVAL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(900));
 
 /// Writes in this initial period are ignored, because a new database writes more in its first minute than in a quiet
@@ -40,7 +42,8 @@ struct Meter {
 }
 
 impl Meter {
-    /// Adds a measurement. `writes` has the bytes that each container wrote during `elapsed`, with its volumes.
+    /// Adds a measurement. `writes` has one entry per container: the bytes that it wrote during `elapsed`, and the
+    /// volumes that it mounts.
     fn add(&mut self, sizes: Sizes, writes: &[(Option<u64>, Vec<String>)], elapsed: Duration) {
         let mut shares: BTreeMap<&String, u64> = BTreeMap::new();
         for (bytes, volumes) in writes {
@@ -56,7 +59,7 @@ impl Meter {
             }
         }
         for (name, (bytes, _)) in &sizes {
-            // Older kernels do not count buffered writes.
+            // Use the volume's growth as a lower bound, because older kernels do not count buffered writes.
             let growth = self
                 .sizes
                 .get(name)
@@ -151,7 +154,7 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
 
 async fn measure(storage: &Storage) -> Option<Sizes> {
     let scratch = storage.scratch("measure").ok()?;
-    // Files can disappear while they are counted.
+    // Ignore errors from `du`, because files can disappear while it runs.
     let script =
         "cd volumes; du --summarize --block-size=1 --time --time-style=+%s.%N -- * >/io/sizes || true";
     storage

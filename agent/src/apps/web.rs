@@ -39,7 +39,8 @@ pub enum WebError {
     NoResponse,
 }
 
-/// Sends the requests of one client connection, and keeps its connection to the app open between them.
+/// Forwards one client connection's requests to an app, and reuses the connection to the app from one request to the
+/// next.
 #[derive(Debug)]
 pub struct WebClient {
     apps: Apps,
@@ -50,18 +51,18 @@ pub struct WebClient {
 struct Upstream {
     target: Target,
     sender: SendRequest<Body>,
-    /// Held until the connection closes, even after an upgrade.
+    /// The connection limit permits. They are held until the connection closes, even after a protocol upgrade.
     permits: Arc<[OwnedSemaphorePermit; 2]>,
 }
 
 impl Apps {
-    /// Subscribes to this node's orders, which include the routes to all apps. They are `None` until the leader has
-    /// responded.
+    /// Subscribes to the leader's orders for this node, which include the routes to all apps. The value is `None` until
+    /// the leader has responded.
     pub fn watch_orders(&self) -> watch::Receiver<Option<Arc<Orders>>> {
         self.0.orders.subscribe()
     }
 
-    /// Returns a client for the requests of one connection.
+    /// Returns a client that forwards the requests of one incoming connection.
     pub fn web_client(&self) -> WebClient {
         WebClient {
             apps: self.clone(),
@@ -106,7 +107,7 @@ impl Apps {
     }
 }
 
-/// Returns a copy of a request that is safe to send twice.
+/// Returns a copy of `request` if the request is safe to send twice.
 fn repeatable(request: &Request<Body>) -> Option<Request<Body>> {
     let is_safe = matches!(*request.method(), Method::GET | Method::HEAD) && request.body().is_end_stream();
     is_safe.then(|| {
@@ -119,7 +120,8 @@ fn repeatable(request: &Request<Body>) -> Option<Request<Body>> {
 }
 
 impl WebClient {
-    /// Sends `request` to the app unchanged. If the app switches protocols, it is joined to the client's `upgrade`.
+    /// Sends `request` to the app unchanged. If the app switches protocols, data is then relayed between the app and
+    /// the client's `upgrade`.
     ///
     /// # Errors
     /// Fails if there is no valid response.
@@ -154,7 +156,7 @@ impl WebClient {
         if let Some(mut idle) = self.idle.take().filter(|idle| idle.target == target)
             && matches!(timeout(REUSE_TIMEOUT, idle.sender.ready()).await, Ok(Ok(())))
         {
-            // Keep a copy for a retry, because the app may be closing this idle connection.
+            // Keep a copy of the request for a retry, because the app may be closing this idle connection.
             let copy = repeatable(&request);
             let sent = idle.sender.try_send_request(request).await;
             match sent {

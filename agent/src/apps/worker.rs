@@ -1,4 +1,5 @@
-//! Carries out the leader's task for one copy, and reports on it. `plan` decides each step.
+//! Carries out the leader's task for one copy of an app's volumes, and reports the progress. The `plan` module decides
+//! each step.
 
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
@@ -27,21 +28,21 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// The time between checks of the disk.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of polls for this node's order, and the delay between them. The order can arrive just after another
-/// node's request.
+/// How many times, and at what interval, to check for the leader's order. Another node's request can arrive just before
+/// the order that permits it.
 const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
 
 /// A placeholder service name, reported while the services cannot be listed. The leader would treat an app without
 /// services as stopped.
 const UNLISTED_SERVICES: &str = "";
 
-/// Shortens a message for a report.
+/// Converts a message for a report to the leader, limiting its size.
 pub(super) fn reason(message: &impl ToMessage) -> Reason {
     bounded::message(message.message()).into()
 }
 
 impl<H: Host> Shared<H> {
-    /// Updates a copy's report. Any change is sent to the leader immediately.
+    /// Updates the report for one volume copy. Any change is sent to the leader immediately.
     pub(super) fn update(&self, storage: &Storage<H>, change: impl FnOnce(&mut CopyReport)) {
         self.report.send_if_modified(|report| {
             let before = report.copies.get(&storage.copy).cloned();
@@ -55,7 +56,7 @@ impl<H: Host> Shared<H> {
         self.orders().copies.get(&storage.copy).cloned()
     }
 
-    /// Waits briefly for an order for `copy` that satisfies `allows`.
+    /// Waits briefly until the leader's order for `copy` satisfies `allows`.
     pub(super) async fn wait_for_order(
         &self,
         copy: Generation,
@@ -77,7 +78,7 @@ impl<H: Host> Shared<H> {
         Err(forbidden())
     }
 
-    /// Completes when the order for the copy no longer satisfies `condition`.
+    /// Waits until the leader's order for this volume copy no longer satisfies `condition`.
     pub(super) async fn until_order_changes(&self, storage: &Storage<H>, condition: impl Fn(&Order) -> bool) {
         let mut orders = self.orders.subscribe();
         _ = orders
@@ -105,7 +106,7 @@ struct Worker<'a, H: Host> {
     shared: &'a Arc<Shared<H>>,
     storage: &'a Arc<Storage<H>>,
     services: Services,
-    /// The number of failed passes for the current order.
+    /// The number of failed attempts to carry out the leader's current order.
     attempts: u32,
 }
 
@@ -114,8 +115,8 @@ fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) ->
     let facts = Facts {
         damage: storage.intact_folder().err(),
         has_lease: *shared.has_lease.borrow(),
-        // `is_card_full` stores its result, so call it only for apps that should run. Only an app stopped by a full
-        // card then needs extra space to restart.
+        // `is_card_full` remembers a full card, and then requires extra free space before a restart. Call it only for
+        // apps that should run, so that this applies only to apps that a full card has stopped.
         is_card_full: matches!(order.task, Task::Run { .. }) && storage.is_card_full(),
     };
     plan::obstacle(order, facts)
@@ -125,7 +126,8 @@ impl<H: Host> Worker<'_, H> {
     async fn run(mut self) {
         let (shared, storage) = (self.shared, self.storage);
         while let Some(order) = shared.order(storage) {
-            // An export pauses or stops the app, and relies on it staying that way.
+            // Take the lock first, because an export pauses or stops the app and needs it to stay that way until the
+            // export ends.
             let gate = storage.gate.lock().await;
             let current_obstacle = obstacle(shared, storage, &order);
             let disk_changes = async {
@@ -209,7 +211,7 @@ impl<H: Host> Worker<'_, H> {
                 Step::Sync => storage.sync().await?,
                 Step::Delete => storage.delete().await?,
                 Step::Idle(phase, problem) => {
-                    // The owner needs to see which volume has filled the card.
+                    // Measure the volumes now, so that the user can see which one has filled the card.
                     if problem.is_some() && storage.is_full() {
                         storage.measure.notify_one();
                     }

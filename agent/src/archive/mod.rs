@@ -37,7 +37,7 @@ pub enum FileError {
     Failed(Message),
 }
 
-/// Returns a function that describes an error at `path`.
+/// Returns a closure that converts an I/O error into a `FileError` that names `path`.
 pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> FileError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => FileError::Missing(message!(
@@ -81,8 +81,8 @@ impl Boundary {
         Self("/".into())
     }
 
-    /// Returns the boundary of the first volume that `path` enters, possibly through a link in the image. Paths outside
-    /// all `volumes` are unrestricted.
+    /// Returns a boundary at the first volume that `path` leads into, directly or through a symbolic link in the image.
+    /// Paths outside all `volumes` are unrestricted.
     pub(crate) fn of(path: &Path, volumes: &[PathBuf]) -> Self {
         let volumes = Vec::from_iter(volumes.iter().flat_map(fs::canonicalize));
         let ancestors = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));

@@ -40,7 +40,8 @@ impl Source {
         })
     }
 
-    /// Opens a regular file without blocking, in case it has been replaced by a pipe.
+    /// Opens a regular file. Uses non-blocking mode, because opening would hang if the file had been replaced by a
+    /// pipe.
     pub(crate) fn open(path: &Path) -> Result<(File, Metadata), FileError> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
@@ -76,7 +77,7 @@ impl Source {
     /// # Errors
     /// A file cannot be read, or `sink` fails. The archive then lacks its end marker, so that no reader accepts it.
     pub fn pack(&self, sink: &mut dyn Write) -> Result<(), FileError> {
-        // Dropping the builder would write the end marker.
+        // Never drop the builder, because that would write the archive's end marker even after an error.
         let mut archive = ManuallyDrop::new(Builder::new(sink));
         walk(&self.path, &self.name, &mut |path, name, metadata| {
             let mut header = Header::new_gnu();

@@ -20,7 +20,8 @@ use super::{BUFFER_SIZE, FileError, at, interrupted};
 /// The number of files and bytes at which a batch is committed. Each file stays open until then.
 const BATCH: (usize, u64) = (500, 1 << 30);
 
-/// The size limit for a file that is a mount point. It cannot be renamed, so its new content is collected in memory.
+/// The size limit for a file that is a mount point. Such a file cannot be replaced by a rename, so its new content is
+/// buffered in memory.
 const MAX_MOUNTED_MIB: u64 = 16;
 
 /// The owner, mode and time to give a file.
@@ -44,7 +45,8 @@ impl Attributes {
             fchown(file, Some(user), Some(group))?;
         }
         let applied = file.set_permissions(Permissions::from_mode(self.mode));
-        // A user may be copying to a FAT disk, which has neither owners nor modes.
+        // Ignore errors from setting the mode unless an owner was requested. A user may be copying to a FAT disk, which
+        // has neither owners nor modes.
         if self.owner.is_some() {
             applied?;
         }
@@ -66,7 +68,7 @@ pub(super) fn temporary_path(target: &Path) -> PathBuf {
 
 #[derive(Debug)]
 struct Staged {
-    /// Locked, so that another copy cannot write to it.
+    /// The temporary file. It is locked so that a concurrent copy operation cannot write to it.
     file: File,
     target: PathBuf,
 }

@@ -92,7 +92,7 @@ fn destination_follows_docker_cp_rules() {
 }
 
 #[test]
-fn modes_times_and_links_survive_a_copy_of_several_batches() {
+fn multi_batch_copy_preserves_modes_times_and_links() {
     let root = tempfile::tempdir().unwrap();
     let (from, to) = (root.path().join("from"), root.path().join("to"));
     let names = Vec::from_iter((0..520).map(|number| format!("sub/{number}")));
@@ -129,7 +129,7 @@ fn truncated_archive_leaves_the_destination_unchanged() {
 }
 
 #[test]
-fn an_archive_cannot_write_outside_its_destination() {
+fn extraction_never_writes_outside_the_destination() {
     let root = tempfile::tempdir().unwrap();
     create(root.path(), &["inside/kept", "outside/secret"]);
     let (link, file, hard) = (EntryType::Symlink, EntryType::Regular, EntryType::Link);

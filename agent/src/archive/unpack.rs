@@ -16,7 +16,8 @@ use super::{
     staging::temporary_path,
 };
 
-/// The number of pending new folders that triggers a commit, which finalises the complete ones.
+/// A commit is triggered when this many new folders are waiting for their mode and time. The commit sets them for the
+/// folders that are fully extracted.
 const MAX_OPEN_FOLDERS: usize = 5000;
 
 /// The owner of extracted files.
@@ -26,7 +27,7 @@ pub enum Owners {
     Caller,
     /// The owner of the file that is replaced, or else of the folder that a new file is in.
     Inherited,
-    /// The owners in the archive. Only then are set-user-id and similar bits kept.
+    /// The owners recorded in the archive. This is the only option that keeps set-user-id and similar mode bits.
     Archived,
 }
 
@@ -59,7 +60,8 @@ impl Destination<'_> {
     /// # Errors
     /// The archive is invalid or incomplete, or a file cannot be written. Some files may have been extracted.
     pub fn unpack(&self, archive: &mut dyn Read) -> Result<(), FileError> {
-        // The reader would mistake a stream that ends between two entries for a complete archive.
+        // Treat an early end of the stream as an error. Otherwise the tar reader would accept an archive that is cut
+        // off between two entries.
         let mut entries = Archive::new(ExactReader(Read::take(&mut *archive, u64::MAX)));
         let mut extraction = Extraction {
             owners: self.owners,
@@ -84,7 +86,7 @@ impl Destination<'_> {
         extraction.commit(Path::new(""))
     }
 
-    /// Applies Docker's rules to the archive's first entry.
+    /// Decides where to extract the archive, by applying the rules of `docker cp` to its first entry.
     fn place(&self, first: &Path, is_folder: bool) -> Result<Placement, FileError> {
         let (base, existing) = self.boundary.resolve_new(self.path)?;
         let wants_folder = !self.as_copy || (!is_folder && super::names_folder(self.path));
@@ -130,7 +132,7 @@ fn not_a_folder(path: &Path) -> FileError {
 struct Extraction {
     owners: Owners,
     staging: Staging,
-    /// The new folders whose mode and time must wait until their content is complete.
+    /// New folders whose mode and modification time will be set once all their content has been extracted.
     folders: Vec<(PathBuf, Attributes)>,
 }
 
@@ -239,7 +241,7 @@ impl Extraction {
         })
     }
 
-    /// Commits the staged files, and finishes the folders that do not contain `current`.
+    /// Commits the staged files, and sets the mode and time of each new folder that does not contain `current`.
     fn commit(&mut self, current: &Path) -> Result<(), FileError> {
         self.staging.commit()?;
         let (open, finished): (Vec<_>, Vec<_>) = std::mem::take(&mut self.folders)

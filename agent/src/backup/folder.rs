@@ -18,7 +18,8 @@ use super::{
     rotation::{Slot, Stored, surplus},
 };
 
-/// The extension of the file that accompanies a backup which lacks apps. It contains the backup's [`Footer`].
+/// The suffix of the extra file that is saved next to a backup if some apps are missing from it. The file contains the
+/// backup's [`Footer`].
 const MISSING_APPS_SUFFIX: &str = ".missing-apps.json";
 
 /// The latest backup in a folder.
@@ -139,15 +140,15 @@ pub(super) fn save(
             list.write_all(&encode(&footer))
         })
     })
-    // Remove the partial file on failure, because with volumes it may fill the stick.
+    // Remove the partial file on failure, because a backup that includes volumes may fill the stick.
     .inspect_err(|_| _ = tidy(folder, &header.name))?;
     let mut all = earlier.clone();
     all.push(slot.clone());
-    // Never rotate out a backup with a different passphrase. It may be the only copy of a lost bramble with the same
-    // name.
+    // Never delete a backup that has a different passphrase. It may be the only backup of an earlier, lost bramble that
+    // had the same name.
     earlier.retain(|old| read_header(folder, old).is_some_and(|old| old.salt == header.salt));
     let name = slot.name();
-    // The new backup comes last even if the clock is wrong.
+    // Treat the new backup as the newest, even if a wrong clock gave it an earlier date.
     earlier.push(slot);
     let backups = Vec::from_iter(earlier.into_iter().map(|slot| stored(folder, slot)));
     for old in surplus(&backups) {

@@ -1,4 +1,4 @@
-//! Saves backups to this node's USB sticks if the bramble is configured to, and looks for updates on them.
+//! Saves backups to this node's USB sticks if stick backups are enabled, and looks for updates on the sticks.
 //!
 //! ```text
 //! stick ─┬─► fetch the backup ─► changed? ─► mount ─► save ─► unmount ─► report to the leader
@@ -48,8 +48,8 @@ pub(crate) use mount::Mounter;
 /// The interval between scans for sticks.
 const SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The delays before the next backup request while a stick stays plugged in: after no backup was available, after a
-/// success, and after a failure.
+/// The delays before the next backup request while a stick stays plugged in. `RETRY_INTERVAL` applies if no backup was
+/// available, `REFRESH_INTERVAL` after a success, and `REMINDER_INTERVAL` after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3600);
@@ -118,8 +118,8 @@ impl StickState {
         }
     }
 
-    /// Records the stick's latest backup. A backup that lacks apps is retried at most once a day, because each attempt
-    /// pauses the other apps.
+    /// Records the stick's latest backup. If some apps are missing from the backup, it is retried at most once a day,
+    /// because each attempt pauses the available apps.
     fn record_backup(&mut self, latest: &Latest) {
         let is_first = self
             .latest
@@ -181,7 +181,7 @@ impl Sticks {
     pub(crate) async fn run(self, stop: CancellationToken) {
         if self.is_own_machine {
             stop.run_until_cancelled(self.watch_forever()).await;
-            // A write may have been interrupted.
+            // Turn off the status light's "keep plugged in" signal, in case stopping interrupted a write.
             self.light.keep_plugged(false);
         }
     }
@@ -283,7 +283,7 @@ impl Sticks {
         let mut rest = offer.rest;
         loop {
             let is_end = chunk.is_none();
-            // The receiver closes early if it has failed or does not need the data.
+            // Sending fails if the task that saves the backup has failed or does not need the data.
             if sender.send(chunk).await.is_err() || is_end {
                 break;
             }
@@ -377,8 +377,8 @@ impl Sticks {
     }
 }
 
-/// Yields the chunks of a backup until the end marker, `None`. A missing marker means that the node is stopping, and
-/// yields an error so that a partial backup is never mistaken for a complete one.
+/// Yields the chunks of a backup until the end marker, `None`. If the channel closes without the marker, the node is
+/// stopping. The iterator then yields an error, so that a partial backup is never mistaken for a complete one.
 fn chunks(
     mut receiver: mpsc::Receiver<Option<io::Result<Bytes>>>,
 ) -> impl Iterator<Item = io::Result<Bytes>> {
@@ -423,7 +423,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_impossible_backup_is_reported_once_it_persists_and_then_daily() {
+    fn persistent_backup_failure_is_reported_once_a_day() {
         let (mut stick, start) = (StickState::default(), Instant::now());
         let minutes = (0..2 * 24 * 60).filter(|minute| stick.is_report_due(start + RETRY_INTERVAL * *minute));
         assert_eq!(Vec::from_iter(minutes), [3, 3 + 24 * 60]);
@@ -455,13 +455,13 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_is_too_large_for_fat32_suggests_exfat() {
+    fn file_too_large_error_suggests_exfat() {
         let problem = problem(&rustix::io::Errno::FBIG.into()).unwrap();
         assert!(problem.contains("format the stick as exFAT"), "{problem}");
     }
 
     #[test]
-    fn a_backup_without_an_end_marker_is_an_error() {
+    fn backup_stream_without_an_end_marker_fails() {
         for is_complete in [true, false] {
             let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
             sender

@@ -42,12 +42,13 @@ impl Mounter {
         }
     }
 
-    /// Waits for exclusive access to the sticks. A stick is not listed while it is mounted.
+    /// Waits for exclusive access to the sticks. Even listing them needs the lock, because a mounted stick does not
+    /// appear in the list.
     pub(super) async fn lock(&self) -> MutexGuard<'_, ()> {
         self.mutex.lock().await
     }
 
-    /// Returns whether the system offers this service.
+    /// Returns whether the system service that mounts sticks is available.
     pub(super) fn is_available(&self) -> bool {
         self.folder.join("asked").is_dir()
     }

@@ -1,7 +1,8 @@
-//! Records the order in which backups were saved, if a wrong clock made it differ from the order of their dates.
+//! Records the order in which backups were saved. This is needed only if a wrong clock has put their dates out of
+//! order.
 //!
-//! `BRAMBLE.order.txt` lists their names, oldest first. Without it, backups dated in the future would displace every
-//! newer one for months.
+//! `BRAMBLE.order.txt` lists the backups' names, oldest first. Without this file, backups dated in the future would
+//! look newest, and rotation could delete more recent backups for months.
 
 use std::{
     fs::{self, File},
@@ -13,14 +14,15 @@ use api::text::replace;
 
 use super::rotation::{Slot, bramble_name};
 
-/// Maximum number of bytes read from the list.
+/// Maximum number of bytes read from the order file.
 const MAX_BYTES: u64 = 64 << 10;
 
 fn path(folder: &Path, today: &str) -> PathBuf {
     folder.join(format!("{}.order.txt", bramble_name(today).unwrap_or(today)))
 }
 
-/// Sorts `slots` from oldest to newest. Unlisted slots were saved later, and keep their relative order.
+/// Sorts the backups in `slots` from oldest to newest. Backups that are not in the order file were saved later, so they
+/// go last and keep their relative order.
 pub(super) fn sort(folder: &Path, today: &str, slots: &mut [Slot]) {
     let list = File::open(path(folder, today)).and_then(|file| io::read_to_string(file.take(MAX_BYTES)));
     let list = list.unwrap_or_default();
@@ -30,7 +32,7 @@ pub(super) fn sort(folder: &Path, today: &str, slots: &mut [Slot]) {
     });
 }
 
-/// Stores the order of `slots`, or removes the list if their dates are in order.
+/// Writes the order of the backups in `slots` to the order file, or removes the file if they are already in date order.
 pub(super) fn store(folder: &Path, today: &str, slots: &[Slot]) -> io::Result<()> {
     let path = path(folder, today);
     if !slots.is_sorted() {

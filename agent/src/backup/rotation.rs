@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-/// The number of days whose first backup is kept.
+/// The first backup of each day is kept, for this many days with backups.
 const RETAINED_DAYS: usize = 7;
 
-/// The number of backups kept in addition to each day's first. One is not enough, because the newest may contain the
-/// mistake that the user wants to undo.
+/// The number of recent backups that are kept in addition to the first backup of each day. One is not enough, because
+/// the newest backup may contain the mistake that the user wants to undo.
 const RETAINED_EXTRAS: usize = 2;
 
-/// The form of the date in a name.
+/// The format of the date in a backup's file name.
 const DATE_PATTERN: &str = "-0000-00-00";
 
 /// Returns the part of `day` before the date.
@@ -27,7 +27,8 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    /// Parses a file name without its extension, if it belongs to the same bramble as the day `today`.
+    /// Parses a backup's file name, without the extension. Returns `None` unless it starts with the same bramble name
+    /// as `today`.
     pub(super) fn parse(name: &str, today: &str) -> Option<Self> {
         let bramble = bramble_name(today)?;
         let (date, rest) = name.strip_prefix(bramble)?.split_at_checked(DATE_PATTERN.len())?;
@@ -43,7 +44,7 @@ impl Slot {
             .then_some(slot)
     }
 
-    /// Returns today's next slot after the ones in `taken`.
+    /// Returns the slot for today's next backup, numbered after today's backups in `taken`.
     pub(super) fn next(taken: &[Self], today: &str) -> Self {
         let numbers = taken
             .iter()
@@ -74,8 +75,8 @@ pub(super) struct Stored {
 
 /// Returns the backups that are no longer needed. `backups` must be ordered from oldest to newest.
 ///
-/// An app's last good backup is kept for as long as a regular backup lacks that app. It therefore survives the app's
-/// removal, which precedes a restore.
+/// The last backup that contains an app is kept while any backup in the normal rotation lists that app as missing. It
+/// is therefore still there after the user removes the app in order to restore it.
 pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
     let (mut days, mut others, mut regular) = (BTreeSet::new(), 0, Vec::new());
     for (index, Stored { slot, .. }) in backups.iter().enumerate().rev() {

@@ -1,4 +1,4 @@
-//! Finds updates on a newly inserted USB stick, and copies one when a user starts it.
+//! Finds update files on a newly inserted USB stick, and copies a file to the node when a user starts that update.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -43,7 +43,8 @@ impl Sticks {
             .unwrap_or_default()
     }
 
-    /// Handles a controller's request to copy an update that this node reported. The default is the program update.
+    /// Handles a controller's request to copy an update that this node found on a stick. If `requested` is `None`,
+    /// copies the program update.
     pub async fn handle(&self, requested: Option<UpdateId>) -> Response<Body> {
         let sticks = self.clone();
         // Spawned so that the status light is reset even if the controller disconnects.

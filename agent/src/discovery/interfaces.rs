@@ -68,7 +68,7 @@ fn is_private_bridge(interface: &str) -> bool {
 }
 
 fn is_up(interface: &Interface) -> bool {
-    // Some drivers do not report a state, in which case having an address is the best indicator.
+    // Treat an unknown state as up. Some drivers report no state, and an interface that has an address is probably up.
     matches!(interface.oper_status, IfOperStatus::Up | IfOperStatus::Unknown)
 }
 
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_explicit_list_overrides_the_default_selection() {
+    fn explicit_interface_list_overrides_the_default_selection() {
         let list = Interfaces {
             only: BTreeSet::from(["veth1".to_owned(), "br-lan".to_owned()]),
             loopback: true,

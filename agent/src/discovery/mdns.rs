@@ -1,7 +1,7 @@
 //! Discovers nodes by multicast DNS. Each node is one instance of `_bramble._tcp`, named after its id.
 //!
-//! Name probing is disabled: instance names are unique ids, and a host name that two boards share (the board and four
-//! digits of the id) must not be changed silently.
+//! Probing for name conflicts is disabled, because instance names are unique ids. Host names consist of the board model
+//! and four digits of the id, so they can clash, but they must not be changed silently.
 
 use std::{
     cmp::Reverse,
@@ -30,8 +30,9 @@ const SERVICE: &str = "_bramble._tcp.local.";
 /// The interval between checks for changes to this machine's addresses.
 const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The number of times that the announcement is repeated after an address change. A new IPv6 address cannot send for
-/// its first two seconds, and peers that have the other records do not ask for a missed announcement.
+/// How many times the announcement is repeated after an address change. A new IPv6 address cannot send for its first
+/// two seconds, so the first announcement may be lost. Peers would not query again, because they still have this node's
+/// other records.
 const ANNOUNCEMENT_REPEATS: u8 = 2;
 
 /// The delay between a goodbye packet and the announcement that replaces it. Goodbye packets are repeated after 120 ms.
@@ -40,7 +41,7 @@ const GOODBYE_DELAY: Duration = Duration::from_millis(300);
 /// The time that a stopping node waits for its goodbye packets to be sent.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The TXT key that lists all IPv4 addresses of a node that has several, and their maximum number.
+/// The TXT key under which a node with several IPv4 addresses lists them, and the maximum length of that list.
 const ADDRESSES_KEY: &str = "ips";
 const MAX_LISTED_ADDRESSES: usize = 8;
 
@@ -51,7 +52,7 @@ const MAX_TRACKED_NODES: usize = 1024;
 pub struct Mdns {
     daemon: Daemon,
     browser: Receiver<ServiceEvent>,
-    /// The receiver that replaces `browser` once that has delivered its remaining events.
+    /// The receiver to switch to once `browser` has delivered its remaining events.
     next_browser: Option<Receiver<ServiceEvent>>,
     interfaces: Interfaces,
     hostname: String,
@@ -60,10 +61,10 @@ pub struct Mdns {
     /// The number of announcements so far. It makes each TXT record unique, because mdns-sd reports no change when a record
     /// returns to a value that is still in its cache.
     serial: u64,
-    /// The announced addresses, and the number of repeats remaining.
+    /// The announced addresses, and how many more times the announcement will be repeated.
     addresses: (BTreeSet<IpAddr>, u8),
     address_check: Interval,
-    /// When to announce everything under the new name.
+    /// When to announce this node's records again after a rename.
     reannounce_at: Option<Instant>,
     in_sight: BTreeMap<NodeId, Sighting>,
 }
@@ -154,7 +155,8 @@ impl Mdns {
     fn publish(&self, announcement: &Announcement) -> Result<(), DiscoveryError> {
         let mut entries = txt::write(announcement);
         entries.push(("n", self.serial.to_string()));
-        // Address records cover only one network, but a reflector can bring this node's responses from another.
+        // List all IPv4 addresses in the TXT record. Address records cover only the network that they are sent on, but
+        // an mDNS reflector can relay this node's responses to another network.
         let own = self.interfaces.addresses().into_iter().filter(IpAddr::is_ipv4);
         let own: Vec<String> = own
             .take(MAX_LISTED_ADDRESSES)
@@ -191,7 +193,8 @@ impl Mdns {
     fn handle_resolved(&mut self, service: &ResolvedService) -> Option<Event> {
         let announcement = txt::read(|key| service.get_property_val_str(key))?;
         let node = announcement.node;
-        // A record whose node differs from its instance name could never be withdrawn.
+        // Ignore a record whose node id differs from its instance name. Removals identify a node by instance name, so
+        // such a record could never be removed.
         if self.own_id() == Some(node) || instance_node(&service.fullname)? != node {
             return None;
         }
@@ -237,7 +240,7 @@ impl Discovery for Mdns {
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError> {
         self.in_sight.remove(&announcement.node);
         self.serial += 1;
-        // A pending goodbye packet would withdraw the announcement.
+        // Do not publish during a rename, because the pending goodbye packet would withdraw the new announcement.
         if self.reannounce_at.is_none() {
             self.publish(announcement)?;
         }
@@ -278,8 +281,8 @@ impl Discovery for Mdns {
                     }
                 }
                 Ok(_) => {}
-                // The search was refreshed, events are arriving faster than they are read, or the daemon is stopping.
-                // Browsing again replays its cache.
+                // The channel closes if the search was refreshed, if events arrive faster than they are read, or if the
+                // daemon is stopping. Browsing again replays the daemon's cache.
                 Err(_) => match self
                     .next_browser
                     .take()
@@ -307,7 +310,8 @@ impl Daemon {
         daemon
             .disable_interface(IfKind::All)
             .and_then(|()| daemon.enable_interface(IfKind::Predicate(IfPredicate::new(is_selected))))
-            // A cable that is plugged in late should not have to wait for the usual five seconds.
+            // Check for address changes every two seconds instead of the default five, so that a newly connected cable
+            // is noticed sooner.
             .and_then(|()| daemon.set_ip_check_interval(2))
             .map_err(DiscoveryError::Mdns)?;
         Ok(daemon)
@@ -324,14 +328,15 @@ impl Deref for Daemon {
 
 impl Drop for Daemon {
     fn drop(&mut self) {
-        // The thread exits within a millisecond. If the process exited first, no goodbye would be sent.
+        // Wait for the daemon's thread, which exits within a millisecond. If the process exited first, no goodbye
+        // packets would be sent.
         if let Ok(status) = self.0.shutdown() {
             _ = status.recv_timeout(SHUTDOWN_TIMEOUT);
         }
     }
 }
 
-/// Publishes a service with the daemon's addresses, under exactly its name.
+/// Publishes a service with the daemon's addresses. The service is never renamed, even if its name is taken.
 pub(super) fn register(
     daemon: &ServiceDaemon,
     info: Result<ServiceInfo, mdns_sd::Error>,
@@ -376,14 +381,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_is_identified_by_the_id_in_its_name() {
+    fn node_id_is_parsed_from_the_instance_name() {
         let node = NodeId::from_number(0xabc);
         assert_eq!(instance_node(&format!("{node}.{SERVICE}")), Some(node));
         assert_eq!(instance_node("somebody.else._bramble._tcp.local."), None);
     }
 
     #[test]
-    fn addresses_with_the_widest_reach_come_first() {
+    fn routable_addresses_sort_before_link_local_addresses() {
         let mut addresses: Vec<SocketAddr> = [
             "[fe80::1%3]:1",
             "169.254.1.1:1",

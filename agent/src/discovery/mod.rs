@@ -9,8 +9,8 @@
 //! There are two sources of [`Event`]s: multicast DNS, and a list of addresses for networks without multicast. Events
 //! from both are unauthenticated claims.
 //!
-//! [`name`] publishes and looks up other names, such as `bramble.local`, on individual [`Network`]s. The `node` crate decides
-//! which node does so.
+//! [`name`] publishes and looks up other names, such as `bramble.local`, on individual [`Network`]s. The `node` crate
+//! decides which node publishes them.
 //!
 //! `cluster::nodes::bootstrap` decides what to do about discovered nodes, and `transport::join` sends join requests.
 
@@ -37,7 +37,7 @@ pub use peers::Peers;
 /// A node appeared, changed its announcement, or disappeared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A node was discovered. The sighting contains everything known about it.
+    /// A node was discovered. The `Sighting` contains everything known about that node.
     Sighted(Sighting),
     /// A node sent a goodbye packet or timed out.
     Lost(NodeId),

@@ -30,10 +30,11 @@ const LOOKUP_MS: u64 = 2000;
 pub struct Publication(Daemon);
 
 impl Publication {
-    /// Publishes each `name.local`, with a web page at `port`. It does not check whether the names are in use.
+    /// Publishes each `name.local`, with a web page at `port`. Does not check whether the names are in use.
     ///
-    /// Follow it with a [`lookup`]. mdns-sd announces each address only over its own IP version, whereas it answers queries over
-    /// both. avahi has one cache per version, so only the answers replace all of the previous publisher's records.
+    /// Call [`lookup`] afterwards, so that other hosts replace all records of the node that published the names before.
+    /// Announcements alone are not enough, because avahi has one cache per IP version and mdns-sd announces each
+    /// address only over that address's IP version. Responses to queries are sent over both versions.
     ///
     /// # Errors
     /// Fails if no multicast socket can be opened.
@@ -69,7 +70,8 @@ impl Publication {
         _ = self.0.unregister(&format!("{name}.{PORTAL}"));
     }
 
-    /// Stops without goodbye packets, which would also withdraw the next publisher's identical records.
+    /// Stops publishing without sending goodbye packets. Those packets would also withdraw the identical records of the
+    /// node that takes over the names.
     pub fn hand_over(self) {
         _ = self.0.disable_interface(IfKind::All);
     }

@@ -5,8 +5,8 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-/// How widely an address can be used, from least to most. Users test their networks with IPv4, and link-local addresses work
-/// without a router.
+/// How widely an address can be used, from least to most. IPv4 ranks highest, because users test their networks with
+/// it. Link-local addresses are a fallback that works without a router.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
     /// fe80::/10, which browsers do not accept.
@@ -67,8 +67,8 @@ impl Network {
         }
     }
 
-    /// Returns the addresses to publish. Many clients try only one IPv4 address, so a link-local one is left out if there is
-    /// another.
+    /// Returns the addresses to publish. Many clients try only one IPv4 address, so a link-local IPv4 address is
+    /// omitted if the interface also has a routable one.
     pub fn published(&self) -> BTreeSet<IpAddr> {
         let addresses = self.addresses.keys().copied();
         let has_ordinary = addresses.clone().any(|address| Reach::of(address) == Reach::V4);
@@ -77,7 +77,8 @@ impl Network {
             .collect()
     }
 
-    /// Returns an address that `visitor` and their neighbours can put in a URL. `networks` lists the preferred ones first.
+    /// Returns an address of this machine that `visitor`, and other devices on the same network, can use in a URL.
+    /// `networks` must be in order of preference.
     pub fn address_for(networks: &[Self], visitor: SocketAddr) -> Option<IpAddr> {
         let network = networks
             .iter()
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_local_ipv4_address_is_published_only_if_there_is_no_other() {
+    fn link_local_ipv4_is_published_only_as_a_fallback() {
         let count = |addresses| network(1, addresses).published().len();
         assert_eq!(count(&[("169.254.1.1", 16), ("fe80::1", 64)]), 2);
         assert_eq!(
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_visitor_gets_an_address_on_their_own_network() {
+    fn chosen_address_is_on_the_same_network_as_the_visitor() {
         let networks = [
             network(1, &[("10.0.0.2", 24), ("169.254.1.1", 16), ("fe80::1", 64)]),
             network(2, &[("192.168.1.2", 24), ("2001:db8::2", 64), ("fe80::2", 64)]),

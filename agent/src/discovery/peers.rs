@@ -42,12 +42,12 @@ const MAX_ADDRESSES: usize = 8;
 /// The longest interval between polls of an address that does not respond.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Discovers nodes at the given addresses. Announces nothing: another node learns about this one only by polling its
-/// listener, which it does if this node is on its own list.
+/// Discovers nodes by polling the given addresses. This node is not announced, so another node finds it only if it is
+/// in that node's list of peers.
 #[derive(Debug)]
 pub struct Peers {
     receiver: mpsc::Receiver<(usize, Vec<Sighting>)>,
-    /// The nodes found for each list entry.
+    /// The nodes found for each entry in the list of peers.
     nodes_by_entry: BTreeMap<usize, BTreeMap<NodeId, Sighting>>,
     events: VecDeque<Event>,
     own_id: NodeId,
@@ -55,8 +55,8 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts polling `peers`, which may include this node, waiting for `pause` after each response. Requires a Tokio
-    /// runtime. Polling stops on drop.
+    /// Starts polling `peers`, with a delay of `pause` after each response. The list may include this node. Requires a
+    /// Tokio runtime. Polling stops on drop.
     pub fn start(key: Arc<NodeKey>, peers: impl IntoIterator<Item = Peer>, pause: Duration) -> Self {
         Self::start_with(key, peers, pause, lookup)
     }
@@ -91,7 +91,7 @@ impl Peers {
         }
     }
 
-    /// Replaces the nodes found for a list entry, and queues an event for each change.
+    /// Replaces the nodes found for one entry in the list of peers, and queues an event for each change.
     fn update_entry(&mut self, index: usize, sightings: Vec<Sighting>) {
         let mut current: BTreeMap<NodeId, Sighting> = BTreeMap::new();
         for sighting in sightings {
@@ -121,7 +121,7 @@ impl Peers {
     }
 }
 
-/// Resolves a list entry to its current addresses.
+/// Resolves an entry in the list of peers to its current addresses.
 async fn lookup(peer: Peer) -> io::Result<BTreeSet<SocketAddr>> {
     let found = timeout(LOOKUP_TIMEOUT, lookup_host((peer.host.as_str(), peer.port))).await;
     let found: BTreeSet<SocketAddr> = found.map_err(io::Error::from)??.collect();
@@ -132,7 +132,7 @@ async fn lookup(peer: Peer) -> io::Result<BTreeSet<SocketAddr>> {
 struct PeerEntry {
     index: usize,
     peer: Peer,
-    /// The node found at each address, and the number of polls that it has missed since.
+    /// For each address, the number of consecutive unanswered polls and the node that was last found there.
     found: BTreeMap<SocketAddr, (u32, Sighting)>,
 }
 
@@ -162,7 +162,8 @@ impl PeerEntry {
             {
                 return;
             }
-            // A missing node may be switched on at any time; one that has long been missing is queried less often.
+            // Keep polling a missing node, because it may be switched on at any time, but poll less often the longer it
+            // has been missing.
             sleep(
                 pause
                     .saturating_mul(1 << misses.saturating_sub(MAX_MISSES).min(8))
@@ -245,7 +246,7 @@ impl Discovery for Peers {
             }
             match self.receiver.recv().await {
                 Some((index, sightings)) => self.update_entry(index, sightings),
-                // An empty list: there is nothing to query.
+                // The list of peers is empty, so there will never be an event.
                 None => std::future::pending().await,
             }
         }
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn names_are_resolved_on_every_poll_to_find_late_or_moved_nodes() {
+    async fn host_names_are_resolved_again_on_every_poll() {
         let (first, first_address, stop) = start_node().await;
         let (second, second_address, _keep) = start_node().await;
         let lookups = Arc::new(AtomicU32::new(0));
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_address_of_a_name_is_queried() {
+    async fn every_address_of_a_host_name_is_queried() {
         let (first, first_address, _keep) = start_node().await;
         let (second, second_address, _keep_too) = start_node().await;
         let lookup = move |_| std::future::ready(Ok([first_address, second_address].into()));

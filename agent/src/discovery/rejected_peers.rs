@@ -13,7 +13,8 @@ const DEDUP_WINDOW: Duration = Duration::from_secs(600);
 /// The maximum number of recorded peers.
 const MAX_ENTRIES: usize = 12;
 
-/// How long each peer is reported, so that a new leader also learns of it if the old one fails.
+/// How long a rejected peer stays in this node's reports, so that a new leader also learns about the peer if the
+/// current leader fails.
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 /// The peers that this node rejected. Clones share the same state.
@@ -24,7 +25,7 @@ pub struct RejectedPeers(Arc<Mutex<Vec<Entry>>>);
 struct Entry {
     rejected_peer: RejectedPeer,
     at: Instant,
-    /// When it was first due to be reported to the leader.
+    /// When this peer was first included in a report for the leader.
     reported: Option<Instant>,
 }
 
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn reporting_period_starts_at_the_first_report() {
+    fn rejected_peer_is_reported_for_a_fixed_time_from_its_first_report() {
         let (rejected_peers, recorded) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.record_at(peer(1), recorded));
         let reported = recorded + Duration::from_secs(3600);
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn repeats_are_ignored_for_ten_minutes_and_floods_are_capped() {
+    fn rejections_are_deduplicated_and_limited_in_number() {
         let (rejected_peers, now) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.record_at(peer(1), now) && !rejected_peers.record_at(peer(1), now));
         let more = (2..=255).filter(|number| rejected_peers.record_at(peer(*number), now));

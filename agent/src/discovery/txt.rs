@@ -54,7 +54,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
     if entry("v")? != VERSION {
         return None;
     }
-    // An unreadable key must not be treated as absent.
+    // Reject the record if its `key` entry is malformed, instead of treating the entry as absent.
     let key = match entry("key") {
         Some(key) => Some(key.parse().ok()?),
         None => None,
@@ -74,7 +74,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             "candidate" => Standing::Candidate { key },
             "leader" => member(Role::Leader(entry("term")?.parse().ok()?))?,
             "controller" => member(Role::Controller)?,
-            // This includes roles added by newer versions.
+            // Any other role counts as a plain node, including roles added by newer versions.
             _ => member(Role::Node)?,
         },
         board: sanitise(entry("board")?),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_round_trips() {
+    fn announcement_round_trips_through_a_txt_record() {
         for announcement in announcements() {
             assert_eq!(read_back(&record(&announcement)), Some(announcement));
         }
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn additions_from_newer_versions_are_ignored() {
+    fn unknown_keys_and_roles_are_tolerated() {
         for announcement in announcements() {
             let mut record = record(&announcement);
             record.insert("mood", "good".to_owned());
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_fits_into_one_packet_with_room_to_spare() {
+    fn txt_record_fits_in_one_packet() {
         for announcement in announcements() {
             let bytes: usize = write(&announcement)
                 .iter()

@@ -29,10 +29,10 @@ pub(crate) use port::Vitals;
 /// The time limit for each step that reads or writes the card.
 const CARD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the light continues to blink after the test, unless the user answers sooner.
+/// How long the status light keeps blinking after the self-test, unless the user first reports whether they can see it.
 const BLINK_AFTER_TEST: Duration = Duration::from_secs(60);
 
-/// How long the light may blink during the test. No test takes this long.
+/// The longest time that the status light blinks during a self-test. No self-test takes this long.
 const BLINK_DURING_TEST: Duration = Duration::from_secs(600);
 
 /// The reason why a self-test did not run.
@@ -78,29 +78,30 @@ pub struct Subject {
     pub version: String,
     /// The root of the machine's file system, normally `/`.
     pub root: PathBuf,
-    /// The node's directory, in which the card is tested.
+    /// The node's state directory. The SD card test uses this directory.
     pub state_dir: PathBuf,
     /// The directory that contains the built-in functions.
     pub builtin_dir: PathBuf,
-    /// Whether it runs functions in Docker.
+    /// Whether the node runs functions in Docker.
     pub uses_docker: bool,
     /// Docker's address, if it is not the default.
     pub docker: Option<String>,
     /// The simulated board model, if the node is virtual.
     pub virtual_board: Option<String>,
-    /// Its status light, or `None` if another process controls it.
+    /// The node's status light, or `None` if another process controls the light.
     pub light: Option<NodeLight>,
-    /// Whether it is the leader.
+    /// Whether the node is the leader.
     pub is_leader: bool,
-    /// The latest sensor readings of the running node, which include earlier problems.
+    /// The running node's latest sensor readings. They also record problems that occurred earlier.
     pub sensors: Sensors,
     /// The errors in the node's settings.
     pub settings_problems: Vec<String>,
 }
 
 impl Subject {
-    /// Runs the tests one after another, so that they do not distort each other's timings. `peers` contacts the other
-    /// nodes. The light keeps blinking afterwards, for the user to confirm.
+    /// Runs the tests one after another, so that they do not distort each other's timings. `peers` is the test that
+    /// contacts the other nodes. The status light keeps blinking afterwards, so that the user can confirm that it
+    /// works.
     ///
     /// # Errors
     /// Fails if another test is running, or the node's directory cannot be used.
@@ -169,7 +170,8 @@ impl Subject {
         })
     }
 
-    /// Locks the node's directory. This also excludes a test in another process, and works on a read-only card.
+    /// Locks the node's directory so that only one self-test runs at a time. A directory lock works across processes,
+    /// and on a read-only card.
     fn lock(&self) -> Result<Arc<File>, DoctorError> {
         let directory = File::open(&self.state_dir).map_err(DoctorError::Directory)?;
         match directory.try_lock() {
@@ -185,7 +187,7 @@ impl Subject {
         }
         let (machine, directory) = (machine.clone(), self.state_dir.clone());
         let tested = on_thread(move || {
-            // A write that hangs keeps the lock, so that further tests do not pile up behind it.
+            // Hold the lock in this thread, so that new self-tests are refused instead of piling up if a write hangs.
             let _lock = lock;
             probes::card(&machine, &directory)
         });
@@ -221,7 +223,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_one_test_runs_on_a_node_at_a_time() {
+    async fn only_one_self_test_runs_on_a_node_at_a_time() {
         let folder = tempfile::tempdir().unwrap();
         let subject = Subject {
             id: None,
@@ -251,7 +253,7 @@ mod tests {
         assert!(matches!(second, Err(DoctorError::Busy)), "{second:?}");
 
         drop(first);
-        // A process that another test is starting may briefly hold a copy of the lock.
+        // Retry, because a child process started by another unit test may briefly inherit the lock's file descriptor.
         while let Err(error) = subject.examine(ready(Vec::new())).await {
             assert!(matches!(error, DoctorError::Busy), "{error:?}");
         }

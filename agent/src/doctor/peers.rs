@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The size limit for a response.
 const MAX_BYTES: usize = 4096;
 
-/// Requests the time from `peer`.
+/// Measures the round-trip time to `peer` and its clock offset, by requesting its current time.
 pub(super) async fn measure(client: &Client, peer: Peer, name: String, is_leader: bool) -> PeerTest {
     let mut samples = Vec::new();
     for _ in 0..SAMPLES {
@@ -46,7 +46,8 @@ pub(super) async fn measure(client: &Client, peer: Peer, name: String, is_leader
     }
 }
 
-/// Returns the round trip, and how far this node's clock is ahead. Nodes before 0.7 respond without a time.
+/// Returns the round-trip time, and how far this node's clock is ahead of the peer's. The offset is `None` for peers
+/// older than 0.7, which do not send their time.
 async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> {
     let request = Request::get(CLOCK_READING_PATH).body(Body::empty()).ok()?;
     let started = Instant::now();
@@ -59,7 +60,7 @@ async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> 
     Some((round_trip, ahead_ms))
 }
 
-/// Tests only whether a node's port accepts a connection. This needs no membership.
+/// Tests only whether a node's port accepts a connection. This works even if this node has not joined the bramble.
 pub async fn connect_to(name: String, address: impl ToSocketAddrs) -> PeerTest {
     let started = Instant::now();
     let connected = timeout(REQUEST_TIMEOUT, TcpStream::connect(address)).await;

@@ -30,10 +30,10 @@ use crate::{
 /// The size limit for an [`Order`].
 const MAX_ORDER_BYTES: usize = 1024;
 
-/// The node's vitals, which become available when the agent starts.
+/// The node's health readings, which become available when the agent starts.
 pub(crate) type Vitals = Arc<OnceLock<watch::Receiver<NodeVitals>>>;
 
-/// Runs this node's self-test on request, and keeps the latest results in memory. Clones share them.
+/// Runs this node's self-test on request, and keeps the latest results in memory. Clones share the results.
 #[derive(Clone, Debug)]
 pub struct Doctor {
     config: Arc<AgentConfig>,
@@ -65,8 +65,8 @@ impl Doctor {
         }
     }
 
-    /// Handles a request from the node `from`. Any member may read the clock. Only controllers may send orders, because
-    /// they authorise the user.
+    /// Handles a request from the node `from`. Any member may read the clock. Only controllers may send self-test
+    /// orders, because the controllers check the user's permissions.
     pub async fn handle<B>(&self, from: NodeId, request: Request<B>) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes>,
@@ -86,7 +86,7 @@ impl Doctor {
         };
         let report = match order {
             Order::Run => {
-                // A separate task finishes and cleans up even if the user disconnects.
+                // Run the self-test in a separate task, so that it finishes and cleans up even if the user disconnects.
                 match tokio::spawn(self.clone().run()).await {
                     Ok(Ok(report)) => Some(report),
                     Ok(Err(error)) => return message_response(StatusCode::CONFLICT, &error.message()),
@@ -131,7 +131,7 @@ impl Doctor {
         let EngineConfig::Docker { address: place } = &config.engine else {
             return true;
         };
-        // With no memory to spare, it skips the test of the memory limit.
+        // Passing zero spare memory makes the self-test skip its memory limit check.
         let spare = Memory::from_bytes(0);
         let test = self_test::run(place.as_deref(), &config.builtin_dir, Some(config.node), spare);
         let result = Box::pin(test).await;

@@ -12,10 +12,11 @@ use api::{Cpu, NodeId};
 /// The root of the control group hierarchy.
 pub(super) const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// The interval at which the cap applies. With the usual 100 ms, calls to a busy node would visibly stall.
+/// The period over which the kernel enforces the CPU cap. With the default of 100 ms, calls to a busy node would
+/// visibly stall.
 pub const PERIOD_MS: u32 = 20;
 
-/// A node's group, which may not exist.
+/// A handle to a node's control group. The group itself may not exist.
 #[derive(Clone, Debug)]
 pub struct CpuGroup {
     root: PathBuf,
@@ -27,7 +28,8 @@ impl CpuGroup {
     pub fn of(node: NodeId) -> Self {
         Self {
             root: CGROUPS.into(),
-            // systemd requires the suffix, and would read hyphens as levels.
+            // systemd requires the `.slice` suffix. The name uses underscores, because systemd treats hyphens as
+            // nesting.
             name: format!("bramble_demo_{node}.slice"),
         }
     }
@@ -70,8 +72,8 @@ impl CpuGroup {
             fs::write(folder.join("cpu.cfs_period_us"), period.to_string())?;
             return fs::write(folder.join("cpu.cfs_quota_us"), quota.to_string());
         }
-        // Inside a container, the root has a `cgroup.type` file. That root also has processes, so enabling a controller
-        // would make its children unusable.
+        // Do not enable the `cpu` controller inside a container, where the root group has a `cgroup.type` file. That
+        // group contains processes, so enabling a controller would make its child groups unusable.
         if !self.root.join("cgroup.type").exists() {
             fs::write(self.root.join("cgroup.subtree_control"), "+cpu")?;
         }
@@ -95,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cap_is_set_with_cgroup_v1_and_v2() {
+    fn cpu_cap_is_set_with_cgroup_v1_and_v2() {
         for (marker, file, content) in [
             ("cpu", "cpu/pi.slice/cpu.cfs_quota_us", "5000"),
             ("cgroup.controllers", "pi.slice/cpu.max", "5000 20000"),

@@ -27,7 +27,8 @@ pub struct FakeEngine {
     address: Option<SocketAddr>,
     /// The CPU time that each replica has used.
     cpu_times: BTreeMap<ReplicaId, Duration>,
-    /// The engine's images. Changes are not signalled, so they are noticed only on the next listing.
+    /// The engine's images. Changing this field sends no notification, so the agent notices only when it next lists the
+    /// images.
     pub images: Vec<HeldImage>,
     /// The value reported in [`EngineFacts`].
     pub is_open: bool,

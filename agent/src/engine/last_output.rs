@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_joined_into_one() {
+    fn last_output_lines_are_joined_into_one_line() {
         assert_eq!(of(b"one\ntwo\n\n  three\x1b[0m\nfour\n"), "two / three[0m / four");
         assert_eq!(of(b""), "");
         assert_eq!(of(&[b'x'; 1000]).chars().count(), MAX_CHARS + 1);

@@ -63,11 +63,12 @@ pub trait Engine: Send + Sync + 'static {
     /// Fails with a message for users.
     fn run(&self, step: &Step, progress: &Progress) -> impl Future<Output = Result<(), EngineError>> + Send;
 
-    /// Sets the policy for starts. Processes start quickly, so only Docker needs one.
+    /// Sets the policy for starting replicas quickly. Only the Docker engine needs it, because processes start quickly
+    /// anyway.
     fn set_start_policy(&self, _policy: StartPolicy) {}
 
-    /// Counts the sandboxes available to a replica of `desired`. An engine without sandboxes reports an unlimited
-    /// supply.
+    /// Counts the sandboxes (pre-started containers) that could run `desired`. An engine without sandboxes reports an
+    /// unlimited supply.
     fn supply(&self, _desired: &DesiredReplica) -> Supply {
         Supply {
             unused: usize::MAX,
@@ -75,28 +76,29 @@ pub trait Engine: Send + Sync + 'static {
         }
     }
 
-    /// Whether stopping the replica identified by [`ObservedReplica::run`] would free a sandbox for its namespace.
+    /// Whether the sandbox of the replica identified by [`ObservedReplica::run`] could be reused in the same namespace
+    /// after the replica stops.
     fn can_recycle(&self, _run: &str) -> bool {
         false
     }
 
-    /// Returns when the recycled sandbox at `address` last received a function.
+    /// Returns when a function was last assigned to the recycled sandbox at `address`.
     fn address_reused_at(&self, _address: IpAddr) -> Option<Instant> {
         None
     }
 
-    /// Lowers or restores the CPU priority of the replica identified by [`ObservedReplica::run`]. Plain processes need only their
-    /// own niceness.
+    /// Lowers or restores the CPU priority of the replica identified by [`ObservedReplica::run`]. Does nothing by
+    /// default, because the nice value is enough for replicas that are plain processes.
     fn set_low_priority(&self, _run: &str, _is_low: bool) {}
 
-    /// Keeps the policy's sandboxes ready until `stop` is cancelled.
+    /// Keeps the start policy's sandbox pools filled until `stop` is cancelled.
     fn keep_sandboxes(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
         async {}
     }
 
-    /// Returns whether `replica` has an older runtime than a new replica would get. If so, the new runtime is ready when
-    /// this returns, and [`Step::Start`] recreates the replica once it is unloaded. Only containers can be outdated,
-    /// because processes do not outlive the agent.
+    /// Returns whether `replica` uses an outdated runtime. If it does, this prepares the new runtime before returning,
+    /// and [`Step::Start`] recreates the replica after it has been unloaded (stopped while idle). Only containers can
+    /// be outdated, because processes do not outlive the agent.
     ///
     /// # Errors
     /// Fails if the engine cannot be reached or the new runtime cannot be prepared.
@@ -117,8 +119,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Completes when the images may have changed since the last call.
     fn images_changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// Streams the output of `replica`, oldest line first. The stream ends when the replica exits or, unless it is
-    /// followed, after the last existing line.
+    /// Streams the output of `replica`, oldest line first. The stream ends when the replica exits or, if `follow` is
+    /// not set, after the last existing line.
     ///
     /// # Errors
     /// Fails if the engine cannot be reached or the replica no longer exists.
@@ -131,7 +133,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
 
-    /// Returns the `HEALTHCHECK` of the image behind this [`ObservedReplica::run`], if it has one.
+    /// Returns the image's `HEALTHCHECK`, if any, for the replica identified by [`ObservedReplica::run`].
     fn health_check(
         &self,
         _run: &str,
@@ -139,8 +141,8 @@ pub trait Engine: Send + Sync + 'static {
         async { Ok(None) }
     }
 
-    /// Runs `check` once, without a time limit. Returns `None` if the engine could not run it, which says nothing about
-    /// the replica's health.
+    /// Runs `check` once, without a time limit. Returns `None` if the engine could not run the check. That says nothing
+    /// about the replica's health.
     fn run_health_check(
         &self,
         _run: &str,
@@ -152,10 +154,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Completes when the replicas may have changed since the last call.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// Returns the function that a request with this identity comes from. Does not block.
+    /// Returns the function that sent a request with this identity. Does not block.
     fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
 
-    /// Whether `address` is on one of this node's closed networks. Only Docker has any.
+    /// Whether `address` is on one of this node's closed networks, which restrict outgoing traffic. Only the Docker
+    /// engine has such networks.
     fn is_on_closed_network(&self, _address: IpAddr) -> bool {
         false
     }
@@ -183,17 +186,17 @@ pub struct HealthCheck {
 /// The settings that an engine uses to start replicas quickly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StartPolicy {
-    /// The replicas that calls are waiting for, which start first.
+    /// The replicas to start first, because calls are waiting for them.
     pub urgent: BTreeSet<ReplicaId>,
     /// The sandboxes to keep ready.
     pub pools: Vec<Pool>,
-    /// The stopping replicas that no call can reach any more, whose sandboxes may be recycled.
+    /// The replicas that are stopping and can no longer receive calls. Their sandboxes may be recycled.
     pub retired: BTreeSet<ReplicaId>,
-    /// Whether jobs need the processor more than the pools do.
+    /// Whether there are jobs, which need the CPU more urgently than refilling the sandbox pools does.
     pub has_jobs: bool,
 }
 
-/// The numbers of sandboxes that suit a replica.
+/// Counts of the sandboxes that could run a given replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Supply {
     /// Sandboxes that the replica's namespace has used before.
@@ -206,7 +209,8 @@ pub struct Supply {
 
 /// Returns the kind of sandbox that suits `desired`, or `None` if it needs a container of its own.
 pub(crate) fn sandbox_kind(desired: &DesiredReplica) -> Option<SandboxKind> {
-    // App host names cannot be added after a container is created.
+    // A function that uses apps' host names cannot use a sandbox, because host names cannot be added to an existing
+    // container.
     desired
         .source
         .filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
@@ -238,7 +242,8 @@ pub const GATEWAY_NAMES: [&str; 3] = [
     "gateway.openfaas.svc.cluster.local",
 ];
 
-/// The time that an idle replica gets to exit. It has no calls to finish, and new calls are waiting.
+/// The time that an idle replica gets to exit. The time is short because the replica has no calls to finish, and new
+/// calls may be waiting.
 const UNLOAD_GRACE: Duration = Duration::from_secs(2);
 
 /// Makes the kernel kill replicas first when the node runs out of memory. The node's own score is negative.
@@ -250,17 +255,18 @@ const SOURCE_MAX_OPEN_FILES: u64 = 1024;
 /// The path at which a replica sees the node's Python wheels.
 const PACKAGES: &str = "/home/app/packages";
 
-/// Returns `home` if a replica of `desired` should mount the node's Python wheels. Every Python function does, so that
-/// adding a package needs no new replica.
+/// Returns the wheel directory `home` if a replica of `desired` should mount it. Every Python function mounts the
+/// wheels, so that adding a package needs no new replica.
 fn packages_for<'a>(desired: &DesiredReplica, home: &'a Path) -> Option<&'a Path> {
     desired.source?;
     packages_for_image(&desired.spec.image, home)
 }
 
-/// Returns `home` if source code that runs on `image` should mount the node's Python wheels.
+/// Returns the wheel directory `home` if source code that runs on `image` should mount it.
 fn packages_for_image<'a>(image: &str, home: &'a Path) -> Option<&'a Path> {
     let is_python = Runtime::from_image(image) == Some(Runtime::Python);
-    // A card that is full or read-only must not stop functions without packages.
+    // Skip the mount if the directory cannot be created, so that functions without packages still start on a full or
+    // read-only card.
     (is_python && create_packages_dir(home).is_ok()).then_some(home)
 }
 
@@ -299,7 +305,7 @@ pub struct EngineFacts {
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
     pub gateway: Option<IpAddr>,
-    /// Whether all replicas can reach everything that this node can, including those that should be restricted.
+    /// Whether network restrictions are not enforced, so that every replica can reach everything that this node can.
     pub is_open: bool,
 }
 
@@ -329,7 +335,7 @@ pub(crate) fn ago(age: Duration) -> Timestamp {
 /// One line that a replica wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutputLine {
-    /// When it was written, RFC 3339.
+    /// When the line was written, in RFC 3339 format.
     pub time: String,
     /// The text, without the line ending.
     pub text: String,
@@ -341,7 +347,7 @@ pub enum EngineError {
     /// The engine cannot be reached.
     #[error("{what}")]
     Unreachable {
-        /// Describes the engine and the fix.
+        /// Names the unreachable engine and suggests a fix.
         what: Message,
         /// The cause.
         #[source]
@@ -386,27 +392,28 @@ impl From<BuiltinError> for EngineError {
 /// One replica as its engine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedReplica {
-    /// The function that it belongs to.
+    /// The function that the replica belongs to.
     pub function: FunctionName,
     /// Version of the function.
     pub version: u64,
-    /// Generation of the orders that created it.
+    /// The generation of the leader's orders that created the replica.
     pub generation: Generation,
     /// The time allowed for finishing invocations when the replica is stopped.
     pub grace: Duration,
-    /// The memory that it requests.
+    /// The memory that the replica requests.
     pub memory: Memory,
-    /// The destinations that it was allowed at its start, besides the gateway.
+    /// The destinations, besides the gateway, that the replica was allowed to reach when it started.
     pub egress: Egress,
-    /// Identifies one run of the program: the process id or container id, and its tag in a recycled sandbox.
+    /// Identifies this run of the replica by its process id or container id. In a recycled sandbox, a tag is added to
+    /// tell successive replicas apart.
     pub run: String,
     /// The replica's state.
     pub state: State,
 }
 
 impl ObservedReplica {
-    /// Returns whether this is the desired replica. A different version or egress makes it a different replica, even
-    /// with the same number.
+    /// Returns whether this replica matches `desired`. Both the version and the egress rules must match, so an equal
+    /// replica id is not enough.
     pub fn matches(&self, desired: &DesiredReplica) -> bool {
         self.version == desired.version
             && (desired.egress.as_ref() == Some(&self.egress) || self.egress == egress(desired))
@@ -425,17 +432,17 @@ pub(crate) fn egress(desired: &DesiredReplica) -> Egress {
 pub enum State {
     /// Created but never started, or running without an address: the remains of an interrupted start.
     Created,
-    /// Running, although only a probe shows whether it responds.
+    /// Running, but not necessarily responding. Probes check that separately.
     Running {
-        /// Its HTTP address.
+        /// The replica's HTTP address.
         address: SocketAddr,
     },
     /// Paused.
     Frozen {
-        /// Its HTTP address once it is resumed.
+        /// The HTTP address that the replica will have when it is resumed.
         address: SocketAddr,
     },
-    /// Stopped for being idle. It still exists, but uses no memory.
+    /// Stopped because it was idle. The replica still exists, but uses no memory.
     Unloaded,
     /// No longer running.
     Exited(ExitInfo),
@@ -446,11 +453,11 @@ pub enum State {
 pub struct ExitInfo {
     /// The exit code, or 128 plus the signal number.
     pub code: i32,
-    /// Whether the kernel killed it for using too much memory.
+    /// Whether the kernel killed the replica for using too much memory.
     pub out_of_memory: bool,
-    /// Its memory limit, if it had one.
+    /// The replica's memory limit, if it had one.
     pub memory_limit: Option<Memory>,
-    /// The last few lines of its output.
+    /// The last few lines of the replica's output.
     pub last_output: String,
 }
 
@@ -466,13 +473,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn host_names_include_function_and_replica_within_the_length_limit() {
+    fn host_name_is_function_and_replica_id_in_at_most_63_characters() {
         assert_eq!(hostname(ReplicaId(7), "env"), "env-r7");
         assert_eq!(hostname(ReplicaId(12), &"a".repeat(63)).len(), 63);
     }
 
     #[test]
-    fn an_error_is_one_sentence_with_its_causes() {
+    fn error_message_includes_the_cause() {
         let error = EngineError::Failed {
             what: "failed to start the container".into(),
             source: "no such network".into(),

@@ -5,7 +5,7 @@ use std::path::Path;
 use api::Platform;
 use hardware::System;
 
-/// Returns the platforms that this machine can run on an engine that supports `engine`, best first.
+/// Returns the platforms that this machine can run, best first. `engine` lists the platforms that the engine supports.
 pub(super) fn node_platforms(engine: &[Platform]) -> Vec<Platform> {
     let root = Path::new("/");
     platforms(

@@ -11,9 +11,9 @@ pub enum Step {
     Start {
         /// The replica.
         replica: ReplicaId,
-        /// Its specification.
+        /// The replica's specification.
         desired: Box<DesiredReplica>,
-        /// Generation of the orders.
+        /// The generation of the leader's orders that requested this replica.
         generation: Generation,
     },
     /// Ask the replica to exit, kill it after `grace`, and remove it. Cancels a start that is in progress.
@@ -33,8 +33,8 @@ pub enum Step {
         /// The replica.
         replica: ReplicaId,
     },
-    /// Stop an idle replica without removing it. This frees its memory, and [`Self::Start`] restarts it faster than it
-    /// creates a new one.
+    /// Stop an idle replica without removing it. This frees its memory, and restarting it with [`Self::Start`] is
+    /// faster than creating a new replica.
     Unload {
         /// The replica.
         replica: ReplicaId,

@@ -1,11 +1,11 @@
-//! Holds the contents of local functions' data files in memory, once per hash.
+//! Caches the data files of this node's functions in memory. Files with the same hash are stored only once.
 //!
 //! ```text
 //! <memory>/data/<SHA-256>                          never mounted
 //! <memory>/sources/quiz.ada/7/questions.csv        a hard link to it, which only the replicas of `quiz` see
 //! ```
 //!
-//! The link count shows whether a file is in use, so this needs no records and survives a restart of the agent.
+//! The link count shows whether a file is in use, so the cache needs no records and survives a restart of the agent.
 
 use std::{
     fs::{self, Permissions},
@@ -40,7 +40,8 @@ const RESERVE: u64 = 24 << 20;
 /// The time limit for fetching one file.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long the previous version is retained even if unused, because a job on another node may still send items for it.
+/// How long a function's previous version is kept even if unused, because a job on another node may still send items to
+/// that version.
 const REPLACED_GRACE: Duration = Duration::from_secs(120);
 
 /// The contents of the data files on this node.
@@ -51,7 +52,7 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    /// Returns the cache for the directory of all functions' source code.
+    /// Returns the data file cache that is stored next to `sources`, the directory of all functions' source code.
     pub(super) fn beside(sources: &Path) -> Self {
         Self {
             folder: sources.with_file_name("data"),
@@ -135,7 +136,8 @@ impl Cache {
             .sum()
     }
 
-    /// Removes the contents that no version links to, unless they are `wanted`. Returns the size of the rest.
+    /// Removes the cached files that no source code version links to, unless they are `wanted`. Returns the total size
+    /// of the remaining files.
     pub(super) fn sweep(&self, wanted: &DataFiles) -> u64 {
         let mut used = 0;
         for path in entries(&self.folder) {

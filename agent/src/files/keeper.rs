@@ -19,7 +19,7 @@ use transport::{Body, Client, Peer};
 
 use super::leader;
 
-/// The time limit for all attempts, which allows for an election.
+/// The total time limit for all attempts. It is long enough for a leader election.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The first pause between attempts, and the interval between checks for a new leader.
@@ -43,7 +43,7 @@ impl RunFileSaver {
         Self { bulk, gateway }
     }
 
-    /// Adds `files` to their function, and retries through a change of leader.
+    /// Saves `files` to the function that wrote them. Keeps retrying if the leader changes.
     pub async fn save(&self, files: RunFiles) -> KeptFiles {
         if files.changes.is_empty() {
             return KeptFiles::default();

@@ -7,8 +7,9 @@
 //!
 //! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
-//! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs, which
-//! are stored on the card. `data` holds the data files beside the source code, and a [`RunFileSaver`] saves those of a run.
+//! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs,
+//! which are stored on the card. `data` holds the data files beside the source code, and a [`RunFileSaver`] saves the
+//! files that a console run writes.
 
 mod data;
 mod keeper;
@@ -53,7 +54,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before retrying after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Returns the directory for the files of replicas on `node`. It is in memory if the system provides such a directory.
+/// Returns the directory for the files of replicas on `node`. The directory is on an in-memory file system if one is
+/// available.
 pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     let in_memory = [Path::new("/run"), Path::new("/dev/shm")];
     let usable = |base: &&Path| rustix::fs::access(*base, rustix::fs::Access::WRITE_OK).is_ok();
@@ -62,7 +64,7 @@ pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     base.join(format!("bramble-{node}"))
 }
 
-/// Returns the directory of the sandboxes that mirror the files in `home`.
+/// Returns the sandboxes' directory, which is a sibling of `home`. Sandboxes mirror the function files in `home`.
 pub(crate) fn sandboxes_beside(home: &Path) -> PathBuf {
     home.with_file_name("sandboxes")
 }
@@ -137,11 +139,13 @@ struct Inner<K: Kind> {
     client: Client,
     gateway: Gateway,
     installer: Installer,
-    /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
+    /// The file versions that this agent has written. The map starts empty, so files written before a restart are
+    /// fetched again.
     stored: Mutex<Needed<K>>,
     /// A copy of `stored` that can be read during a fetch.
     written: watch::Sender<Needed<K>>,
-    /// The functions whose latest files are waiting for wheels or data, each with the reason.
+    /// The functions whose latest version cannot be written until wheels or data files arrive, each with the reason to
+    /// show.
     delayed: watch::Sender<BTreeMap<FunctionName, Message>>,
 }
 
@@ -183,7 +187,8 @@ impl<K: Kind> FunctionFiles<K> {
             let current = wanted.borrow().clone().unwrap_or_default();
             let mut has_changed = false;
             for (function, versions) in &current {
-                // A new replica is reported when it has started.
+                // A new function does not count as a change here, because its replica is reported to the leader when it
+                // starts.
                 has_changed |= present
                     .as_ref()
                     .is_none_or(|all| all.get(function).is_some_and(|old| old != versions));
@@ -193,7 +198,7 @@ impl<K: Kind> FunctionFiles<K> {
                 fetched();
             }
             present = all.then_some(current);
-            // Prunes only after a complete round, because a retry needs the files that have already arrived.
+            // Prune the cache only if every fetch succeeded, because a retry needs the files that have already arrived.
             if all {
                 let (_guard, home) = (self.0.stored.lock().await, self.0.home.clone());
                 _ = tokio::task::spawn_blocking(move || K::prune(&home)).await;
@@ -216,7 +221,7 @@ impl<K: Kind> FunctionFiles<K> {
         self.0.written.subscribe()
     }
 
-    /// Waits until another attempt to fetch is worthwhile.
+    /// Waits until a wheel installation finishes or the retry delay has passed.
     async fn wait_before_retry(&self) {
         _ = timeout(RETRY_DELAY, self.0.installer.finished()).await;
     }
@@ -331,8 +336,8 @@ impl<K: Kind> FunctionFiles<K> {
     }
 }
 
-/// Creates a function's directory. Only root can enter its parent, but a replica can read its own directory as any
-/// user.
+/// Creates a function's directory. Only root can enter the parent directory, but a replica can read the mounted
+/// directory whichever user it runs as.
 fn create_function_dir(directory: &Path) -> io::Result<()> {
     if let Some(home) = directory.parent() {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;
@@ -378,13 +383,13 @@ mod tests {
     }
 
     #[test]
-    fn the_parent_directory_is_private_and_function_directories_are_readable() {
+    fn function_directories_are_readable_inside_a_private_parent() {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().join("secrets");
         create_function_dir(&home.join("env.openfaas-fn")).unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&home), 0o700);
-        // This holds even if the node's umask denies other users all access.
+        // The directory is readable even if the node's umask denies other users all access.
         assert_eq!(mode(&home.join("env.openfaas-fn")), 0o755);
     }
 

@@ -5,7 +5,8 @@
 //! <sources>/hello.openfaas-fn/7/.packages        the folders that this version of the code imports from
 //! ```
 //!
-//! A new version of the code is written only when its wheels are complete, so the previous one runs until then.
+//! A new version of the code is written only when all its wheels are installed, so the previous version runs until
+//! then.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,7 +39,7 @@ use transport::{Body, Client, Peer};
 
 use crate::{engine::create_packages_dir, images::builtin::kit_versions};
 
-/// The file in a version of the source code that lists its wheels' folders.
+/// The file, in each source code version, that lists the wheel folders that the code imports from.
 pub(super) const LIST_FILE: &str = ".packages";
 
 /// The time limit for a controller to send the next part of a download.
@@ -50,10 +51,11 @@ const UNPACK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The pause after a failed download.
 const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
 
-/// The pause after any other failure. It is long, because each attempt writes to the card.
+/// The delay before retrying after a failure other than a failed download. The delay is long because each attempt
+/// writes to the card.
 const RETRY_UNPACK: Duration = Duration::from_secs(10 * 60);
 
-/// How long an unused wheel is protected after it was last wanted.
+/// How long an unused wheel is kept after a function last requested it.
 const UNUSED_GRACE: Duration = Duration::from_secs(10 * 60);
 
 /// The free space that an installation needs: the largest wheel, its contents and a reserve.
@@ -75,7 +77,7 @@ fn python(script: &str) -> Command {
     command
 }
 
-/// Returns this node's Python, if it has one. The first call blocks while Python starts.
+/// Returns information about this node's Python, if it has one. The first call blocks while Python starts.
 pub(crate) fn facts() -> Option<&'static PythonFacts> {
     static FACTS: LazyLock<Option<PythonFacts>> = LazyLock::new(|| {
         let output = python(include_str!("python_facts.py")).output().ok()?;
@@ -97,7 +99,7 @@ pub(super) fn folders(wheels: &WheelsByTarget) -> Result<BTreeMap<&str, String>,
         )
     })?;
     let wheels = wheels.iter().filter(|sha256| is_sha256(sha256));
-    // The folder includes compiled code, which depends on the version.
+    // The folder's name includes the Python version, because the compiled byte code in it depends on that version.
     Ok(wheels
         .map(|sha256| (sha256.as_str(), format!("{sha256}-{}", python.version)))
         .collect())
@@ -222,7 +224,8 @@ impl Installer {
         };
         let mut state = self.0.state.lock();
         state.jobs.remove(&folder);
-        // Wheels that were never installed have no folder, so `make_room` does not remove their entries.
+        // Expire old entries here. `make_room` removes only the entries of wheels that have a folder, so it misses
+        // wheels that were never installed.
         state.wanted_at.retain(|_, at| at.elapsed() < UNUSED_GRACE);
         state
             .jobs
@@ -254,7 +257,7 @@ impl Installer {
         }
         let destination = self.0.home.join(folder);
         spawn_blocking(move || {
-            // A folder with this name must be complete even after a power cut.
+            // Flush before renaming, so that a wheel folder with its final name is complete even after a power cut.
             rustix::fs::syncfs(File::open(&unpacked)?)?;
             fs::rename(unpacked, destination).map(|()| true)
         })
@@ -272,7 +275,8 @@ impl Installer {
             let mut state = self.0.state.lock();
             let wanted_at = state.wanted_at.get(&name).unwrap_or(&self.0.started);
             if !used.contains(&name) && wanted_at.elapsed() >= UNUSED_GRACE {
-                // Renamed first and under the lock, so that a partly removed wheel never looks installed.
+                // Rename the folder under the lock before deleting it, so that a partly deleted wheel never looks
+                // installed.
                 fs::rename(home.join(&name), work)?;
                 state.wanted_at.remove(&name);
                 drop(state);

@@ -75,7 +75,7 @@ impl Secrets {
 impl Kind for SecretFiles {
     const NAME: &'static str = "secrets";
     const PATH: &'static str = SECRETS_PATH;
-    /// Allows for several secrets of the maximum size, with two digits per byte.
+    /// Large enough for several secrets of the maximum size, encoded as two hex digits per byte.
     const MAX_RESPONSE_BYTES: usize = 16 * MAX_SECRET_BYTES;
     /// The version of each secret, by name.
     type Versions = BTreeMap<String, u64>;
@@ -174,13 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_escapes_the_directory_is_rejected() {
+    fn path_traversal_in_a_secret_name_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         assert!(write(directory.path(), &[("../../evil", "1")]).is_err());
     }
 
     #[test]
-    fn a_secret_is_missing_until_the_wanted_version_arrives() {
+    fn secret_counts_as_missing_until_the_wanted_version_arrives() {
         let versions = |version| BTreeMap::from([("api-key".to_owned(), version)]);
         let missing = |present| SecretFiles::missing(&versions(7), &present);
         let reason = Some("the secret api-key has not reached this Pi yet; retrying");

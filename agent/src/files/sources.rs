@@ -31,8 +31,9 @@ use crate::{
     files::{FunctionFiles, Kind, Needed, create_readable_dir, data::Cache, in_memory, packages},
 };
 
-/// The number of versions retained per function: the current one, then those in use, then the newest. Programs can take
-/// locks too, so versions in use count towards this limit.
+/// The number of source code versions kept per function. The current version has priority, then versions in use, then
+/// the newest. Versions in use count towards the limit, because a user's program could take the file lock that marks a
+/// version as in use.
 const MAX_VERSIONS: usize = 4;
 
 /// Source code as files.
@@ -91,7 +92,8 @@ impl SourceCode {
 impl Kind for SourceFiles {
     const NAME: &'static str = "source code";
     const PATH: &'static str = SOURCE_PATH;
-    /// Allows for the largest source code with half of it escaped, plus the file names.
+    /// Large enough for source code of the maximum size and its file names, even if half of the characters need
+    /// escaping.
     const MAX_RESPONSE_BYTES: usize = 4 * MAX_SOURCE_BYTES;
     type Versions = u64;
     type Request = SourceRequest;
@@ -153,10 +155,11 @@ impl Kind for SourceFiles {
             .data
             .iter()
             .all(|(name, file)| inode(version.join(name)) == inode(cache.path(file)));
-        // The node's previous bramble may have used the same version number for different code.
+        // Compare the contents, because a bramble that this node belonged to earlier may have used the same version
+        // number for different code.
         if !contains_files(&version, &response.source.files) || listed != list || !has_data {
             let staging = directory.join(".unfinished");
-            // Left over from an interrupted write.
+            // Remove any staging folder left by an interrupted write.
             remove(&staging)?;
             create_readable_dir(&staging)?;
             for (name, text) in &response.source.files {
@@ -209,7 +212,8 @@ fn write_readable(file: &Path, text: &str) -> io::Result<()> {
     fs::set_permissions(file, Permissions::from_mode(0o444))
 }
 
-/// Whether a replica is running the code in the folder `version`. Its watchdog then holds a lock on the handler.
+/// Whether a replica is running the code in the folder `version`. A replica's watchdog signals this by locking the
+/// handler file.
 pub(super) fn is_in_use(version: &Path) -> bool {
     Runtime::ALL
         .iter()

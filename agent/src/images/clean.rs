@@ -17,13 +17,13 @@ pub struct StoredImage {
     pub content: String,
     /// The image's names on this node.
     pub names: BTreeSet<String>,
-    /// The registry digests that it was fetched by.
+    /// The registry digests by which the image was fetched.
     pub digests: BTreeSet<String>,
-    /// Its origin, if Bramble added it.
+    /// Where the image came from, if Bramble added it.
     pub origin: Option<ImageOrigin>,
-    /// When it was last used, in seconds since 1970.
+    /// When the image was last used, in seconds since 1970.
     pub last_used: i64,
-    /// An upper bound on its size, because layers may be shared.
+    /// The image's size. Its actual disk usage may be lower, because images can share layers.
     pub size_bytes: u64,
 }
 
@@ -36,8 +36,8 @@ pub struct Disk {
     pub free_bytes: u64,
 }
 
-/// Images are removed when less than a tenth of the disk is free. This caps that threshold, so that a large, fairly
-/// full disk does not lose images.
+/// The upper limit for the low-space threshold, which is otherwise a tenth of the disk. The limit stops a large disk
+/// with plenty of free bytes from counting as low on space.
 const MAX_LOW_THRESHOLD: u64 = 1 << 30;
 
 impl Disk {
@@ -50,8 +50,8 @@ impl Disk {
         self.free_bytes < self.low_threshold()
     }
 
-    /// Returns the space to free. The target is 1.5 times the threshold, so that the disk does not immediately run low
-    /// again.
+    /// Returns how many bytes to free. The goal is 1.5 times the low-space threshold, so that the disk does not
+    /// immediately run low again.
     fn bytes_to_free(self) -> u64 {
         (self.low_threshold() + self.low_threshold() / 2).saturating_sub(self.free_bytes)
     }
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_in_use_under_any_id_is_retained() {
+    fn image_referenced_by_id_digest_or_content_hash_is_kept() {
         let mut by_digest = stored(1, Some(ImageOrigin::Fetched));
         by_digest.digests.insert("ghcr.io/x/y@sha256:list".to_owned());
         let all = [
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn user_uploaded_and_built_in_images_are_retained() {
+    fn unmanaged_uploaded_and_built_in_images_are_kept() {
         let mut built_in = stored(3, Some(ImageOrigin::Copied));
         built_in.names.insert("bramble/env:latest".to_owned());
         let all = [stored(1, None), stored(2, Some(ImageOrigin::Pushed)), built_in];
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_and_fairly_full_disk_is_not_low_on_space() {
+    fn low_space_threshold_is_capped_on_large_disks() {
         let disk = Disk {
             total_bytes: 1000 * GB,
             free_bytes: 20 * GB,
@@ -164,7 +164,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn only_eligible_images_are_removed_and_no_more_than_needed(
+        fn cleanup_removes_only_as_many_unused_images_as_needed(
             kinds in proptest::collection::vec((0..4_u8, 0..1000_i64, 0..2 * GB, any::<bool>()), 0..20),
             total in GB..64 * GB,
             free in 0..64 * GB,

@@ -27,7 +27,7 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
         let Some(disk) = image_store.disk().await.filter(|disk| disk.is_low()) else {
             continue;
         };
-        // Without a leader to report the images in use, no image is known to be unused.
+        // Skip the clean-up if the leader does not respond, because only the leader knows which images are in use.
         let Some(used) = sources.used_images().await else {
             continue;
         };
@@ -39,7 +39,8 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
     }
 }
 
-/// Removes unneeded images from `image_store`; `used` are the images that functions use, by any id.
+/// Removes unneeded images from `image_store`. `used` holds the ids, digests and content hashes of the images that
+/// functions use.
 pub async fn make_room(
     image_store: &dyn ImageStore,
     used: &std::collections::BTreeSet<String>,

@@ -1,7 +1,7 @@
-//! Copies an image from the nodes that have it.
+//! Copies an image from its *holders*, the nodes that have it.
 //!
-//! The engine loads the archive as it arrives. If the connection breaks, the engine waits while the rest is requested
-//! from any holder, which first verifies that its archive starts with the same bytes.
+//! The engine loads the archive as it arrives. If the connection breaks, the engine waits while this node requests the
+//! rest from any holder. That holder first verifies that its own archive starts with the bytes already received.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,8 @@ const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration
 /// The delay before retrying a node that is busy sending the image to others.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The maximum number of attempts from the first byte. A copy restarts when no node can resume it.
+/// The maximum number of times that a transfer starts from the first byte. A transfer starts again if no node can
+/// resume it.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// The minimum interval between progress reports, and their minimum step in percent.
@@ -41,7 +42,7 @@ const PROGRESS_LIMITS: (Duration, u64) = (Duration::from_secs(1), 5);
 
 /// The part of an archive that starts at a given offset.
 pub struct ArchivePart {
-    /// Name of the node that sends it.
+    /// The name of the node that sends this part.
     pub node: String,
     /// The image's content hash.
     pub content: String,
@@ -66,7 +67,7 @@ pub enum Refused {
     Busy,
     /// The node no longer has the image.
     NotHeld,
-    /// The node's archive starts with different bytes.
+    /// The start of the node's archive differs from the bytes already received.
     PrefixMismatch,
     /// The node is unreachable, or its engine failed.
     Failed(Message),
@@ -74,10 +75,11 @@ pub enum Refused {
 
 /// The nodes that hold one image.
 pub trait Holders: Send + Sync {
-    /// Returns the current holders, in the order in which to try them.
+    /// Returns the nodes that currently have the image, in the order in which to try them.
     fn current(&self) -> Vec<NodeId>;
 
-    /// Requests the archive from `holder`, starting at `offset`. The preceding bytes must have the given SHA-256.
+    /// Requests the archive from `holder`, starting at `offset`. `prefix` is the SHA-256 that the bytes before `offset`
+    /// must have.
     fn open(
         &self,
         holder: NodeId,
@@ -108,7 +110,7 @@ pub enum CopyError<E> {
 
 /// The reason why sending to the engine stopped early.
 enum FeedError {
-    /// The archive has to be restarted.
+    /// The transfer cannot be resumed, and must restart from the first byte.
     PrefixMismatch,
     /// The engine stopped reading, and reports the reason itself.
     Closed,
@@ -297,10 +299,10 @@ mod tests {
     use super::*;
     use crate::images::export::{ResumeError, resume};
 
-    /// Holders of one archive, each with its own faults.
+    /// Fake nodes that serve one archive, each with its own scripted faults.
     struct FakeHolders {
         archive: Vec<u8>,
-        /// The holders' behaviour at each request; the last one is repeated.
+        /// Each node's behaviour for successive requests. The last behaviour repeats.
         scripts: Mutex<Vec<(NodeId, Vec<Behaviour>)>>,
         requests: Mutex<Vec<(NodeId, u64)>>,
     }
@@ -398,7 +400,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_archive_is_copied_completely() {
+    async fn archive_is_copied_completely() {
         let fakes = fakes(&[(1, &[Behaviour::Sends(ALL)])]);
         let (bytes, copied) = run_copy(&fakes).await.unwrap();
         assert_eq!(bytes, fakes.archive);
@@ -406,7 +408,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_interrupted_copy_resumes_from_any_holder() {
+    async fn interrupted_transfer_resumes_from_another_node() {
         let cuts = [
             Behaviour::Sends(5000),
             Behaviour::Sends(777),
@@ -429,7 +431,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_holder_with_different_bytes_does_not_resume_the_copy() {
+    async fn archives_with_different_bytes_are_never_mixed() {
         let other = vec![7; 30_000];
         let fakes = fakes(&[
             (1, &[Behaviour::Sends(5000), Behaviour::Sends(ALL)]),
@@ -443,7 +445,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_holder_with_a_different_image_is_skipped() {
+    async fn node_with_a_different_image_is_skipped() {
         let fakes = fakes(&[
             (1, &[Behaviour::Sends(5000), Behaviour::Sends(ALL)]),
             (2, &[Behaviour::SendsOtherImage]),
@@ -452,7 +454,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_holder_is_retried_without_counting_a_failure() {
+    async fn busy_responses_do_not_count_towards_the_failure_limit() {
         let mut script = vec![Behaviour::Refuses(Refused::Busy); 100];
         script.push(Behaviour::Sends(ALL));
         let fakes = fakes(&[(1, &script)]);
@@ -460,7 +462,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_copy_fails_with_a_reason_if_no_holder_sends_the_image() {
+    async fn transfer_fails_with_a_reason_if_no_node_sends_the_image() {
         let gone = Behaviour::Refuses(Refused::Failed("pi-1 cannot be reached".into()));
         let refused = run_copy(&fakes(&[(1, &[gone])])).await.unwrap_err();
         assert_eq!(refused.to_string(), "pi-1 cannot be reached");
@@ -469,7 +471,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_engine_error_ends_the_copy() {
+    async fn engine_error_aborts_the_transfer() {
         let fakes = fakes(&[(1, &[Behaviour::Sends(ALL)])]);
         let load = |mut archive: Bytestream| async move {
             archive.next().await;
@@ -481,7 +483,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_engine_receives_each_byte_once_despite_any_interruptions(cuts in proptest::collection::vec(1..30_000_usize, 0..12)) {
+        fn engine_receives_each_byte_once_despite_interruptions(cuts in proptest::collection::vec(1..30_000_usize, 0..12)) {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
                 .start_paused(true)

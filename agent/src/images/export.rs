@@ -8,7 +8,7 @@ use transport::BoxError;
 
 use super::Bytestream;
 
-/// Why an archive cannot be continued.
+/// Why an archive transfer cannot be resumed.
 #[derive(Debug, thiserror::Error)]
 pub enum ResumeError {
     /// The archive differs from the bytes already received, so the transfer must restart.
@@ -19,8 +19,8 @@ pub enum ResumeError {
     Engine(#[source] BoxError),
 }
 
-/// Skips the first `offset` bytes of `archive`, after verifying that `prefix` is their SHA-256 in hexadecimal. One
-/// engine always exports the same bytes for an image, but different engines may not.
+/// Skips the first `offset` bytes of `archive`, after verifying that `prefix` is their SHA-256 in hexadecimal. A given
+/// engine always exports the same bytes for an image, but different engines may export different bytes.
 ///
 /// # Errors
 /// Fails if the bytes differ or the engine fails.
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_export_resumes_at_any_offset() {
+    async fn export_resumes_at_any_offset() {
         let text = "hello, bramble";
         for cut in 0..=text.len() {
             let rest = resume(
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_different_prefix_is_detected() {
+    async fn resuming_fails_if_the_bytes_already_sent_differ() {
         let other = resume(archive(&["hello"]), 3, &sha256("hal")).await;
         assert!(matches!(other, Err(ResumeError::PrefixMismatch)));
         let shorter = resume(archive(&["he"]), 3, &sha256("hel")).await;

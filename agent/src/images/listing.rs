@@ -26,7 +26,7 @@ impl ImageList {
     }
 }
 
-/// A request for the list of images. Dropping it signals that the engine is unavailable.
+/// A request for the list of images. Dropping the sender without replying signals that the engine is unavailable.
 pub(crate) type ListRequest = oneshot::Sender<Arc<ImageList>>;
 
 /// Requests lists of images from the reconciler.
@@ -40,8 +40,8 @@ impl ImageLister {
         (Self(sender), requests)
     }
 
-    /// Returns a list that was created after this call, or `None` if the engine does not respond. The next report to
-    /// the leader contains the same list.
+    /// Lists the images afresh, or returns `None` if the engine does not respond. The next report to the leader
+    /// contains the same list.
     pub(crate) async fn list(&self) -> Option<Arc<ImageList>> {
         let (request, list) = oneshot::channel();
         self.0.send(request).ok()?;

@@ -52,7 +52,7 @@ where
     }))
 }
 
-/// One image that a node needs, for the platform that it runs.
+/// An image that a node needs, in the variant for that node's platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededImage {
     /// The image's digest in the leader's orders.

@@ -34,11 +34,11 @@ use super::{
 /// The maximum number of images sent concurrently. More would not make the card read any faster.
 const MAX_CONCURRENT_EXPORTS: usize = 2;
 
-/// How long an export request waits for a permit before the requester must try another node. By then, the first
-/// receivers have the image too.
+/// How long an export request waits for a permit before the requester must try another node. By then, the nodes that
+/// asked first can serve the image too.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after which a receiver that accepts no data is dropped.
+/// How long a receiving node may accept no data before the transfer is aborted.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of archive chunks or build log lines buffered for the network.

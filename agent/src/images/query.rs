@@ -1,4 +1,4 @@
-//! Parses query strings between nodes, which never need escaping.
+//! Parses the query strings of node-to-node requests. Their values never need escaping.
 
 /// Returns the value of the parameter `name`.
 pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<&'a str> {
@@ -14,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_found_by_its_name() {
+    fn query_parameter_is_found_by_name() {
         let query = "platform=linux/arm/v7&ids=sha256:a,sha256:b&offset=12";
         assert_eq!(value(query, "ids"), Some("sha256:a,sha256:b"));
         assert_eq!(value(query, "offset"), Some("12"));

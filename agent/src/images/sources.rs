@@ -1,4 +1,4 @@
-//! Requests images from the other nodes, and information about them from the leader.
+//! Requests images from other nodes, and asks the leader for information about images.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,10 +38,10 @@ pub(super) const SIZE_HEADER: &str = "x-bramble-size";
 /// The maximum size of a response that is not an image.
 const MAX_BYTES: usize = 1 << 20;
 
-/// The nodes that hold each image, by its digest, as the leader last reported.
+/// Maps each image's digest to the nodes that have the image, as last reported by the leader.
 pub type HoldersByDigest = BTreeMap<String, BTreeSet<NodeId>>;
 
-/// The sources of images.
+/// A client for fetching images from other nodes and querying the leader about images.
 #[derive(Clone, Debug)]
 pub struct Sources(Option<Arc<Inner>>);
 
@@ -83,7 +83,8 @@ impl Sources {
         }
     }
 
-    /// Returns the leader's credentials for the registry of `image`, which belongs to `function` or else to an app.
+    /// Asks the leader for the registry credentials for `image`. `function` is the function that uses the image, or
+    /// `None` for an app.
     pub(crate) async fn credentials(
         &self,
         image: &str,
@@ -154,7 +155,7 @@ pub(crate) struct Peers {
 }
 
 impl Holders for Peers {
-    /// Each node starts with a different holder, to spread the load.
+    /// Each requesting node tries a different source node first, to spread the load.
     fn current(&self) -> Vec<NodeId> {
         let Some(inner) = &self.inner else {
             return Vec::new();

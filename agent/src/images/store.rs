@@ -19,7 +19,8 @@ use super::{
 
 /// An engine's image storage. Errors are messages for users.
 pub trait ImageStore: Debug + Send + Sync {
-    /// Finds the image and exports it as an archive without names. Returns `None` if this node does not have it.
+    /// Exports the image as an archive that does not include the image's names. Returns `None` if this node does not
+    /// have the image.
     fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, Message>>;
 
     /// Imports all named images from an archive that a user uploaded. `length` is its size in bytes, if known.

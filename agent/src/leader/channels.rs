@@ -25,11 +25,12 @@ use crate::{
 pub(crate) struct Inputs {
     /// The version of each function's source code that this agent has written.
     pub(crate) sources: watch::Receiver<BTreeMap<FunctionName, u64>>,
-    /// Written by the reconciler. A change triggers a new request.
+    /// The state of the replicas, written by the reconciler. A change triggers a new sync request.
     pub(crate) report: watch::Receiver<Report>,
     /// Written by the usage meter.
     pub(crate) usage: watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>,
-    /// The reason why a function's latest code is waiting for its packages. Written by the task that fetches it.
+    /// For each function whose latest code is waiting for packages, the reason to show. Written by the task that
+    /// fetches source code.
     pub(crate) delayed: watch::Receiver<BTreeMap<FunctionName, Message>>,
     /// Written by the health monitor.
     pub(crate) vitals: watch::Receiver<NodeVitals>,
@@ -47,14 +48,14 @@ pub(crate) struct Inputs {
     pub(crate) triggered: watch::Receiver<()>,
 }
 
-/// The destinations of the leader's orders.
+/// The channels through which the leader's orders reach the rest of the agent.
 #[derive(Debug)]
 pub(crate) struct Outputs {
     pub(crate) orders: OrderSink,
     pub(crate) notice: watch::Sender<LeaderNotice>,
-    /// The nodes that hold the images that this node needs.
+    /// For each image that this node needs, the nodes that have it.
     pub(crate) holders: watch::Sender<HoldersByDigest>,
-    /// The current order to update, if any. Receivers are notified only when its number changes.
+    /// The leader's current update order, if any. Receivers are notified only when the order's number changes.
     pub(crate) update_order: watch::Sender<Option<UpdateOrder>>,
     pub(crate) light: NodeLight,
     pub(crate) screen_message: ScreenMessage,
@@ -81,7 +82,7 @@ impl Outputs {
     }
 }
 
-/// Makes the sync loop send a new request without waiting for the leader's response.
+/// Makes the sync loop send a new request now, without waiting for the leader to respond to the current one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SyncTrigger(watch::Sender<()>);
 
@@ -95,10 +96,10 @@ impl SyncTrigger {
     }
 }
 
-/// The state of the bramble's name on this node's networks.
+/// The status of the bramble's `.local` name on this node's networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameStatus {
-    /// The facts from which the leader decides whether to choose another name.
+    /// The information that the leader uses to decide whether the bramble needs a different name.
     pub report: Option<NameReport>,
     /// The warnings for users.
     pub warnings: Vec<Warning>,
@@ -109,7 +110,7 @@ pub struct NameStatus {
 pub(crate) struct UpdateStatus {
     /// The previous version, which the node keeps reporting while a new one is on trial.
     pub(crate) previous_version: Option<String>,
-    /// The default system, if the card supports system updates.
+    /// The operating system that the card boots by default, if the card supports system updates.
     pub(crate) system: Option<SystemFacts>,
     /// The outcome of the last update.
     pub(crate) report: Option<UpdateReport>,
@@ -118,15 +119,16 @@ pub(crate) struct UpdateStatus {
 /// The leader's latest information about the bramble and this node's place in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderNotice {
-    /// The time of the last orders, or of the agent's start if none have arrived yet.
+    /// When the leader's orders last arrived, or when the agent started if none have arrived yet.
     pub last_contact: Instant,
     /// Whether the leader has reported that a user changed anything in the bramble.
     pub modified_by_user: bool,
-    /// The bramble that this one has merged into. No further orders follow.
+    /// Set if this bramble has merged into another, and holds the other bramble's id. The leader then sends no further
+    /// orders.
     pub dissolved: Option<BrambleId>,
-    /// Whether this node was removed from the bramble. No further orders follow.
+    /// Whether this node was removed from the bramble. If so, the leader sends no further orders.
     pub removed: bool,
-    /// The order to shut down or reboot this machine. No further orders follow.
+    /// The leader's order to shut down or reboot this machine, if any. This is always the last order.
     pub power: Option<PowerAction>,
     /// This node's name in the bramble, once the leader has reported it.
     pub name: Option<String>,

@@ -19,7 +19,7 @@ use gateway::Gateway;
 use parking_lot::Mutex;
 use tracing::warn;
 
-/// The file in the node's directory that exists between a planned stop and the next start.
+/// The file in the node's directory that stores the totals between a planned stop and the next start.
 const FILE: &str = "totals";
 
 /// This node's copy of the invocation totals. Clones share it.
@@ -89,7 +89,7 @@ impl Counts {
     }
 }
 
-/// Reads the saved totals and deletes the file, because they would be out of date at a later start.
+/// Reads the saved totals and deletes their file, so that a later start cannot load outdated totals.
 fn take_saved(file: &Path) -> Totals {
     let Ok(bytes) = fs::read(file) else {
         return Totals::default();

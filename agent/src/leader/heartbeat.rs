@@ -3,7 +3,7 @@
 
 use std::{fmt, sync::Arc};
 
-/// The heartbeat. Without a listener it does nothing. Clones share it.
+/// A periodic signal that the agent is alive. It does nothing without a listener. Clones share the same listener.
 #[derive(Clone, Default)]
 pub struct Heartbeat(Option<Arc<dyn Fn() + Send + Sync>>);
 

@@ -51,7 +51,8 @@ pub struct SavedMembers {
     pub nodes: BTreeSet<NodeId>,
     /// The nodes that were removed from the bramble.
     pub removed: BTreeSet<NodeId>,
-    /// The epoch that this node follows. A leader with an earlier epoch has missed a recovery.
+    /// The latest epoch that this node has accepted. A leader with an earlier epoch has missed a recovery of the
+    /// bramble.
     #[serde(default)]
     pub epoch: u64,
 }
@@ -98,7 +99,7 @@ struct Inner {
 }
 
 impl Members {
-    /// Creates the member list for the node `me`, whose gateway receives the leader's reports.
+    /// Creates the member list for the node `me`. The leader's reports arrive through `gateway`.
     pub fn new(
         me: NodeId,
         own_address: OwnAddress,
@@ -107,7 +108,7 @@ impl Members {
         controller: Option<Box<dyn OwnController>>,
     ) -> Self {
         if let Some(members) = &saved.members {
-            // Otherwise, the gateway would accept routes from a controller that missed a recovery.
+            // Give the gateway the saved epoch, so that it rejects routes from a controller that missed a recovery.
             gateway.set_routes(Routes {
                 revision: Generation {
                     epoch: members.epoch,
@@ -166,7 +167,8 @@ impl Members {
             .send_if_modified(|last| std::mem::replace(last, leader) != leader);
     }
 
-    /// Subscribes to the leader as reported by the local controller only.
+    /// Subscribes to the leader changes that the local controller reports. Changes known only from the routes are not
+    /// included.
     pub(crate) fn leadership(&self) -> watch::Receiver<Option<NodeId>> {
         self.0.leader.subscribe()
     }
@@ -225,8 +227,8 @@ impl Members {
         (*me == node).then(|| own.current())
     }
 
-    /// Returns the currently discovered addresses of `node`, the best first, or this node's own. They take precedence over a
-    /// reported address.
+    /// Returns the addresses that discovery currently sees for `node`, best first, or this node's own address if `node`
+    /// is this node. These addresses take precedence over a reported address.
     pub fn discovered_addresses(&self, node: NodeId) -> Vec<SocketAddr> {
         let own = self.own_address(node).map(|address| vec![address]);
         own.or_else(|| Some(self.0.sighted.read().get(&node)?.0.clone()))
@@ -409,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_uses_its_own_address_regardless_of_the_state() {
+    fn own_address_overrides_the_reported_address() {
         let members = members([(id(9), at(1)), (id(2), at(2))]);
         report(&members, &[(id(9), at(1))]);
         assert_eq!(members.address(id(9)), Some(at(9)));
@@ -451,14 +453,14 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_ahead_of_its_gateway_uses_its_own_state() {
+    fn controller_state_decides_membership_unless_routes_are_newer() {
         assert!(!is_admitted(revision(9, false), revision(7, true), None));
         assert!(!is_admitted(revision(9, false), revision(9, true), None));
         assert!(is_admitted(revision(9, true), revision(7, false), None));
     }
 
     #[test]
-    fn saved_members_apply_until_the_first_report() {
+    fn saved_member_list_is_used_until_routes_or_state_arrive() {
         assert!(is_admitted(None, None, Some(true)) && !is_admitted(None, None, Some(false)));
         assert!(
             is_admitted(None, revision(1, true), Some(false))
@@ -471,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn the_certificate_suffices_if_no_members_are_known() {
+    fn peer_with_a_certificate_is_admitted_if_no_members_are_known() {
         assert!(is_admitted(None, None, None));
     }
 }

@@ -41,20 +41,21 @@ use crate::{
     replicas::{Advice, handles::Report},
 };
 
-/// The time limit for a response, which the leader delays by up to a second. It must leave time to reach another leader
-/// before [`SILENCE`] expires and this node is marked as down.
+/// The time limit for a sync response. The leader holds a request open for up to a second. After a timeout, there must
+/// still be time to reach another leader before [`SILENCE`] expires and this node is marked as down.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
-/// How long an unresponsive controller is skipped, which is long enough for the others to elect a leader. It must be
-/// retried eventually, because the others may never find a leader. For example, a removed node's own controller never
-/// does.
+/// How long an unresponsive controller is skipped. This gives the other controllers time to elect a leader. The skipped
+/// controller must be retried eventually, because the others may never find a leader. For example, the controller on a
+/// removed node never finds one.
 const SKIP_FOR: Duration = SILENCE;
 
-/// The initial and maximum delay before an open request is replaced again. The first replacement is immediate. The
-/// delay then doubles until a response arrives, so that constant changes cannot starve a slow leader's responses.
+/// The initial and maximum delay before an open sync request is replaced again with a newer one. The first replacement
+/// is immediate. The delay then doubles until a response arrives, so that a slow leader gets time to respond even if
+/// this node's state changes constantly.
 const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), BRIEF_WAIT);
 
 /// How long a newly admitted node tries to reach the leader before its screen reports the problem.
@@ -73,12 +74,13 @@ pub(crate) struct SyncLoop {
     counts: Counts,
     client: Client,
     routes: Option<Generation>,
-    /// The version of this node's image list that the leader has.
+    /// The version of this node's image list that the leader last received.
     synced_images_version: Option<u64>,
     leader: Option<Peer>,
     /// The controller that sent the last orders, and therefore already has this node's totals.
     synced_with: Option<NodeId>,
-    /// The time until which requests to `synced_with` may use the brief form.
+    /// Until this time, requests to `synced_with` may be brief, which means that they omit the counters of idle
+    /// functions.
     brief_until: Instant,
     /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
     unresponsive: Option<(NodeId, Instant)>,
@@ -90,15 +92,15 @@ pub(crate) struct SyncLoop {
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     is_disconnected: bool,
     retry_delay: Duration,
-    /// The minimum age at which the open request is replaced.
+    /// How long a sync request must have been open before a newer one may replace it.
     replace_after: Duration,
 }
 
-/// The outcome of one exchange.
+/// The outcome of one sync request to a controller.
 enum Exchange {
     /// There are changes to report, so send a new request immediately.
     Resend,
-    /// Orders arrived; continue immediately.
+    /// The leader's orders arrived, so send the next request immediately.
     Synced,
     /// Retry after a pause, perhaps at another controller.
     Retry,
@@ -158,7 +160,8 @@ impl SyncLoop {
     /// Exchanges reports and orders until `stop` is cancelled, and fires `heartbeat` on each round.
     pub(crate) async fn run(mut self, heartbeat: Heartbeat, stop: CancellationToken) {
         if !matches!(self.config.engine, EngineConfig::Fake(_)) {
-            // The first report describes the node's Python, which is slow to start on a busy Pi.
+            // The first report includes facts about the node's Python interpreter. Keep the heartbeat going while they
+            // are collected, because Python is slow to start on a busy Pi.
             let mut python = tokio::task::spawn_blocking(packages::facts);
             while !stop.is_cancelled() && timeout(RETRY_DELAYS.1, &mut python).await.is_err() {
                 heartbeat.beat();
@@ -269,8 +272,9 @@ impl SyncLoop {
             Ok(SyncResponse::NotLeader {
                 leader: Some((id, address)),
             }) => {
-                // A member's redirect is trusted, so the leader is unblocked. The leader may have been removed and
-                // readmitted, which only the leader itself could otherwise report.
+                // Trust a redirect from a member, and unblock the leader that it names. That leader may have been
+                // removed and then readmitted, and this node could otherwise learn that only from the blocked leader
+                // itself.
                 if self.is_member(peer) {
                     self.client.unblock(id);
                 }
@@ -301,7 +305,8 @@ impl SyncLoop {
         }
     }
 
-    /// Returns whether `peer` is a member, or may be. A removed node still has a certificate and could claim anything.
+    /// Returns whether `peer` is a member, or `true` if the members are not known yet. A removed node still has a
+    /// certificate, so its responses must not be trusted.
     fn is_member(&self, peer: Peer) -> bool {
         self.members.is_reported(peer.id).unwrap_or(true)
     }
@@ -347,7 +352,8 @@ impl SyncLoop {
             replica.usage = usage.get(id).copied();
             let written = self.inputs.sources.borrow().get(&replica.function).copied();
             replica.source = written.or_else(|| sources::current(self.config.node, &replica.function));
-            // The replica keeps serving the previous code, so its phase does not show the delay.
+            // If new source code is delayed, report why. The replica keeps serving the previous code, so its phase is
+            // still `Ready`.
             let delay = self.inputs.delayed.borrow().get(&replica.function).cloned();
             if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
                 replica.reason = bounded::message(reason);
@@ -444,7 +450,7 @@ impl SyncLoop {
         }
     }
 
-    /// Applies the orders. Returns `false` if they are rejected.
+    /// Applies the leader's orders. Returns `false` if this node rejects them.
     fn apply_orders(&mut self, orders: Orders) -> bool {
         if let Some(routes) = orders.routes {
             self.routes = Some(routes.revision);
@@ -480,7 +486,7 @@ impl SyncLoop {
             *last = orders.update;
             is_new
         });
-        // The holders must be known before the replicas that need their images start.
+        // Publish which other nodes hold each image before starting the replicas that need those images.
         publish(&self.outputs.holders, orders.holders);
         self.outputs.orders.advise(Advice {
             urgent: orders.urgent,

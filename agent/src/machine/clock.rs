@@ -34,13 +34,13 @@ use transport::BoxError;
 
 use crate::config::AgentConfig;
 
-/// The maximum size of an order.
+/// The maximum size of a controller's request to set the clock.
 const MAX_ORDER_BYTES: usize = 1024;
 
 /// The interval between checks of whether the system has handled a request.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// This machine's clock. Clones share one lock.
+/// This machine's clock. Clones share a mutex, so only one of them sets the clock at a time.
 #[derive(Clone, Debug)]
 pub struct MachineClock {
     root: PathBuf,

@@ -25,7 +25,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Reads the properties of the machine whose file system is at `root`.
+    /// Reads the machine's properties from the file system at `root`.
     pub(crate) fn read(root: &Path) -> Self {
         Self {
             board: hardware::board::read(root),
@@ -64,7 +64,7 @@ impl Machine {
             } else {
                 BoardDetails::default()
             },
-            // The sync loop adds these, because they change during an update.
+            // The sync loop fills in `system` and `python`, because they change during an update.
             system: None,
             python: None,
         }

@@ -43,7 +43,7 @@ const POWER_CHECKS_PER_FULL_CHECK: u32 = 3;
 /// The file in the node's directory that stores the card's measured speed.
 const CARD_SPEED_FILE: &str = "card-speed.json";
 
-/// The latest measurements of the replicas, which make up the load of a virtual Pi.
+/// The replicas' latest CPU and memory usage. A virtual Pi computes its load from these figures.
 type Usage = watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>;
 
 /// Checks the machine's health, and keeps a history of its problems.
@@ -62,7 +62,7 @@ pub(crate) struct HealthMonitor {
 /// The saved speed of a card.
 #[derive(Debug, Serialize, Deserialize)]
 struct SavedCardSpeed {
-    /// The id of the measured card. A different card is measured again.
+    /// The id of the measured SD card. If the card is replaced, the speed is measured again.
     card: Option<String>,
     writes: u32,
     p50_us: u64,
@@ -177,7 +177,7 @@ fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
 
 fn load_card_speed(file: &Path, card: Option<&str>) -> Option<CardSpeed> {
     let file = fs::read(file).ok()?;
-    // Earlier versions wrote the bare value.
+    // Earlier versions saved the speed as plain JSON, so fall back to that format.
     let saved: SavedCardSpeed = decode(&file).or_else(|_| serde_json::from_slice(&file)).ok()?;
     (saved.card.as_deref() == card).then_some(CardSpeed {
         writes: saved.writes,

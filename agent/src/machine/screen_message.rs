@@ -8,7 +8,7 @@ use std::{
 
 use tracing::warn;
 
-/// The screen message. Without a file it is not shown.
+/// The message on the Pi's screen. Nothing is shown if no file is configured.
 #[derive(Clone, Debug, Default)]
 pub struct ScreenMessage(Option<PathBuf>);
 

@@ -13,10 +13,12 @@ use std::time::Duration;
 
 use api::{Memory, nodes::facts::Shortage};
 
-/// The time after which an uninterrupted shortage is considered lasting. Stopping a few replicas takes about this long.
+/// How long an uninterrupted shortage takes to become `Shortage::Lasting`. Stopping a few replicas to free memory takes
+/// about this long.
 const LASTING_AFTER: Duration = Duration::from_secs(15);
 
-/// The time for which enough memory must be free to end a shortage. New replicas take a while to use their memory.
+/// A shortage ends once enough memory has been free for this long. The wait is needed because new replicas take a while
+/// to use their memory.
 const RECOVERY_TIME: Duration = Duration::from_secs(60);
 
 /// Thresholds for memory pressure, the percentage of the last minute in which processes waited for memory. Memory is
@@ -35,8 +37,8 @@ pub(crate) struct MemoryReading {
 }
 
 impl MemoryReading {
-    /// Returns a tenth of the memory, which is enough for one more replica on a small board and for occasional system
-    /// tasks.
+    /// Returns the threshold below which available memory counts as short: a tenth of the total, clamped to 48–256 MiB.
+    /// That is enough for one more replica on a small board and for occasional system tasks.
     fn low_threshold(&self) -> u64 {
         let (min, max) = (Memory::from_mib(48).bytes(), Memory::from_mib(256).bytes());
         (self.total.bytes() / 10).clamp(min, max)
@@ -104,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shortage_starts_immediately_becomes_lasting_and_ends_after_recovery() {
+    fn memory_shortage_escalates_over_time_and_ends_after_recovery() {
         let states = simulate(
             [[500; 10], [60; 10], [60; 10]]
                 .concat()
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn fluctuating_memory_does_not_cause_flapping() {
+    fn shortage_state_is_stable_when_free_memory_fluctuates() {
         // Oscillates around the lower threshold, and then around the upper one.
         for (low, high) in [(90, 95), (180, 190)] {
             let states = simulate((0..1000).map(|second| if second % 20 < 10 { low } else { high }));

@@ -13,7 +13,7 @@ use crate::{
     replicas::plan::{Busy, DesiredSet},
 };
 
-/// Returns the reason that a waiting replica shows.
+/// Returns the status message of a replica that is waiting for memory.
 pub(super) fn reason() -> Message {
     message!(
         "replicas.waiting-for-memory",
@@ -54,7 +54,8 @@ pub(super) fn waiting(
         .replicas
         .iter()
         .filter(|(replica, _)| !is_displaced(*replica));
-    // Any other sleeping or crashed replica retains its memory reservation, so that calls never wait for it.
+    // A sleeping or crashed replica retains its memory reservation unless another replica displaced it, so that its
+    // calls never wait for memory.
     let (started, new): (Vec<_>, Vec<_>) = present.partition(|(replica, desired)| {
         tracked.get(replica).is_some_and(|TrackedReplica { actual, .. }| {
             matches!(actual.busy, Some(Busy::Starting(_) | Busy::Settling))

@@ -13,7 +13,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::engine::{CallerIdentity, Engine};
 
-/// The part of an [`Engine`] that can be a trait object.
+/// The methods of [`Engine`] that identify callers. They form a separate trait so that they can be used through a trait
+/// object.
 trait IdentifyCallers: Send + Sync {
     fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
     fn is_confined(&self, address: IpAddr) -> bool;
@@ -56,8 +57,8 @@ impl Callers {
         _ = self.engine.set(engine);
     }
 
-    /// Ties this clone to a connection that was accepted at time `at`. Requests that a function left on the connection
-    /// are then never attributed to the next occupant of its sandbox.
+    /// Associates this `Callers` value with a connection that was accepted at time `at`. If another function later
+    /// reuses the caller's sandbox, requests still pending on the connection are not attributed to that function.
     pub fn set_connection(&mut self, socket: &impl AsFd, at: Instant) {
         self.was_closed = poll(
             &mut [PollFd::new(socket, PollFlags::RDHUP)],
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_from_before_sandbox_reuse_is_not_identified() {
+    fn caller_is_unknown_if_it_connected_before_the_sandbox_was_reused() {
         let [before, reused, after] = [0, 1, 2].map(|seconds| Instant::now() + Duration::from_secs(seconds));
         let mut callers = Callers::default();
         _ = callers.engine.set(Arc::new(ReusedAt(reused)));

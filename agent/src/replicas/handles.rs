@@ -41,8 +41,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Returns whether this report differs from `sent` in a way that the leader needs immediately. Replicas that only
-    /// slept or woke do not count.
+    /// Returns whether this report has changes since `sent` that the leader must receive immediately. A replica falling
+    /// asleep or waking up is not urgent.
     pub(crate) fn has_urgent_changes(&self, sent: &Self) -> bool {
         let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
             id == sent_id
@@ -152,14 +152,14 @@ impl OrderSink {
         Ok(())
     }
 
-    /// Accepts the leader's advice on which replicas to start first, and which sandboxes to keep.
+    /// Accepts the leader's hints on which replicas to start first, and which sandboxes to keep ready.
     pub(crate) fn advise(&self, advice: Advice) {
         if self.replicas.lock().advise(advice) {
             self.replicas.wake_reconciler();
         }
     }
 
-    /// Returns the urgent replicas from the last advice.
+    /// Returns the replicas that calls are waiting for, according to the leader's latest hints.
     pub(crate) fn urgent(&self) -> BTreeSet<ReplicaId> {
         self.replicas.lock().advice.urgent.clone()
     }

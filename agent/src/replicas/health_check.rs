@@ -10,8 +10,8 @@ use tokio::time::{sleep, timeout};
 use super::ProbeKind;
 use crate::engine::HealthCheck;
 
-/// The delay after a start or a wake-up. The waiting call runs first, but a replica that is awake for less than an
-/// interval is still checked.
+/// The delay before the first health check after a replica starts or wakes. It lets the waiting call run first, yet is
+/// short enough to check a replica that sleeps again within one check interval.
 pub(super) const FIRST_DELAY: Duration = Duration::from_secs(2);
 
 /// Runs the check repeatedly until the future is dropped, and reports every result except repeated successes.
@@ -30,7 +30,8 @@ pub(super) async fn repeat<F, R>(
     };
     let mut was_healthy = false;
     loop {
-        // Docker cannot kill the command. Waiting for it again keeps stuck commands from piling up.
+        // Docker cannot kill a check command that times out. Keep waiting for the same command instead of starting
+        // another, so that stuck commands do not pile up.
         let mut running = pin!(run_once());
         let mut result = timeout(check.timeout, &mut running).await;
         let timed_out = result.is_err();

@@ -20,15 +20,16 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 /// start slowly on a Pi 2 and a restart would only make them start over.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a starting replica may be unresponsive before its probe error is reported. Every start takes a moment.
+/// How long a starting replica may be unresponsive before its probe error is reported. Probe errors are normal for a
+/// moment after every start.
 const REPORT_PROBE_ERROR_AFTER: Duration = Duration::from_secs(3);
 
-/// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
-/// therefore final only if the engine still responds this long afterwards.
+/// A replica's failure is final only if the engine still responds this long afterwards. Otherwise the engine may be the
+/// cause, because during its shutdown it stops containers and rejects steps before it becomes unreachable.
 const FINAL_AFTER: Duration = Duration::from_secs(10);
 
-/// The number of consecutive engine outages that are excused for a replica that never becomes ready in between. Beyond
-/// that, the replica may be causing them.
+/// How many consecutive engine outages are not counted against a replica, if the replica never becomes ready between
+/// them. After that many, the replica is suspected of causing the outages.
 const MAX_EXCUSED_OUTAGES: u32 = 3;
 
 /// The failure counters from before a recent failure. They are restored if an engine outage turns out to be the cause.
@@ -45,22 +46,22 @@ pub(super) struct History {
     run: String,
     run_since: Now,
     ready_since: Option<Now>,
-    /// Whether this run has been ready at any time.
+    /// Whether the replica has been ready at any time since its last start.
     was_ready: bool,
-    /// Consecutive readiness probe successes while the replica is not ready.
+    /// The number of consecutive readiness probes that have passed while the replica is not yet ready.
     successes: u32,
     /// Consecutive failures of each probe.
     readiness_failures: u32,
     liveness_failures: u32,
     health_check_failures: u32,
-    /// Whether this run has passed its image's `HEALTHCHECK` at any time.
+    /// Whether the replica has passed its image's `HEALTHCHECK` since its last start.
     passed_health_check: bool,
     last_probe_error: Message,
     /// Whether this run's exit was already counted, or was caused by the agent.
     exit_counted: bool,
-    /// A start succeeded, and the engine has not been listed since.
+    /// Whether a start has succeeded since the engine last listed its replicas.
     just_started: bool,
-    /// Whether the replica is being restarted for a call after being unloaded, and has not responded yet.
+    /// Whether the replica was stopped while idle, is now restarting for a call, and has not responded yet.
     is_waking: bool,
     failures: u32,
     restarts: u32,
@@ -68,7 +69,7 @@ pub(super) struct History {
     checkpoint: Option<Checkpoint>,
     /// The number of engine outages since the replica was last ready.
     outages: u32,
-    /// Whether this run stopped together with the engine, so that the next start is not counted as a restart.
+    /// Whether the replica stopped because the engine did. If so, its next start is not counted as a restart.
     exit_excused: bool,
     /// Whether the engine became unreachable during the current step.
     step_excused: bool,
@@ -131,9 +132,9 @@ impl History {
         });
     }
 
-    /// Records the engine's listing `seen`, while `actual` still holds the previous one. `after_gap` marks the first
-    /// listing since the agent or engine started, when an exited replica most likely stopped with the engine or the
-    /// machine.
+    /// Records `seen`, the replica's entry in the engine's latest list. `actual` must still hold the previous entry.
+    /// `after_gap` is true for the first list since the agent or engine started. In that case, an exited replica most
+    /// likely stopped together with the engine or the machine.
     pub(super) fn observe(
         &mut self,
         actual: &mut Actual,
@@ -197,7 +198,8 @@ impl History {
                 self.exit_counted = false;
                 self.run_since = now;
             }
-            // Only ready replicas are unloaded, possibly by an earlier agent.
+            // An unloaded replica counts as ready, because only ready replicas are unloaded. This may have happened
+            // before the agent restarted.
             State::Unloaded if !self.is_waking => _ = self.ready_since.get_or_insert(now),
             _ => {}
         }
@@ -287,7 +289,8 @@ impl History {
                     self.successes = 0;
                     self.readiness_failures = self.readiness_failures.saturating_add(1);
                 }
-                // Liveness checks apply only after the first readiness, so that a slow start is not a failure.
+                // Liveness failures count only once the replica has been ready, so that a slow start is not treated as
+                // a failure.
                 if kind != ProbeKind::Readiness && self.was_ready {
                     self.liveness_failures = self.liveness_failures.saturating_add(1);
                 }
@@ -320,8 +323,8 @@ impl History {
             return;
         };
         let is_starting = !self.passed_health_check && now.saturating_sub(self.run_since) < grace;
-        // A check also fails if the replica is frozen while it runs, or if a stopping watchdog has removed its lock
-        // file.
+        // A healthy replica can fail the check too: if it is frozen during the check, or if its watchdog is stopping
+        // and has removed the lock file.
         let is_interrupted = actual.is_asleep || actual.busy.is_some();
         if is_starting || is_interrupted || !(self.was_ready || self.is_ready()) {
             return;
@@ -370,7 +373,8 @@ impl History {
             (_, Err(_)) if is_excused => {}
             (_, Err(reason)) => {
                 self.record_failure(reason, actual, now);
-                // A failed start removes its own container, possibly after a listing has shown it.
+                // A failed start removes its container, which the engine may already have listed. Do not count the
+                // container's disappearance as a second failure.
                 self.exit_counted |= matches!(step, Step::Start { .. });
             }
             (Step::Stop { .. }, Ok(())) => {

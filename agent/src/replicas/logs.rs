@@ -24,7 +24,7 @@ use crate::engine::{Engine, LogSelection, ObservedReplica, OutputLine, State, ag
 /// The number of lines buffered for a slow reader. When the buffer is full, the engine waits.
 const BUFFERED_LINES: usize = 64;
 
-/// The interval at which a followed stream picks up newly started replicas.
+/// How often a log stream in follow mode checks for newly started replicas.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A source of replica logs. Every engine implements it.
@@ -57,7 +57,8 @@ impl<E: Engine> Source for E {
     }
 }
 
-/// Returns only started replicas, because the engine immediately closes the log of one that is merely created.
+/// Returns the started replicas of `function` with their run ids. Replicas that are created but not started are
+/// omitted, because the engine would close their log streams immediately.
 fn runs_of(
     function: &FunctionName,
     replicas: BTreeMap<ReplicaId, ObservedReplica>,
@@ -69,7 +70,7 @@ fn runs_of(
         .collect()
 }
 
-/// Serves the logs of this node. Clones share them.
+/// Serves the logs of this node's replicas. Clones share the same log source.
 #[derive(Clone, Default)]
 pub struct Logs(Arc<OnceLock<Arc<dyn Source>>>);
 
@@ -85,7 +86,7 @@ impl Logs {
         _ = self.0.set(engine);
     }
 
-    /// Streams the requested lines. A followed stream continues until it is dropped.
+    /// Streams the requested log lines. In follow mode, the stream continues until it is dropped.
     pub fn read(&self, request: LogsRequest) -> BoxStream<'static, LogLine> {
         let Some(source) = self.0.get().cloned() else {
             return stream::empty().boxed();
@@ -138,7 +139,7 @@ async fn read_all(source: Arc<dyn Source>, request: &LogsRequest, sender: &mpsc:
                     return;
                 }
                 known.extend(new);
-                // A replica that starts later is read from its beginning.
+                // For replicas that start later, read the whole log instead of only its tail.
                 selection.tail = None;
             }
             else => return,

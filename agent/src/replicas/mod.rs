@@ -52,19 +52,20 @@ use crate::{
 use history::History;
 pub use starts::Advice;
 
-/// The generation of the orders with which a node leaves its bramble.
+/// The highest possible generation. A node that leaves its bramble uses it to stop all replicas and reject any later
+/// orders.
 const LAST_GENERATION: Generation = Generation {
     epoch: u64::MAX,
     number: u64::MAX,
 };
 
-/// The orders are older than those that this agent already has.
+/// The error for orders from the leader that are older than those the agent already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the orders have generation {given}, but this node already has generation {known}")]
 pub struct OlderGeneration {
-    /// Generation of the orders.
+    /// The generation of the rejected orders.
     pub given: Generation,
-    /// Generation that this agent has.
+    /// The newest generation that this agent knows.
     pub known: Generation,
 }
 
@@ -92,13 +93,14 @@ pub struct Replicas {
     /// The total memory that replicas may request.
     capacity: Memory,
     wanted: Option<DesiredSet>,
-    /// The wanted replicas that take part in the rotation.
+    /// The desired replicas that take turns using memory and sandboxes (see the `rotation` module).
     rotating: BTreeSet<ReplicaId>,
-    /// The newest generation that created a local replica. Earlier orders are outdated, even after a restart.
+    /// The generation of the newest orders that created a local replica. Earlier orders are outdated, even after the
+    /// agent restarts.
     min_generation: Generation,
     tracked: BTreeMap<ReplicaId, TrackedReplica>,
     has_listing: bool,
-    /// The leader's latest advice, before it is adapted to this node.
+    /// The leader's latest scheduling hints, as received.
     advice: Advice,
     is_short_of_memory: bool,
 }
@@ -112,7 +114,7 @@ struct TrackedReplica {
 }
 
 impl Replicas {
-    /// Creates a state without orders or a listing, for a node with this much total `memory`.
+    /// Creates an empty state for a node whose total memory is `memory`.
     pub fn new(memory: Memory) -> Self {
         Self {
             capacity: memory_for_replicas(memory),
@@ -120,10 +122,11 @@ impl Replicas {
         }
     }
 
-    /// Accepts new orders.
+    /// Accepts new orders from the leader.
     ///
     /// # Errors
-    /// Fails if they are older than the current orders, or than a replica that exists on this node.
+    /// Fails if the new orders are older than the current ones, or than the orders that created an existing local
+    /// replica.
     pub fn order(
         &mut self,
         generation: Generation,
@@ -152,12 +155,12 @@ impl Replicas {
         self.wanted.as_ref().map(|w| w.generation)
     }
 
-    /// Returns the desired state of `replica`, if it is in the orders.
+    /// Returns the desired state of `replica`, if the leader's orders include it.
     pub fn desired(&self, replica: ReplicaId) -> Option<&DesiredReplica> {
         self.wanted.as_ref()?.replicas.get(&replica)
     }
 
-    /// Records the engine's complete listing.
+    /// Records the engine's complete list of replicas.
     pub fn observe(&mut self, mut seen: BTreeMap<ReplicaId, ObservedReplica>, now: Now) {
         let adopting = !self.has_listing;
         self.has_listing = true;
@@ -183,8 +186,8 @@ impl Replicas {
         self.mark_unwanted(now);
     }
 
-    /// Records that the engine is unreachable. This invalidates the listing, and recent failures are not counted
-    /// against replicas.
+    /// Records that the engine is unreachable. Its last replica list becomes invalid, and recent failures are not
+    /// counted against the replicas.
     pub fn mark_engine_lost(&mut self) {
         if std::mem::take(&mut self.has_listing) {
             for TrackedReplica { actual, history, .. } in self.tracked.values_mut() {
@@ -193,7 +196,7 @@ impl Replicas {
         }
     }
 
-    /// Returns whether there is a valid listing from the engine.
+    /// Returns whether there is a valid replica list from the engine.
     pub fn has_listing(&self) -> bool {
         self.has_listing
     }
@@ -218,7 +221,7 @@ impl Replicas {
                 tracked.history = History::default();
             }
         }
-        // Replicas that are gone, idle and not ordered are forgotten.
+        // Forget replicas that no longer exist, have no step in progress, and are not in the leader's orders.
         self.tracked.retain(|replica, tracked| {
             tracked.actual.seen.is_some()
                 || tracked.actual.busy.is_some()
@@ -233,7 +236,8 @@ impl Replicas {
         }
     }
 
-    /// Records which replicas are asleep: frozen ones whose calls are held (`is_held`), and unloaded ones without calls
+    /// Records which replicas are asleep. A frozen replica is asleep while the gateway holds back its calls
+    /// (`is_held`). An unloaded replica, whose process was stopped to free memory, is asleep until it gets a call
     /// (`is_called`).
     pub fn update_asleep(
         &mut self,
@@ -250,7 +254,7 @@ impl Replicas {
         }
     }
 
-    /// Records that a frozen replica was resumed, before the next listing shows it.
+    /// Records that a frozen replica was resumed, without waiting for the engine's next replica list.
     pub fn mark_resumed(&mut self, replica: ReplicaId) {
         let tracked = self.tracked.get_mut(&replica);
         if let Some(seen) = tracked.and_then(|tracked| tracked.actual.seen.as_mut())
@@ -260,7 +264,7 @@ impl Replicas {
         }
     }
 
-    /// Returns the replicas that were frozen at the last listing, whatever froze them.
+    /// Returns the replicas that the engine last listed as frozen, even if this agent did not freeze them.
     pub fn frozen(&self) -> BTreeSet<ReplicaId> {
         let tracked = self.tracked.iter();
         let seen = tracked.filter_map(|(replica, tracked)| Some((*replica, tracked.actual.seen.as_ref()?)));
@@ -307,8 +311,9 @@ impl Replicas {
         })
     }
 
-    /// Returns the steps that are due and marks them as started. Each must be reported to [`Self::finish_step`]. There
-    /// are no steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
+    /// Returns the steps that are due and marks them as started. The caller must pass each step's result to
+    /// [`Self::finish_step`]. There are no steps until both the engine's replica list and the leader's orders have
+    /// arrived, so a disconnected node leaves its replicas running.
     pub fn steps(&mut self, now: Now) -> Vec<Step> {
         self.wait_for_runs(now);
         let Some(wanted) = self.wanted.as_ref().filter(|_| self.has_listing) else {
@@ -388,7 +393,7 @@ impl Replicas {
             .min()
     }
 
-    /// Returns whether this replica exists but is no longer ordered.
+    /// Returns whether this replica exists but is no longer in the leader's orders.
     pub fn is_unwanted(&self, replica: ReplicaId) -> bool {
         let tracked = self.tracked.get(&replica);
         tracked.is_some_and(|tracked| tracked.actual.unwanted_since.is_some())
@@ -408,14 +413,14 @@ impl Replicas {
         })
     }
 
-    /// Returns whether any ordered replica has network restrictions.
+    /// Returns whether any desired replica has network restrictions.
     pub fn wants_closed_networks(&self) -> bool {
         let mut ordered = self.wanted.iter().flat_map(|wanted| wanted.replicas.values());
         ordered.any(|desired| !egress(desired).is_all())
     }
 
-    /// Returns the functions of replicas that exist but are no longer ordered, or `None` until both a listing and
-    /// orders have arrived.
+    /// Returns the functions that have a local replica which the leader no longer wants. Returns `None` until both the
+    /// engine's replica list and the leader's orders have arrived.
     pub fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
         let wanted = self.wanted.as_ref().filter(|_| self.has_listing)?;
         let leaving = self.tracked.iter();
@@ -424,7 +429,7 @@ impl Replicas {
         Some(seen.map(|seen| seen.function.clone()).collect())
     }
 
-    /// Returns the run of every replica whose process exists, including sleeping ones.
+    /// Returns the run id of every replica that has a process, including frozen replicas.
     pub fn runs(&self) -> BTreeMap<ReplicaId, String> {
         let tracked = self.tracked.iter();
         let seen = tracked.filter_map(|(replica, tracked)| Some((*replica, tracked.actual.seen.as_ref()?)));
@@ -433,8 +438,8 @@ impl Replicas {
             .collect()
     }
 
-    /// Reports every existing or ordered replica, without its usage and source code. Returns `None` before the first
-    /// listing.
+    /// Returns a report for every existing or desired replica, with the usage and source code fields left empty.
+    /// Returns `None` until the engine has listed its replicas.
     pub fn report(&self, now: Now) -> Option<BTreeMap<ReplicaId, ReplicaReport>> {
         if !self.has_listing {
             return None;
@@ -450,8 +455,8 @@ impl Replicas {
             };
             let wanted = desired.is_some() || self.wanted.is_none();
             let (phase, reason) = if wanted && tracked.turn.is_displaced {
-                // There may be hundreds of displaced replicas, so a reason for each would double the size of the
-                // report.
+                // Omit the reason for a replica that was stopped to make room for another. There may be hundreds of
+                // these, and their reasons would double the size of the report.
                 (Phase::Ready, Message::default())
             } else if wanted {
                 tracked.history.phase(&tracked.actual, now)
@@ -471,7 +476,7 @@ impl Replicas {
                 },
             );
         }
-        // Replicas that are ordered but not started yet, because another step comes first.
+        // Add the desired replicas that have not started yet because they are waiting for another step.
         for (replica, desired) in self.wanted.iter().flat_map(|w| &w.replicas) {
             report.entry(*replica).or_insert_with(|| ReplicaReport {
                 function: desired.spec.name.clone(),
@@ -495,8 +500,8 @@ impl Replicas {
         Some(report)
     }
 
-    /// Returns each replica's HTTP address for the gateway, omitting replicas that are stopping. The address is `None`
-    /// for an unloaded replica until it has been restarted and responds.
+    /// Returns each replica's HTTP address for the gateway, omitting replicas that are stopping. A replica that was
+    /// stopped while idle has the address `None` until it has restarted and responds.
     pub fn addresses(&self) -> BTreeMap<ReplicaId, Option<SocketAddr>> {
         let tracked = self.tracked.iter().filter(|(_, tracked)| !tracked.is_stopping());
         tracked
@@ -505,12 +510,13 @@ impl Replicas {
             .collect()
     }
 
-    /// Returns whether the replica is unloaded, is still waking up, or no longer exists.
+    /// Returns whether the replica was stopped while idle, is still waking up, or no longer exists.
     pub fn is_away(&self, replica: ReplicaId) -> bool {
         self.tracked.get(&replica).is_none_or(TrackedReplica::is_away)
     }
 
-    /// Returns the address and run of each replica that should be probed. Sleeping replicas cannot respond.
+    /// Returns the address and run id of each replica that should be probed. Sleeping replicas are omitted, because
+    /// they cannot respond.
     pub fn running(&self) -> BTreeMap<ReplicaId, (SocketAddr, String)> {
         self.tracked
             .iter()
@@ -528,18 +534,18 @@ impl Replicas {
 }
 
 impl TrackedReplica {
-    /// Returns whether the replica is being stopped because it is no longer ordered.
+    /// Returns whether the replica is being stopped because the leader no longer wants it.
     fn is_stopping(&self) -> bool {
         self.actual.unwanted_since.is_some() && self.actual.busy.is_some()
     }
 
-    /// Returns whether the replica was unloaded for being idle.
+    /// Returns whether the replica is unloaded, which means that it was stopped while idle to free its memory.
     fn is_unloaded(&self) -> bool {
         let seen = self.actual.seen.as_ref();
         seen.is_some_and(|seen| seen.state == State::Unloaded)
     }
 
-    /// Returns whether the replica is unloaded or still waking up.
+    /// Returns whether the replica was stopped while idle and has not finished waking up.
     fn is_away(&self) -> bool {
         self.is_unloaded() || self.history.is_waking()
     }

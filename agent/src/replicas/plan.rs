@@ -13,19 +13,19 @@ use crate::engine::{ObservedReplica, State};
 /// The time since the agent started. It is monotonic, because a Pi's clock jumps when it is set.
 pub type Now = Duration;
 
-/// The time for which an unwanted replica keeps serving, so that every gateway has removed it from its routes. A sync
-/// request stays open for at most a second.
+/// How long an unwanted replica keeps serving, so that every gateway has time to stop routing to it. Gateways get new
+/// routes through sync requests, which stay open for at most a second.
 pub const ROUTES_SETTLE: Duration = Duration::from_millis(1500);
 
-/// The time that an unresponsive replica gets to exit. It has no calls to finish.
+/// The time limit for an unresponsive replica to exit. Such a replica needs no time to finish calls.
 pub const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(10);
 
 /// The replicas that this node was ordered to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DesiredSet {
-    /// Version of the set.
+    /// The generation of the leader's orders that contained this set.
     pub generation: Generation,
-    /// The complete set.
+    /// Every replica that this node should run.
     pub replicas: BTreeMap<ReplicaId, DesiredReplica>,
 }
 
@@ -34,19 +34,19 @@ pub struct DesiredSet {
 pub struct Actual {
     /// The replica's entry in the engine's listing, if it has one.
     pub seen: Option<ObservedReplica>,
-    /// A step that is in progress, or that finished after the last listing.
+    /// A step that is in progress, or that has finished since the engine last listed its replicas.
     pub busy: Option<Busy>,
     /// No step is tried before this time.
     pub retry_at: Now,
-    /// When the replica was first missing from the orders.
+    /// When the replica was first missing from the leader's orders.
     pub unwanted_since: Option<Now>,
-    /// Whether a gateway may still send it invocations.
+    /// Whether a gateway may still send invocations to the replica.
     pub routable: bool,
     /// The number of invocations in flight.
     pub in_flight: u32,
-    /// Whether it was frozen or unloaded for being idle, and should stay that way.
+    /// Whether the replica was frozen or stopped because it was idle, and should stay that way.
     pub is_asleep: bool,
-    /// Whether it must be restarted because it stopped responding.
+    /// Whether the replica must be restarted because it stopped responding.
     pub must_restart: bool,
 }
 
@@ -57,7 +57,7 @@ pub enum Busy {
     Starting(Message),
     /// The replica is being stopped, paused or resumed.
     Changing,
-    /// A step has finished, and the engine has not been listed since.
+    /// A step has finished, but the engine has not listed its replicas since.
     Settling,
 }
 
@@ -147,7 +147,8 @@ fn start(
             state: State::Frozen { .. },
             ..
         }) => (!actual.is_asleep).then_some(Step::Thaw { replica }),
-        // A replica that is being unloaded briefly appears as `Created`, because it has lost its address.
+        // While an idle replica is being stopped to free memory, it briefly appears as `Created`, because it has lost
+        // its address.
         Some(ObservedReplica {
             state: State::Created | State::Unloaded,
             ..

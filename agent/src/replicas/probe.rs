@@ -15,7 +15,7 @@ use tokio::{
 /// The default probe path, which watchdogs serve.
 const DEFAULT_PATH: &str = "/_/health";
 
-/// Watchdogs do not log requests with this user agent.
+/// The user agent of probes. Watchdogs do not log requests that carry it.
 const USER_AGENT: &str = "kube-probe/bramble";
 
 /// The maximum number of response bytes that are read.
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_older_watchdog_is_ready_with_its_lock_file() {
+    async fn older_watchdog_is_ready_once_its_lock_file_exists() {
         let result = evaluate(ProbeOutcome::Status(500), &Probe::default(), async { true }).await;
         assert_eq!(result, Ok(()));
         let result = evaluate(ProbeOutcome::Status(500), &Probe::default(), async { false }).await;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_missing_response_is_reported_with_its_reason() {
+    async fn probe_reports_why_it_got_no_response() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let quick = Probe {

@@ -17,12 +17,13 @@ use crate::{
     },
 };
 
-/// The time after a start during which probe failures are expected. They are not reported, and the slow check for a
-/// lock file is skipped.
+/// How long probe failures are expected after a replica starts. During this time, failures are not reported, and the
+/// slow check for the watchdog's lock file is skipped.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// Probes until the task is aborted. Reports failures after the warm-up, but only as many successes as readiness
-/// requires, so a healthy replica costs only one small request per period. `send` sends one probe.
+/// Probes a replica until the task is aborted, calling `send` for each probe. Failures are reported once the warm-up is
+/// over. Successes are reported only until the replica is ready, so a healthy replica costs just one small request per
+/// probe period.
 pub(crate) async fn run<E: Engine, F: Future<Output = ProbeOutcome>>(
     engine: Arc<E>,
     events: mpsc::Sender<TaskEvent>,
@@ -92,14 +93,14 @@ pub(crate) async fn run<E: Engine, F: Future<Output = ProbeOutcome>>(
     }
 }
 
-/// Repeats the image's `HEALTHCHECK`. Returns only if there is none.
+/// Runs the image's `HEALTHCHECK` repeatedly. Returns only if the image has no `HEALTHCHECK`.
 async fn check_health(engine: &impl Engine, events: &mpsc::Sender<TaskEvent>, replica: ReplicaId, run: &str) {
     let check = loop {
         sleep(health_check::FIRST_DELAY).await;
         match engine.health_check(run).await {
             Ok(Some(check)) => break check,
             Ok(None) => return,
-            // The reconciler reports an engine that is not responding.
+            // Retry silently, because the reconciler already reports an unresponsive engine.
             Err(_) => {}
         }
     };

@@ -6,7 +6,7 @@ use api::{Message, message, words::duration};
 
 use crate::engine::ExitInfo;
 
-/// A run shorter than this is described as ending right after its start.
+/// A replica that exits within this time is reported as having exited "right after starting".
 const EARLY_EXIT: Duration = Duration::from_secs(10);
 
 /// Explains why a replica exited after running for `uptime`. `failures` is its number of consecutive exits.
@@ -68,7 +68,7 @@ pub(crate) fn exited(exit: &ExitInfo, uptime: Duration, failures: u32) -> Messag
     Message::join("; ", parts)
 }
 
-/// Returns how to prevent this kind of exit, if there is a known fix.
+/// Returns advice on preventing this kind of exit, if there is a known fix.
 fn advice(exit: &ExitInfo) -> Option<Message> {
     Some(match (exit.out_of_memory, exit.memory_limit, exit.code) {
         (true, Some(_), _) => message!("replicas.raise-memory-limit", "raise limits.memory"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clean_exit_is_reported_with_advice() {
+    fn exit_code_zero_is_reported_with_advice_to_keep_serving() {
         let text = exited(&ExitInfo::default(), Duration::from_secs(400), 1);
         assert_eq!(
             text,

@@ -34,29 +34,30 @@ use crate::{
     },
 };
 
-/// The interval between listings when there are no events, to catch missed events and manually removed containers. Each
-/// costs one `list` call.
+/// How often the engine's replicas are listed when no events arrive. This catches missed events and manually removed
+/// containers, and costs one `list` call each time.
 const LIST_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The interval between checks of a draining replica's remaining invocations.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The shortest and longest interval between checks for an idle replica while another is waiting for its turn.
+/// The shortest and longest interval between searches for an idle replica to stop, while another replica is waiting for
+/// memory or a sandbox.
 const QUEUE_INTERVAL: (Duration, Duration) = (Duration::from_millis(15), Duration::from_millis(250));
 
-/// The time limit for a listing, after which the engine is considered unreachable.
+/// The time limit for listing the replicas. If it expires, the engine is considered unreachable.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
 const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
-/// The capacity of the queue of results.
+/// The capacity of the channel that carries task events to the reconciler.
 const EVENT_CAPACITY: usize = 256;
 
 /// Sent to the reconciler by its tasks.
 #[derive(Debug)]
 pub(crate) enum TaskEvent {
-    /// Progress of a start.
+    /// A starting replica has made progress.
     Progress {
         task: u64,
         replica: ReplicaId,
@@ -112,7 +113,7 @@ pub(crate) struct Reconciler<E> {
     pending_lists: Vec<ListRequest>,
 }
 
-/// Connects the rotation to the gateway and the engine for one pass.
+/// Gives the `rotation` module access to the gateway and the engine during one reconciler pass.
 struct Host<'a, E> {
     gateway: &'a Gateway,
     engine: &'a E,
@@ -129,7 +130,7 @@ impl<E: Engine> rotation::Host for Host<'_, E> {
 
     fn hold(&mut self, replica: ReplicaId) -> bool {
         let hold = self.gateway.hold(replica);
-        // If the replica is frozen, this ends the task that holds it.
+        // If the replica is frozen, waking it ends the sleep task that is holding back its calls.
         self.gateway.wake(replica);
         hold.map(|hold| self.holds.push(hold)).is_some()
     }
@@ -270,7 +271,8 @@ impl<E: Engine> Reconciler<E> {
             |replica| self.gateway.is_held(replica),
             |replica| self.gateway.local_in_flight(replica) > 0,
         );
-        // A call that arrives just before a stop is either counted, or held until the gateway has dropped its replica.
+        // A call may arrive just before its replica stops. Such a call is either counted as in flight, or held back
+        // until the gateway has stopped routing to that replica.
         let mut holds = Vec::new();
         if replicas.is_draining() {
             let mut counts = BTreeMap::new();
@@ -292,7 +294,7 @@ impl<E: Engine> Reconciler<E> {
         };
         let mut steps = replicas.rotate(&mut host, now);
         steps.extend(replicas.steps(now));
-        // Logging every turn of a rotating replica would wear the card.
+        // Replicas that take turns in memory start and stop often, so logging their steps would wear out the SD card.
         for step in steps
             .iter()
             .filter(|step| !replicas.is_taking_turns(step.replica()))
@@ -311,7 +313,8 @@ impl<E: Engine> Reconciler<E> {
             })
             .collect();
         drop(replicas);
-        // The gateway must drop a replica's address before its sandbox can be recycled. Calls may also be waiting.
+        // Publish before running the steps, because the gateway must forget a replica's address before the replica's
+        // sandbox is reused. Calls may also be waiting for the updated addresses.
         self.publish();
         drop(holds);
         for step in steps {
@@ -372,7 +375,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Processes a task's event. Returns whether a new listing is needed.
+    /// Processes a task's event. Returns whether the engine's replicas must be listed again.
     fn handle(&mut self, event: TaskEvent) -> bool {
         let now = self.replicas.now();
         let mut replicas = self.replicas.lock();
@@ -400,7 +403,8 @@ impl<E: Engine> Reconciler<E> {
                 replicas.finish_step(&step, result, now);
                 drop(replicas);
                 self.tasks.remove(&step.replica());
-                // Listing the images would delay the first call. The engine reports when it has created a runtime's image.
+                // Do not list the images after starting a source code function, because that would delay its first
+                // call. If such a start creates a runtime image, the engine reports that separately.
                 self.images_stale |= matches!(&step, Step::Start { desired, .. } if desired.source.is_none());
                 true
             }
@@ -426,7 +430,7 @@ impl<E: Engine> Reconciler<E> {
         if self.engine_facts.is_none() || !self.images_stale {
             return;
         }
-        // If this fails, the next listing reports the reason.
+        // An error can be ignored here, because the next attempt to list the replicas reports the cause.
         if let Ok(held) = self.engine.images().await {
             self.images_stale = false;
             let images = Arc::new(ImageList::new(held));
@@ -443,7 +447,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Publishes any changes to the gateway and the sync loop.
+    /// Sends changed replica addresses to the gateway, and a changed report to the sync loop.
     fn publish(&mut self) {
         let replicas = self.replicas.lock();
         let (addresses, report) = (replicas.addresses(), replicas.report(self.replicas.now()));
@@ -460,7 +464,7 @@ impl<E: Engine> Reconciler<E> {
                  restrictions need Docker"
             ));
         }
-        // The replicas may still be running while the engine is unreachable.
+        // Keep the gateway's addresses while the engine is unreachable, because the replicas may still be running.
         if has_listing && addresses != self.addresses {
             self.gateway.set_local(&addresses);
             self.addresses = addresses;
@@ -484,7 +488,8 @@ impl<E: Engine> Reconciler<E> {
             .due(now)
             .map_or(LIST_INTERVAL, |due| due.saturating_sub(now));
         let max_wait = if replicas.has_queue() {
-            // The node has CPU priority over functions, so frequent passes on a slow Pi would delay their starts.
+            // Wait longer after a slow pass. The node process has CPU priority over functions, so on a slow Pi,
+            // frequent passes would delay starting replicas.
             (last_took * 20).clamp(QUEUE_INTERVAL.0, QUEUE_INTERVAL.1)
         } else if replicas.is_draining() {
             DRAIN_INTERVAL

@@ -20,21 +20,24 @@ use super::{
 };
 use crate::engine::{Engine, EngineError, Step};
 
-/// The delay after the agent's start. It normally lets an update finish its trial first.
+/// How long after the agent's start the first replica is checked. By then, the trial period of an update has normally
+/// ended.
 const STARTUP_DELAY: Duration = Duration::from_secs(20);
 
-/// The pause before each replica, which spreads the load of their starts.
+/// The pause before each replica is replaced, so that the replicas do not all restart at once.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The interval between checks of the same replica. It is long, because a failed attempt may write to the card.
+/// The interval between checks of the same replica. It is long, because each failed attempt to replace the replica may
+/// write to the SD card.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The interval and number of polls while waiting for a replica to have no calls. After that, the next replica is
-/// tried.
+/// The poll interval and the maximum number of polls while waiting for a replica to become idle. If it stays busy, the
+/// next replica is tried.
 const IDLE_POLL: (Duration, u32) = (Duration::from_millis(20), 250);
 
 impl Replicas {
-    /// Returns the ready replicas that run source code and are not unloaded, with their desired state.
+    /// Returns each ready replica of a source code function with its desired state, except replicas that were stopped
+    /// while idle.
     pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
         self.tracked.iter().filter_map(|(replica, tracked)| {
             let desired = self.desired(*replica)?;
@@ -70,7 +73,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Unloads `replica` if it is outdated. Returns `false` if it was too busy.
+/// Stops `replica` if its runtime is outdated, so that its next start uses the new runtime. Returns `false` if the
+/// replica was too busy to stop.
 async fn renew(
     engine: &impl Engine,
     shared: &SharedReplicas,
@@ -93,7 +97,7 @@ async fn renew(
         return Ok(false);
     };
     info!(%replica, function = %desired.spec.name, "replacing a replica whose runtime is outdated");
-    // A replica is not probed while its calls are held.
+    // Wake the reconciler, so that it stops probing the replica while the gateway holds back the replica's calls.
     shared.wake_reconciler();
     let progress = Arc::new(|_| {}) as _;
     let unloaded = engine.run(&Step::Unload { replica }, &progress).await;
@@ -105,7 +109,8 @@ async fn renew(
     unloaded.map(|()| true)
 }
 
-/// Holds the calls to `replica` as soon as it has none. A frozen replica is resumed first, because it is already held.
+/// Waits until `replica` has no calls in flight, then holds back new calls. A frozen replica is resumed first, because
+/// the sleep task is already holding back its calls.
 async fn hold_when_idle(gateway: &Gateway, replica: ReplicaId) -> Option<Hold> {
     for _ in 0..IDLE_POLL.1 {
         if gateway.is_held(replica) {

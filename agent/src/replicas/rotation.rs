@@ -15,29 +15,32 @@ use super::{
 };
 use crate::engine::{ObservedReplica, State, Supply, egress, sandbox_kind};
 
-/// The maximum number of replicas that start concurrently for calls. A Pi has four cores.
+/// The maximum number of replicas that start concurrently to serve waiting calls. It matches a Pi's four cores.
 const MAX_CONCURRENT_STARTS: usize = 4;
 
-/// A start that takes longer than this no longer holds up others.
+/// A replica that has been starting for this long no longer delays the start of other replicas.
 const SLOW_START: Duration = Duration::from_secs(3);
 
-/// How long a new replica waits for its first call, which follows a commit, before it can be displaced.
+/// How long a new replica is protected from displacement while it waits for its first call. That call arrives only
+/// after a Raft commit.
 const FIRST_CALL_GRACE: Duration = Duration::from_secs(1);
 
-/// How long to wait for a newly started sibling to finish its call before creating another container.
+/// How long to wait for a newly started replica to finish its call, so that its sandbox can be reused within its
+/// namespace. After that, another container is created.
 const SHORT_CALL: Duration = Duration::from_millis(500);
 
-/// A replica is *warm* if it has had this many calls since it became ready, the last of them within this time.
+/// The call count and time limit that make a replica *warm*: it has had that many calls since it became ready, and its
+/// latest call was within the time limit.
 const WARM: (u64, Duration) = (3, Duration::from_secs(2));
 
-/// The idle time after which a replica gives up its memory to another namespace that is short of it.
+/// How long a replica must be idle before it gives up its memory to another namespace that needs more.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// The rotation's interface to the gateway and the engine.
 pub(super) trait Host {
     /// Returns the number of calls to `replica` that have started, and whether any are in progress.
     fn calls(&self, replica: ReplicaId) -> (u64, bool);
-    /// Holds back new calls to `replica`. Returns `false` if one has just arrived.
+    /// Holds back new calls to `replica`. Returns `false` if a call has just arrived.
     fn hold(&mut self, replica: ReplicaId) -> bool;
     /// See [`crate::engine::Engine::supply`].
     fn supply(&self, desired: &DesiredReplica) -> Supply;
@@ -53,7 +56,8 @@ pub(super) struct Turn {
     pub(super) queued_at: Option<Now>,
     /// The replicas that were displaced to make room for this one.
     victims: Vec<ReplicaId>,
-    /// When the replica was last allowed to start for a call, and the container that it was expected to use.
+    /// When the replica last got permission to start in order to serve a call, and which kind of container it was
+    /// expected to use.
     granted: Option<(Now, Container)>,
     calls: u64,
     /// The call count when the replica was last observed as not ready.
@@ -66,7 +70,8 @@ pub(super) struct Turn {
 enum Container {
     Recycled,
     Unused,
-    /// One of the pool's last sandboxes, which are for namespaces that have none to recycle.
+    /// One of the last sandboxes in the pool. These are reserved for namespaces that have no sandbox of their own to
+    /// reuse.
     Reserved,
     New,
 }
@@ -75,12 +80,13 @@ enum Container {
 enum Decision {
     Start(Container),
     Displace(Vec<ReplicaId>),
-    /// Report a new replica as unloaded, and start it when a call arrives.
+    /// Report the new replica as asleep without starting it, and start it when a call arrives.
     Defer,
     Wait,
 }
 
-/// Returns whether a replica takes part in the rotation. `cluster::placement::guests` applies the same rule.
+/// Returns whether a replica takes turns with others in using memory and sandboxes. `cluster::placement::guests`
+/// applies the same rule.
 pub(super) fn rotates(desired: &DesiredReplica) -> bool {
     sandbox_kind(desired).is_some() && desired.spec.idle_limit(None).is_some()
 }
@@ -124,7 +130,7 @@ impl TrackedReplica {
     }
 }
 
-/// A rotating replica that has memory, or permission to start.
+/// A replica in the rotation that either occupies memory or has permission to start.
 #[derive(Clone, Copy)]
 struct Loaded<'a> {
     replica: ReplicaId,
@@ -142,7 +148,7 @@ struct Round<'a, H> {
     loaded: Vec<ReplicaId>,
     /// The replicas that got permission to start in this round.
     granted: Vec<ReplicaId>,
-    /// The replicas that are waiting for their victims to stop.
+    /// The replicas that cannot start until the replicas they displaced have stopped.
     successors: Vec<ReplicaId>,
     /// The memory that no replica has requested, in bytes.
     free: i64,
@@ -198,7 +204,8 @@ impl Replicas {
                 known.turn.victims.clear();
             }
         }
-        // Displaced replicas whose functions may no longer sleep start only if they fit.
+        // A displaced replica leaves the rotation when sleep is disabled for its function. It then starts only if there
+        // is enough memory.
         let mut staying: Vec<_> = wanted
             .replicas
             .iter()
@@ -225,7 +232,8 @@ impl Replicas {
             )
         });
 
-        // Replicas that have made room go first. Then namespaces take turns, each with its longest-waiting replica.
+        // Replicas that have already displaced others start first. After them, the namespaces take turns, and each
+        // starts its longest-waiting replica.
         queue.sort_by_cached_key(|(replica, _)| self.tracked[replica].turn.queued_at);
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         let ranked = queue.into_iter().map(|(replica, namespace)| {
@@ -277,7 +285,8 @@ impl Replicas {
         self.rotating.contains(&replica) && self.is_away(replica)
     }
 
-    /// Whether a replica is waiting for its turn. The end of a call is not an event, so the caller must poll.
+    /// Returns whether any replica is waiting for permission to start. If so, the caller must poll, because no event
+    /// signals that another replica has finished its calls.
     pub(super) fn has_queue(&self) -> bool {
         self.tracked.values().any(|known| known.turn.queued_at.is_some())
     }
@@ -327,7 +336,8 @@ impl<H: Host> Round<'_, H> {
         stopping.map(|replica| (*replica, self.request(*replica)))
     }
 
-    /// Frees the memory that the leader has given to apps, or to replicas that do not rotate.
+    /// Displaces idle replicas to free the memory that the leader has assigned to apps, or to replicas outside the
+    /// rotation.
     fn shed_excess(&mut self) {
         let shortfall = -self.free - self.stopping().map(|(_, bytes)| bytes).sum::<i64>();
         for victim in self.victims(shortfall).0 {
@@ -374,7 +384,8 @@ impl<H: Host> Round<'_, H> {
         awaited.is_some()
     }
 
-    /// Returns the bytes that are being freed for `replica`, if any of its victims is still stopping.
+    /// Returns the bytes that are being freed for `replica`, or `None` if no replica that it displaced is still
+    /// stopping.
     fn bytes_being_freed(&self, replica: ReplicaId) -> Option<i64> {
         let victims = &self.known[&replica].turn.victims;
         let stopping = self.stopping().filter(|(other, _)| victims.contains(other));
@@ -384,7 +395,8 @@ impl<H: Host> Round<'_, H> {
     fn decide(&self, replica: ReplicaId, is_called: bool, is_short_of_memory: bool) -> Decision {
         let (desired, known, now) = (&self.wanted[&replica], &self.known[&replica], self.now);
         let (name, kind) = (&desired.spec.name, sandbox_kind(desired));
-        // The leader may overcommit a node during an update, and there is then nothing to wait for.
+        // The leader may overcommit a node's memory during an update. If no other function is loaded, waiting would not
+        // free any memory.
         let has_other_functions = self.loaded().any(|other| other.desired.spec.name != *name);
         let shortfall = if has_other_functions {
             self.request(replica) - self.free
@@ -420,7 +432,8 @@ impl<H: Host> Round<'_, H> {
         if shortfall <= 0 && sibling.is_none() && !expects_idle_sibling {
             return Decision::Start(container);
         }
-        // A new version must prove that it starts, or the leader would drain one that works.
+        // Never defer the start of a function's new version. It would be reported as ready without having run, and the
+        // leader would drain the working version.
         let is_update = || {
             self.wanted
                 .values()
@@ -456,11 +469,13 @@ impl<H: Host> Round<'_, H> {
         }
     }
 
-    /// Returns the container that `desired` would get once the pending starts have taken theirs.
+    /// Returns the kind of container that `desired` would get after the replicas that are already starting have each
+    /// taken one.
     fn container(&self, desired: &DesiredReplica, known: &TrackedReplica) -> Container {
         let mut supply = self.host.supply(desired);
-        // A sandbox becomes vacant before its stop is reported. If another replica took it then, the replica that it
-        // was freed for could wait forever.
+        // Do not count sandboxes that are being freed for other replicas. A sandbox becomes vacant before its previous
+        // replica is reported as stopped. If it were taken during that gap, the replica that it was freed for could
+        // wait forever.
         if known.turn.victims.is_empty() {
             let successors = self
                 .successors

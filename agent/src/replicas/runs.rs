@@ -1,4 +1,4 @@
-//! The effects of console runs on their replicas.
+//! Keeps a replica running, and adjusts its CPU priority, while it hosts console runs.
 
 use api::ReplicaId;
 
@@ -14,7 +14,7 @@ pub(super) struct RunCounts {
     low_priority: u32,
 }
 
-/// Undoes a change when it is dropped.
+/// A guard that undoes a change by calling its closure on drop.
 struct Undo<F: Fn()>(F);
 
 impl<F: Fn()> Drop for Undo<F> {
@@ -24,7 +24,8 @@ impl<F: Fn()> Drop for Undo<F> {
 }
 
 impl Replicas {
-    /// Resets the drain timer of replicas that have console runs. The leader stops a run if its replica cannot wait.
+    /// Resets the drain timer of replicas that have console runs, so that the runs can finish. If a replica must stop
+    /// sooner, the leader stops its runs.
     pub(super) fn wait_for_runs(&mut self, now: Now) {
         if self.generation() != Some(LAST_GENERATION) {
             for known in self.tracked.values_mut().filter(|known| known.runs.claims > 0) {
@@ -35,7 +36,7 @@ impl Replicas {
 }
 
 impl SharedReplicas {
-    /// Calls `count` with 1 now, and with -1 when the result is dropped.
+    /// Calls `count` with 1 now, and with -1 when the returned guard is dropped.
     fn count_until_dropped(
         &self,
         replica: ReplicaId,
@@ -50,14 +51,14 @@ impl SharedReplicas {
         Undo(move || apply(-1))
     }
 
-    /// Keeps a replica running until the result is dropped, even if its function is scaled down or rebalanced.
+    /// Keeps a replica running until the returned guard is dropped, even if its function is scaled down or rebalanced.
     pub(crate) fn claim(&self, replica: ReplicaId) -> impl Send {
         self.count_until_dropped(replica, |known, step| {
             known.runs.claims = known.runs.claims.saturating_add_signed(step);
         })
     }
 
-    /// Lets other replicas use the CPU first, until the result is dropped.
+    /// Lowers the replica's CPU priority until the returned guard is dropped.
     pub(crate) fn lower_priority(&self, replica: ReplicaId, set: &SetPriority) -> impl Send {
         self.count_until_dropped(replica, move |known, step| {
             known.runs.low_priority = known.runs.low_priority.saturating_add_signed(step);

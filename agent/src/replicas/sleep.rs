@@ -38,7 +38,7 @@ use crate::{
     },
 };
 
-/// The idle time after which a replica is frozen, and may be stopped.
+/// The idle time after which a replica is frozen. From then on, it may also be stopped if memory is short.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The idle time after which a replica is frozen when memory is short.
@@ -53,7 +53,8 @@ const RESUME_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Durati
 /// The delay before retrying a failed freeze or stop.
 const SLEEP_RETRY_DELAY: Duration = Duration::from_secs(600);
 
-/// The time limit for the agent to notice that a replica has stopped. It may be busy listing all the others.
+/// The time limit for the agent to notice that a replica has stopped. The limit is long, because the agent may be busy
+/// listing all replicas.
 const STOP_REPORT_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Each replica's call count at the last check, and when it last changed.
@@ -84,8 +85,9 @@ impl IdleTracker {
     }
 }
 
-/// Runs until `end` is cancelled, then resumes the frozen replicas. Without an agent, they could neither respond nor
-/// exit at shutdown. After a crash, the next agent resumes them. Stopped replicas stay stopped.
+/// Puts idle replicas to sleep until `end` is cancelled. It then resumes the frozen replicas, because without an agent
+/// they could neither respond to calls nor exit at shutdown. If the agent crashes, it resumes them after its restart.
+/// Stopped replicas stay stopped.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
     shared: SharedReplicas,
@@ -120,7 +122,7 @@ pub(crate) async fn run<E: Engine>(
         };
         for replica in tracker.idle(limit, now) {
             if !frozen.0.contains_key(&replica)
-                // A replica is also held while its runtime is updated.
+                // Skip a replica whose calls are already held back, as they are while its runtime is updated.
                 && !gateway.is_held(replica)
                 && let Some(hold) = gateway.hold(replica)
             {
@@ -145,7 +147,7 @@ pub(crate) async fn run<E: Engine>(
             }
         }
         if shared.lock().set_short_of_memory(is_short) {
-            // Unused sandboxes are released one round before any replica is stopped.
+            // When memory runs short, release unused sandboxes first. Replicas are not stopped until the next check.
             shared.wake_reconciler();
         } else if is_short {
             // Stops one replica per round, because that may already free enough memory.
@@ -161,10 +163,10 @@ pub(crate) async fn run<E: Engine>(
     thaw_all(&shared, held, |replica| thaw(&*engine, replica)).await;
 }
 
-/// Resumes the `held` replicas and all others that are frozen, such as those left by an agent that crashed.
+/// Resumes the `held` replicas and all other frozen ones, such as those left by an agent that crashed.
 ///
-/// They are resumed concurrently. Docker may already have stopped during a shutdown, and a replica that waits for it
-/// must not keep the others frozen.
+/// They are resumed concurrently. During a shutdown, Docker may already have stopped, and one request that hangs on
+/// Docker must not keep the other replicas frozen.
 async fn thaw_all<F: Future>(
     shared: &SharedReplicas,
     mut held: BTreeSet<ReplicaId>,
@@ -204,8 +206,8 @@ async fn freeze_until_called(
         async |step: Step| -> Result<(), EngineError> { engine.run(&step, &(Arc::new(|_| {}) as _)).await };
     let mut result = run(Step::Freeze { replica }).await;
     if matches!(result, Err(EngineError::Unreachable { .. })) {
-        // Resuming the replica would also need the engine, and its calls must not wait for that. The next check
-        // retries.
+        // Do not try to resume the replica, because its calls would then wait for the unreachable engine. The next idle
+        // check retries the freeze.
         return true;
     }
     if result.is_ok() {
@@ -228,11 +230,12 @@ async fn freeze_until_called(
     let mut pause = RESUME_BACKOFF.0;
     report.mark_unchanged();
     while !thaw(&*engine, replica).await {
-        // The report changes when the engine is back.
+        // Retry early if the report changes, as it does when the engine becomes reachable again.
         _ = timeout(pause, report.changed()).await;
         pause = (pause * 2).min(RESUME_BACKOFF.1);
     }
-    // Otherwise the reconciler would resume it again and list all replicas, which would slow down the waiting call.
+    // Record that the replica is running. Otherwise the reconciler would resume it again and list all replicas, which
+    // would slow down the waiting call.
     shared.lock().mark_resumed(replica);
     result.is_ok()
 }
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_an_earlier_agent_froze_is_resumed_at_shutdown() {
+    fn shutdown_resumes_replicas_frozen_before_the_agent_restarted() {
         let address = ([127, 0, 0, 1], 8080).into();
         let seen = |state| ObservedReplica {
             function: FunctionName::new("env", "").unwrap(),

@@ -1,4 +1,4 @@
-//! Decides which replicas start first, and how many sandboxes fit beside the replicas.
+//! Decides which replicas start first, and how many spare sandboxes fit in the remaining memory.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub struct Advice {
 }
 
 impl Replicas {
-    /// Records the leader's advice, and returns whether it has changed.
+    /// Records the leader's scheduling hints, and returns whether they have changed.
     pub fn advise(&mut self, advice: Advice) -> bool {
         std::mem::replace(&mut self.advice, advice) != self.advice
     }
@@ -34,8 +34,8 @@ impl Replicas {
         std::mem::replace(&mut self.is_short_of_memory, is_short) != is_short
     }
 
-    /// Returns the policy for the engine, or `None` until both a listing and orders have arrived. Sandboxes use only
-    /// memory that no replica has requested.
+    /// Returns the engine's start policy, or `None` until both the engine's replica list and the leader's orders have
+    /// arrived. Spare sandboxes use only memory that no replica has requested.
     pub fn start_policy(&self) -> Option<StartPolicy> {
         let wanted = self.wanted.as_ref().filter(|_| self.has_listing)?;
         let leaving = self
@@ -49,7 +49,8 @@ impl Replicas {
             match self.tracked.get(replica) {
                 Some(known) if known.turn.is_displaced && known.actual.busy.is_none() => Memory::ZERO,
                 Some(known) if known.actual.seen.is_some() || known.history.is_waking() => request,
-                // The replica is queued, and may never get a sandbox of its own.
+                // Reserve no memory for a replica that is queued to start, because it may never get a sandbox of its
+                // own.
                 Some(known) if known.turn.queued_at.is_some() => Memory::ZERO,
                 // The replica's memory request includes the sandbox that it is about to take.
                 _ if desired.source.is_some() => request.saturating_sub(SANDBOX_MEMORY),
@@ -80,7 +81,8 @@ impl Replicas {
             pool.size = pool.size.min(left);
             left -= pool.size;
         }
-        // The leader considers unloaded replicas ready, so only this node knows that calls are waiting for them.
+        // Waking replicas are urgent too. The leader considers them ready, so only this node knows that calls are
+        // waiting for them.
         let waking = self.tracked.iter().filter(|(_, known)| known.history.is_waking());
         policy.urgent.extend(waking.map(|(replica, _)| *replica));
         Some(policy)

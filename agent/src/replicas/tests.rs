@@ -152,7 +152,7 @@ fn readiness_requires_the_configured_number_of_consecutive_successes() {
 }
 
 #[test]
-fn an_ordered_replica_starts_and_is_ready_when_it_responds() {
+fn new_replica_becomes_ready_when_it_passes_a_probe() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.phase(R1), Phase::Starting);
@@ -187,7 +187,7 @@ fn a_replica_is_restarted_when_its_egress_changes() {
 }
 
 #[test]
-fn no_steps_run_before_both_orders_and_a_listing_arrive() {
+fn planning_needs_leader_orders_and_the_engine_replica_list() {
     let mut world = World::with_r1_ready();
     let mut restarted = Replicas::new(MEMORY);
     assert!(restarted.report(world.now).is_none());
@@ -213,7 +213,7 @@ fn a_restarted_agent_adopts_running_replicas_without_duplicates() {
 }
 
 #[test]
-fn older_orders_are_rejected_even_after_a_restart() {
+fn stale_leader_orders_are_rejected_even_after_an_agent_restart() {
     let mut world = World::new();
     world.order(&[]);
     world.order(&[(R1, env())]);
@@ -286,7 +286,7 @@ fn draining_waits_a_limited_time_for_invocations_in_flight() {
 }
 
 #[test]
-fn a_function_is_leaving_until_its_last_replica_is_gone() {
+fn function_is_listed_as_leaving_until_its_last_replica_is_removed() {
     assert_eq!(Replicas::new(MEMORY).leaving(), None);
     let mut world = World::with_r1_ready();
     assert_eq!(world.replicas.leaving(), Some([].into()));
@@ -298,7 +298,7 @@ fn a_function_is_leaving_until_its_last_replica_is_gone() {
 }
 
 #[test]
-fn a_replica_that_was_never_ready_stops_immediately() {
+fn replica_that_was_never_ready_is_stopped_without_draining() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     world.reconcile();
@@ -307,7 +307,7 @@ fn a_replica_that_was_never_ready_stops_immediately() {
 }
 
 #[test]
-fn draining_replica_is_kept_if_ordered_again() {
+fn draining_replica_is_kept_if_the_leader_wants_it_again() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     world.wait(secs(1));
@@ -318,7 +318,7 @@ fn draining_replica_is_kept_if_ordered_again() {
 }
 
 #[test]
-fn stops_come_before_starts() {
+fn stop_steps_are_planned_before_start_steps() {
     let mut world = World::with_r1_ready();
     world.order(&[(R2, env())]);
     world.wait(secs(2));
@@ -330,7 +330,7 @@ fn stops_come_before_starts() {
 }
 
 #[test]
-fn an_unwanted_start_is_cancelled() {
+fn start_is_cancelled_if_the_replica_is_no_longer_wanted() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.replicas.steps(world.now).len(), 1);
@@ -463,7 +463,7 @@ fn an_unresponsive_replica_is_restarted() {
 }
 
 #[test]
-fn a_slow_start_is_reported_but_not_restarted() {
+fn slow_starting_replica_is_reported_as_failing_but_not_restarted() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     world.reconcile();
@@ -483,7 +483,7 @@ fn a_slow_start_is_reported_but_not_restarted() {
 }
 
 #[test]
-fn a_probe_result_from_an_earlier_run_is_ignored() {
+fn probe_result_from_before_a_replica_restart_is_ignored() {
     let mut world = World::with_r1_ready();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
     world.kill(R1, 1);
@@ -535,7 +535,7 @@ fn resumed_replica_is_probed_immediately_and_not_resumed_twice() {
 }
 
 #[test]
-fn a_stray_replica_is_drained_and_stopped() {
+fn restarted_agent_drains_and_stops_unwanted_replicas() {
     let mut world = World::with_r1_ready();
     world.replicas = Replicas::new(MEMORY);
     world.observe();
@@ -546,7 +546,7 @@ fn a_stray_replica_is_drained_and_stopped() {
 }
 
 #[test]
-fn the_function_is_reported_even_for_a_leftover_replica() {
+fn report_includes_the_function_name_of_an_unwanted_replica() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     let name: FunctionName = "env".parse().unwrap();

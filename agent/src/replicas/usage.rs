@@ -50,12 +50,12 @@ pub(crate) async fn run(
     stop.run_until_cancelled(measure).await;
 }
 
-/// The CPU time of each ready replica at recent measurements. The first one may predate the window.
+/// Recent samples of each ready replica's CPU time. The oldest sample may be older than [`WINDOW`].
 #[derive(Debug, Default)]
 struct Meter(BTreeMap<ReplicaId, VecDeque<(Instant, Duration)>>);
 
 impl Meter {
-    /// Measures every replica once, for the next reports.
+    /// Measures every replica once. The results go into the next reports to the leader.
     async fn measure(
         &mut self,
         engine: Arc<impl Engine>,
@@ -93,7 +93,7 @@ impl Meter {
             let cpu = if is_ready(*replica) {
                 average(self.0.entry(*replica).or_default(), measured.cpu_time, now)
             } else {
-                // CPU time during startup is not load that another replica could share.
+                // Ignore CPU time used during start-up, because adding another replica would not reduce that load.
                 Cpu::ZERO
             };
             let usage = ReplicaUsage {
@@ -107,8 +107,8 @@ impl Meter {
     }
 }
 
-/// Returns the average over the whole window, even for a newer replica, so that a function's total does not change when
-/// a new replica takes over part of the load.
+/// Returns the average CPU usage over the whole [`WINDOW`], even if the replica has not run for that long. This keeps a
+/// function's total usage steady when a new replica takes over part of the load.
 fn average(samples: &mut VecDeque<(Instant, Duration)>, cpu_time: Duration, now: Instant) -> Cpu {
     if samples.back().is_some_and(|(_, last)| cpu_time < *last) {
         // The replica was restarted.

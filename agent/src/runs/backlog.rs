@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use api::streams::Kind;
 use bytes::Bytes;
 
-/// The maximum number of bytes stored, and the amount of unsent output at which the program blocks.
+/// `CAPACITY` is the maximum number of bytes stored. The user's program blocks once `MAX_UNSENT` bytes of its output
+/// are waiting to be sent.
 const CAPACITY: usize = 768 << 10;
 const MAX_UNSENT: usize = 256 << 10;
 
@@ -42,7 +43,7 @@ impl Backlog {
         }
     }
 
-    /// Clamps `wanted` to the positions that are still available.
+    /// Returns the frame number closest to `wanted` from which a client can still resume reading.
     pub(super) fn nearest(&self, wanted: u64) -> u64 {
         wanted.clamp(self.first, self.first + self.frames.len() as u64)
     }
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_reader_loses_nothing_and_memory_stays_bounded() {
+    fn bounded_backlog_delivers_every_frame_to_a_slow_reader() {
         let (mut random, mut backlog) = (fastrand::Rng::with_seed(1), Backlog::default());
         let (mut written, mut next) = (VecDeque::new(), 0);
         for _ in 0..5000 {

@@ -1,4 +1,4 @@
-//! Drives a run from start to finish, and reports its progress to the leader.
+//! Drives a console run from start to finish, and reports its progress to the leader.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -38,7 +38,8 @@ use super::{
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a watchdog may take to stop a program, and then to send its files.
+/// The time limit for a watchdog to stop a program. The same limit then applies to sending the files that the program
+/// changed.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The exit codes for a program that was interrupted by Ctrl+C or killed.
@@ -72,7 +73,8 @@ impl Lifecycle {
                 pending().await
             };
             let stop_deadline = async {
-                // A program that is stopping gets its usual priority back, so that it can finish in time.
+                // Run the program at low CPU priority. Restore the normal priority when it is told to stop, so that it
+                // can exit in time.
                 let priority = self
                     .host
                     .replicas
@@ -94,18 +96,20 @@ impl Lifecycle {
         };
         let ((outcome, exit), ()) = tokio::join!(work, self.monitor(&ended));
         self.report(true, outcome).await;
-        // The run no longer counts towards the user's limit, so the client can start another immediately.
+        // By the time the client sees the exit, this run no longer counts towards the user's limit, so the client can
+        // start another run immediately.
         self.run.state.send_modify(|state| state.exit = Some(exit));
     }
 
-    /// Returns how the program ended, unless it was stopped or an outage ended it.
+    /// Returns how the program ended, or `None` if it was stopped or failed because the bramble was unavailable.
     fn outcome(&self, Ending { code, failure }: &Ending) -> Option<RunOutcome> {
         let is_stopped = self.run.stopping.is_cancelled() || *code == INTERRUPTED;
         (!is_stopped && !failure.as_ref().is_some_and(is_outage))
             .then(|| RunError::from_exit(*code, failure.as_ref()).into())
     }
 
-    /// Returns the result of a check. The result includes an error only if the failure was not the program's fault.
+    /// Returns the result of a run that checks a pupil's program. The result includes an error only if the failure was
+    /// not the program's fault.
     async fn conclude_check(
         &self,
         ending: Result<Ending, Message>,
@@ -116,7 +120,8 @@ impl Lifecycle {
         let reason = self.run.state.borrow().stop_reason.clone();
         let exit = match ending {
             Ok(Ending { code, failure }) => {
-                // The working folder, which may hold the model answer, is removed before the last frame.
+                // Wait for the watchdog's last frame. By then, it has removed the working folder, which may contain the
+                // model answer.
                 _ = timeout(WATCHDOG_TIMEOUT, session::collect(&mut frames)).await;
                 let outage = failure
                     .filter(is_outage)
@@ -135,7 +140,7 @@ impl Lifecycle {
         }
     }
 
-    /// Saves the program's files, and returns its result.
+    /// Saves the files that the program changed, and returns the run's result.
     async fn conclude(
         &self,
         ending: Result<Ending, Message>,
@@ -187,7 +192,8 @@ impl Lifecycle {
         let collected = collected.unwrap_or_else(|_| Err(session::replica_lost()));
         let mut files = collected.map_err(|problem| problems.push(problem)).ok()?;
         problems.extend(files.skipped);
-        // A file that was still open has lost its buffered contents, and must not replace the saved one.
+        // If the program was killed, an empty file may have been open and lost its buffered contents, so it must not
+        // replace the saved file.
         let is_unflushed =
             |content: &Option<Vec<u8>>| code == KILLED && content.as_ref().is_some_and(Vec::is_empty);
         if let Some((name, _)) = files
@@ -227,7 +233,7 @@ impl Lifecycle {
         }
     }
 
-    /// Reports the run to the leader, and returns the reason if the leader orders a stop.
+    /// Reports the run's status to the leader. If the leader responds that the run must stop, returns the reason.
     async fn report(&self, ended: bool, outcome: Option<RunOutcome>) -> Option<Message> {
         let leader = {
             let routes = self.host.gateway.routes();

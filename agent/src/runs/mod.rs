@@ -45,7 +45,8 @@ use run::{CLIENT_TIMEOUT, Run};
 /// The maximum number of runs on one node, including finished runs whose clients may still reconnect.
 const MAX_RUNS: usize = 64;
 
-/// How long one attempt to start waits for a sleeping replica. The leader's reservation for the run lasts longer.
+/// How long one attempt to start a console run waits for a sleeping replica to wake. This is shorter than the leader's
+/// reservation for the run.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(8);
 
 type Refusal = (StatusCode, Message);
@@ -140,7 +141,7 @@ impl Runs {
         limits: RunLimits,
         check: Option<Box<CheckRun>>,
     ) -> Result<(), Refusal> {
-        // The controller tries again after this status.
+        // The controller retries the request when it receives 425 Too Early.
         let not_ready = || (StatusCode::TOO_EARLY, Message::default());
         let host = self.host.get().ok_or_else(not_ready)?.clone();
         let opened = timeout(

@@ -1,4 +1,4 @@
-//! The client-facing side of a run, which handles input, output and stopping.
+//! Handles a console run's client: accepts its input and stop requests, and sends it the program's output.
 
 use std::{io, time::Duration};
 
@@ -24,11 +24,11 @@ pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The maximum number of unread input chunks, and how long a request waits for room beyond that.
+/// At most `MAX_UNREAD` input chunks may be unread. Another input request then waits up to `INPUT_TIMEOUT` for room.
 const MAX_UNREAD: usize = 4;
 const INPUT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Frames for the watchdog.
+/// A batch of frames to send to the replica's watchdog.
 pub(super) type Batch = Vec<(Kind, Bytes)>;
 
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub(super) struct State {
     pub(super) backlog: Backlog,
     pub(super) unread: usize,
     pub(super) exit: Option<RunExit>,
-    /// Why the run was stopped, unless its user stopped it.
+    /// Why the run was stopped. This stays `None` if the user stopped it.
     pub(super) stop_reason: Option<Message>,
     pub(super) last_contact: Instant,
     /// Cancels the current output stream. A run has only one stream at a time.
@@ -69,7 +69,7 @@ pub(super) fn expiry(limits: RunLimits, age: Duration, silence: Duration) -> Opt
     })
 }
 
-/// Converts a client's frames to the watchdog's. Returns `None` if any is invalid.
+/// Converts a client's input frames to frames for the watchdog. Returns `None` if any frame is invalid.
 fn parse_input(body: &[u8]) -> Option<Batch> {
     let (mut rest, mut batch) = (BytesMut::from(body), Batch::new());
     while !rest.is_empty() {
@@ -122,7 +122,7 @@ impl Run {
         }
     }
 
-    /// Queues all of a request's frames for the program, or none of them.
+    /// Queues a request's input frames for the program. Either all frames are queued, or none.
     pub(super) async fn input(&self, sequence: Option<u64>, body: &[u8]) -> Result<(), Refusal> {
         self.state
             .send_modify(|state| state.last_contact = Instant::now());
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn repeated_input_is_ignored_and_unread_input_is_limited() {
+    async fn input_queue_is_bounded_and_ignores_duplicates() {
         let ((run, mut queue), typed) = (Run::new(), frame(Kind::Input, "a"));
         for sequence in (1..).take(MAX_UNREAD) {
             for is_new in [true, false] {

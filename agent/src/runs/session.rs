@@ -29,7 +29,7 @@ use transport::frames::{self, Frames};
 
 use super::run::{Batch, Run};
 
-/// The maximum number of changed files to collect. The leader applies the function's own limit.
+/// The maximum number of changed files to collect. The leader enforces the function's file limit separately.
 const MAX_CHANGES: usize = 1000;
 
 /// Limits how many runs hold their files in memory at once.
@@ -41,7 +41,7 @@ pub(super) struct Ending {
     pub(super) failure: Option<FailureEvent>,
 }
 
-/// The changes to a working folder.
+/// The file changes that a program made in its working folder.
 #[derive(Default)]
 pub(super) struct Collected {
     pub(super) base: u64,
@@ -101,7 +101,7 @@ pub(super) async fn send(
     frames::write(&mut watchdog, Kind::Control, b"stop ").await
 }
 
-/// Adds the program's output to the backlog until it exits.
+/// Adds output to the backlog until the program exits.
 pub(super) async fn receive(
     run: &Run,
     watchdog: &mut Frames<impl AsyncRead + Unpin>,
@@ -153,7 +153,8 @@ pub(super) async fn collect(watchdog: &mut Frames<impl AsyncRead + Unpin>) -> Re
             }
             (b"data", chunk) if let Some(Some(content)) = files.changes.get_mut(&current) => {
                 size += chunk.len();
-                // Small files, such as a high score, never wait behind large ones.
+                // Only changes above 256 KiB need a permit, so that saving a small file, such as a high score, never
+                // waits for other runs.
                 if size > 256 << 10 && files.permit.is_none() {
                     files.permit = COLLECTING.acquire().await.ok();
                 }

@@ -1,4 +1,5 @@
-//! Unpacks this machine's programs from a program update, and verifies them again later.
+//! Extracts the executables for this machine's architecture from an update file, and verifies them again before they
+//! are started.
 
 use std::{
     env,
@@ -93,7 +94,7 @@ mod tests {
         UpdateKey::read(&path)
     }
 
-    /// Returns the error for the update in `bytes`, on a Pi with the standard key.
+    /// Returns the message with which the update in `bytes` is rejected by a Pi that trusts the standard signing key.
     fn rejection_message(bytes: &[u8]) -> String {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("update");
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signed_update_is_unpacked_for_this_machine_and_checked_again_later() {
+    fn signed_update_is_unpacked_and_later_corruption_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         let (path, key) = (folder.path().join("update"), key(folder.path(), PUBLIC_KEY));
         fs::write(&path, UpdateFile::new("0.6.0", "#!/bin/sh\n").pack()).unwrap();
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_key_every_update_is_refused() {
+    fn updates_are_rejected_without_a_valid_verification_key() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("update");
         fs::write(&path, UpdateFile::new("0.6.0", "").pack()).unwrap();

@@ -55,18 +55,18 @@ pub(crate) use store::updates_in;
 pub use store::{SelectedVersion, VersionStore};
 pub use update::{UpdateError, UpdateKey};
 
-/// How long a version must stay in contact with a leader to pass its trial.
+/// How long a newly installed version must stay in contact with a leader to pass its trial period.
 const MIN_CONTACT_TIME: Duration = Duration::from_secs(10);
 
-/// The time limit for a version to pass its trial.
+/// The time within which a newly installed version must become healthy. Otherwise it is rolled back.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The program that runs a node.
+/// Describes the `bramble` executable that this node is running.
 #[derive(Clone, Debug)]
 pub struct Program {
     /// The program's version.
     pub version: Version,
-    /// The version to fall back to, if this one is on trial.
+    /// The version to roll back to, if the running version is still in its trial period.
     pub fallback: Option<Version>,
     /// The key that verifies updates.
     pub key: UpdateKey,
@@ -101,19 +101,20 @@ pub struct Updates(Arc<Inner>);
 struct Inner {
     program: Program,
     store: VersionStore,
-    /// Stops the node.
+    /// Cancelling this token stops the node.
     shutdown: CancellationToken,
     /// Whether the node is stopping so that another version can start.
     needs_restart: AtomicBool,
-    /// Whether the program has passed its trial, or never needed one.
+    /// Whether the running version has passed its trial period, or never needed one.
     has_passed_trial: AtomicBool,
-    /// The connection to the card's installer, unless this node is a virtual Pi.
+    /// The connection to the privileged installer for system updates, or `None` on a virtual Pi.
     installer: Option<Exchange>,
-    /// Whether the ordered system update has been written to the card and will be tried at the next reboot.
+    /// Whether the system update that the leader requested has been written to the SD card and will be tried at the
+    /// next reboot.
     is_staged: AtomicBool,
-    /// Held while a file is received.
+    /// Locked while an update file is being received.
     receiving: Mutex<()>,
-    /// Held while versions on the card change.
+    /// Locked while the installed versions on the SD card are being modified.
     writing: Arc<Mutex<()>>,
 }
 
@@ -177,15 +178,16 @@ impl Updates {
              or controller did not start",
             minutes = TRIAL_TIMEOUT.as_secs() / 60
         );
-        // Even if this cannot be saved, the version's starts are still counted.
+        // A failure to save the rollback can be ignored, because a version on trial is also abandoned after a few
+        // starts.
         _ = self
             .write(move |store| Ok(store.abandon(version, problem)?))
             .await;
         self.request_restart();
     }
 
-    /// Returns the initial status. The previous version is included only until this one has passed its trial, which may
-    /// have happened in another bramble.
+    /// Returns the update status that the agent starts with. It names the previous version only while the running
+    /// version is on trial. The trial may already have ended while this node belonged to another bramble.
     pub(crate) fn status(&self) -> UpdateStatus {
         let before = self
             .0
@@ -248,8 +250,8 @@ impl Updates {
     async fn run_trial(&self, channels: &Channels) {
         let mut warning = channels.controller_warning.clone();
         tokio::select! {
-            // A single warning fails the trial, because the bramble removes a stopped controller, and the node would
-            // then appear healthy.
+            // The trial fails if the controller stops even once. Waiting for the warning to clear would hide the fault,
+            // because the bramble removes a stopped controller and the node then appears healthy.
             Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
             () = self.pass_trial_when_healthy(channels) => {}
         }
@@ -264,7 +266,8 @@ impl Updates {
                 return;
             }
             let has_engine = channels.report.borrow().replicas.is_some();
-            // A new system also replaces the kernel and runc, which can be broken while Docker itself responds.
+            // After a system update, also check that a container starts. The update replaces the kernel and runc, and
+            // these can be broken even if Docker responds.
             if !has_engine || (self.system_trial().is_some() && !channels.doctor.can_start_container().await)
             {
                 continue;
@@ -281,7 +284,7 @@ impl Updates {
         }
     }
 
-    /// Makes the program and the system permanent, if they are on trial.
+    /// Ends the trial period of the running program version and system image, if any, so that they are not rolled back.
     async fn pass_trial(&self) -> Result<(), UpdateError> {
         if !self.0.has_passed_trial.load(SeqCst) {
             let version = self.0.program.version;
@@ -327,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_status_omits_the_fallback_once_the_trial_has_passed() {
+    fn status_omits_the_previous_version_after_a_successful_trial() {
         let program = Program {
             version: Version::parse_or_zero("0.6.0"),
             fallback: Some(Version::parse_or_zero("0.5.0")),

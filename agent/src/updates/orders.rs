@@ -21,7 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The time limit for another node to start sending its file.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The state of an order, as reported to the leader.
+/// The progress of an update on this node, as reported to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Working,
@@ -30,7 +30,8 @@ enum Progress {
 }
 
 impl Updates {
-    /// Executes an order. A program update stops the node for a restart, and a system update asks the leader for a reboot.
+    /// Executes the leader's update order. After installing a program update, the node restarts. After writing a system
+    /// update, it asks the leader to reboot it.
     pub(super) async fn update(
         &self,
         order: &UpdateOrder,
@@ -119,7 +120,8 @@ impl Updates {
                 Ok(()) if id.system.is_none() => return self.request_restart(),
                 Ok(()) => {
                     if must_fetch {
-                        // The node that received the file from the user still has it.
+                        // This node's copy of the update file may be deleted, because the node that the user uploaded
+                        // it to still has one.
                         _ = self.write(move |store| Ok(store.free_space(id)?)).await;
                     }
                     self.0.is_staged.store(true, SeqCst);

@@ -128,7 +128,7 @@ async fn receive(mut file: Bytestream, path: &Path, limit: u64) -> Result<(), Up
             unsynced = 0;
         }
     }
-    // Flushing reports errors from the last write, which the following calls would not.
+    // Flush first, because `sync_all` would not report an error from the last write.
     stored.flush().await?;
     Ok(stored.sync_all().await?)
 }

@@ -40,7 +40,8 @@ use update::{
 
 use super::file::{read, verify};
 
-/// The free space below which a node deletes a system update that it has copied and installed.
+/// If less space than this is free, a system update file that was fetched from another node is deleted after
+/// installation.
 const SPARE_BYTES: u64 = 1 << 30;
 
 /// The directory for programs that are still being unpacked.
@@ -49,13 +50,13 @@ const STAGING_DIR: &str = ".new";
 /// The name of an update file that is not verified yet.
 const RECEIVED: &str = ".received";
 
-/// The maximum number of starts for a version on trial.
+/// How many times a new version may start without passing its trial before it is rolled back.
 const MAX_STARTS: u32 = 3;
 
-/// The trial record of a version on this node.
+/// The saved progress of an installed version's trial period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Trial {
-    /// The number of the update that installed the version.
+    /// The sequence number of the update order that installed the version.
     update: u64,
     /// The number of starts during the trial.
     #[serde(default)]
@@ -63,7 +64,8 @@ struct Trial {
     /// Whether the version has passed its trial.
     #[serde(default)]
     is_good: bool,
-    /// The reason why the version was abandoned, phrased to follow its name in a sentence.
+    /// Why the version was rolled back. The text must complete a sentence that starts with, for example, "version
+    /// 0.6.0".
     #[serde(flatten, with = "i18n::problem")]
     problem: Option<Message>,
 }
@@ -73,28 +75,28 @@ impl Versioned for Trial {
     const VERSION: u32 = 1;
 }
 
-/// A version that runs in place of the one that came with the card or the package.
+/// A version from an update, selected to run instead of the version that came with the SD card image or package.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelectedVersion {
     /// The version.
     pub version: Version,
     /// The path of this version's `bramble` program.
     pub program: PathBuf,
-    /// The version to fall back to, if this one is on trial.
+    /// The version to roll back to, if the selected version is still in its trial period.
     pub fallback: Option<Version>,
 }
 
-/// The versions that updates installed on a node.
+/// Stores the program versions that have been installed on this node through updates.
 #[derive(Clone, Debug)]
 pub struct VersionStore {
     folder: PathBuf,
     key: UpdateKey,
-    /// Whether the running system is on trial.
+    /// Whether the running system image is in its trial period, and so may still be rolled back.
     on_system_trial: bool,
 }
 
 impl VersionStore {
-    /// Opens the versions in the node directory `state`, which are verified with `key`.
+    /// Opens the version store in the node directory `state`. Signatures are verified with `key`.
     pub fn new(state: &Path, key: UpdateKey) -> Self {
         Self {
             folder: state.join("program"),
@@ -103,8 +105,8 @@ impl VersionStore {
         }
     }
 
-    /// Makes [`Self::choose`] keep older versions if the system at `root` is on trial, because the previous system
-    /// needs them after a rollback.
+    /// Checks whether the system image at `root` is in its trial period. If so, [`Self::choose`] keeps older program
+    /// versions, because the previous system needs them after a rollback.
     #[must_use]
     pub fn on_machine(self, root: &Path) -> Self {
         let status = update::system::Exchange::of(root).status();
@@ -114,8 +116,9 @@ impl VersionStore {
         }
     }
 
-    /// Chooses the newest good version that is newer than `own`, the version from the card or package. Counts the start
-    /// if that version is on trial, and removes versions that are not newer.
+    /// Chooses the newest usable version above `own`, the version that came with the SD card image or package. If the
+    /// chosen version is on trial, increments its start count. Also removes installed versions that are not newer than
+    /// `own`.
     pub fn choose(&self, own: Version) -> Option<SelectedVersion> {
         // Removes any partial download left by a power cut.
         _ = fs::remove_file(self.folder.join(RECEIVED));
@@ -128,8 +131,9 @@ impl VersionStore {
             }
             if let Err(problem) = self.prepare_start(version, &trial) {
                 _ = self.abandon(version, problem);
-                // A proven version is corrupt. Older versions may not understand the bramble's data, so it is restored
-                // from its update file, or else removed and fetched from another node.
+                // This version passed its trial, but is now corrupt. Older versions may not understand the bramble's
+                // data, so reinstall this one from its update file. If that fails, it stays removed and is fetched from
+                // another node.
                 if trial.is_good {
                     _ = fs::remove_dir_all(self.version_dir(version));
                     if std::mem::take(&mut may_repair)
@@ -152,7 +156,7 @@ impl VersionStore {
         }
     }
 
-    /// Verifies a version before it starts, and counts the start if it is on trial.
+    /// Verifies a version's files before it starts. If the version is on trial, also increments its start count.
     fn prepare_start(&self, version: Version, trial: &Trial) -> Result<(), Message> {
         if !trial.is_good && trial.starts >= MAX_STARTS {
             return Err(message!(
@@ -179,7 +183,8 @@ impl VersionStore {
         })
     }
 
-    /// Abandons a version. The problem is phrased to follow the version's name in a sentence.
+    /// Marks a version as failed, so that it is not started again. `problem` must complete a sentence that starts with,
+    /// for example, "version 0.6.0".
     ///
     /// # Errors
     /// Fails if the decision cannot be saved.
@@ -221,7 +226,7 @@ impl VersionStore {
         }
     }
 
-    /// Returns the reason why `version` was abandoned after the update with this number installed it.
+    /// Returns why `version` was rolled back, but only if it was installed by update number `update`.
     pub(super) fn problem(&self, version: Version, update: u64) -> Option<Message> {
         let trial = self.trials().remove(&version)?;
         trial.problem.filter(|_| trial.update == update)
@@ -232,8 +237,8 @@ impl VersionStore {
         self.folder.join(id.into().file_name())
     }
 
-    /// Returns a temporary path for receiving an update file. `length` is its size in bytes, if known. A card never holds
-    /// two system updates, not even briefly.
+    /// Returns a temporary path for receiving an update file of `length` bytes, if known. For a system update, the
+    /// previous one is deleted first, so that the SD card never holds two.
     pub(super) fn prepare_download(
         &self,
         length: Option<u64>,
@@ -247,8 +252,8 @@ impl VersionStore {
         Ok(self.folder.join(RECEIVED))
     }
 
-    /// Verifies and stores a received update file. A program update replaces all other files. A system update leaves the
-    /// program update, from which a corrupt version can be restored.
+    /// Verifies and stores a received update file. Storing a program update deletes all other update files. Storing a
+    /// system update keeps the program update's file, because that is needed to restore a corrupt version.
     pub(super) fn add_file(&self, received: &Path) -> Result<UpdateId, UpdateError> {
         let id = read(received, &self.key, None)?;
         fs::rename(received, self.file(id))?;
@@ -292,18 +297,18 @@ impl VersionStore {
     }
 
     /// Unpacks this machine's programs from the update file of `version`, and checks that they run. The node uses them
-    /// from its next start.
+    /// after its next restart.
     pub(super) fn install(&self, version: Version, update: u64) -> Result<(), UpdateError> {
         let staging = self.folder.join(STAGING_DIR);
         let installed = self.install_via(&staging, version, update);
         if installed.is_err() {
-            // The card may be full.
+            // Remove the partly unpacked files, because the SD card may be full.
             _ = remove(&staging);
         }
         installed
     }
 
-    /// Installs a version, using the directory `staging` until its programs are complete.
+    /// Installs a version by unpacking it into `staging`, and moving it into place once it is complete.
     fn install_via(&self, staging: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
         remove(staging)?;
         fs::create_dir_all(staging.join("builtin"))?;
@@ -344,8 +349,9 @@ impl VersionStore {
     }
 }
 
-/// Fails if `free` bytes may not be enough for a file of this length, or of unknown length. A program update needs about
-/// as much again for its unpacked programs. A system update must leave the same room for the node's own data.
+/// Fails if `free` bytes are not enough for an update file of `length` bytes, or of the maximum size if `length` is
+/// unknown. A program update needs twice its size, because it is also unpacked. A system update needs a similar margin,
+/// which is left for the node's own data.
 fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), UpdateError> {
     let limit = max_file_bytes(is_system);
     let length = length.unwrap_or(limit).min(limit);
@@ -405,8 +411,8 @@ fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the update files in a folder that are signed by `key`. Verifying their contents is slow, so that happens only
-/// when a file is stored.
+/// Returns the update files in `folder` whose signature matches `key`. Their contents are not verified until a file is
+/// stored, because that is slow.
 pub(crate) fn updates_in(folder: &Path, key: &UpdateKey) -> BTreeMap<UpdateId, PathBuf> {
     let files = fs::read_dir(folder)
         .into_iter()

@@ -1,4 +1,4 @@
-//! Asks the card's privileged installer to write, try and commit a system.
+//! Asks the privileged installer to write a new system image to the SD card, boot it on trial, and make it permanent.
 
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -19,7 +19,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const REBOOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Updates {
-    /// Returns the state of the card, or `None` if it does not support system updates.
+    /// Returns the system installer's status, or `None` if this Pi does not support system updates.
     pub(super) fn system(&self) -> Option<Status> {
         self.0.installer.as_ref()?.status()
     }
@@ -34,7 +34,7 @@ impl Updates {
         (attempt.install.update == number && attempt.install.version == id.version).then_some(attempt)
     }
 
-    /// Returns the reason why this update failed, before or after the last reboot.
+    /// Returns why this system update failed, even if the failure happened before the last reboot.
     pub(super) fn system_problem(&self, id: UpdateId, number: u64) -> Option<UpdateError> {
         let failed = self
             .attempt(id, number)
@@ -44,13 +44,14 @@ impl Updates {
         ))
     }
 
-    /// Writes a system update to the inactive slot. Fails with [`UpdateError::Damaged`] if its file must be fetched.
+    /// Writes a system update to the SD card's inactive system partition. Fails with [`UpdateError::Damaged`] if the
+    /// update file is missing or corrupt, and so must be fetched.
     pub(super) async fn stage_system(&self, id: UpdateId, number: u64) -> Result<(), UpdateError> {
         let is_staged = || {
             self.attempt(id, number)
                 .is_some_and(|attempt| attempt.phase == Phase::Staged)
         };
-        // The installer keeps working while the node restarts.
+        // The installer may still be handling a request from before this node's process restarted.
         self.wait_for_installer().await?;
         if is_staged() {
             return Ok(());
@@ -75,7 +76,8 @@ impl Updates {
         Err(problem.unwrap_or_else(|| UpdateError::System(installer_failed())))
     }
 
-    /// Makes the coming reboot try the new system, if one is ready and the update has not been stopped.
+    /// Arranges for the next reboot to start the new system on trial, if that system has been written and the update
+    /// has not been stopped.
     pub async fn prepare_reboot(&self) {
         if self.0.is_staged.load(SeqCst)
             && !matches!(
@@ -87,7 +89,7 @@ impl Updates {
         }
     }
 
-    /// Makes the running system the default, if it is on trial.
+    /// If the running system is on trial, makes it the default for future boots.
     pub(super) async fn commit_system(&self) -> Result<(), UpdateError> {
         let Some(trial) = self.system_trial() else {
             return Ok(());
@@ -108,7 +110,7 @@ impl Updates {
         self.wait_for_installer().await
     }
 
-    /// Waits until the installer is idle. systemd limits how long it can run.
+    /// Waits until the installer is idle. The wait is bounded, because systemd limits how long the installer can run.
     async fn wait_for_installer(&self) -> Result<(), UpdateError> {
         let installer = self
             .0

@@ -34,7 +34,7 @@ use transport::{
 const BRAMBLE: BrambleId = BrambleId::from_number(5);
 const PORT: u16 = 7443;
 
-/// The variable that holds the node number, in processes that act as nodes.
+/// The environment variable that passes the node number to a child process that acts as a node.
 const NODE_VARIABLE: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
 
 fn leader(term: u64) -> Standing {
@@ -58,7 +58,8 @@ fn print_event(line: std::fmt::Arguments<'_>) {
     _ = out.flush();
 }
 
-/// Acts as a node in a namespace: prints its events, and executes commands.
+/// Not a real test. The other tests start it in a network namespace, where it acts as a node that prints discovery
+/// events and executes commands.
 #[test]
 #[ignore = "started in a namespace by the other tests"]
 fn node_in_a_namespace() {
@@ -150,14 +151,14 @@ fn ip_checked(arguments: &str) {
     );
 }
 
-/// A bridge and the namespaces connected to it. All are removed on drop.
+/// A network bridge and the network namespaces connected to it. All are removed on drop.
 struct Lan {
     prefix: String,
     nodes: Vec<u8>,
 }
 
 impl Lan {
-    /// Fails with the reason if this machine cannot create the network.
+    /// Creates the test network, or returns the reason why this machine cannot.
     fn new() -> Result<Self, String> {
         static LANS: AtomicU8 = AtomicU8::new(0);
         let number = LANS.fetch_add(1, Ordering::Relaxed);
@@ -184,7 +185,7 @@ impl Lan {
         format!("{}-{node}", self.prefix)
     }
 
-    /// Adds a machine that is connected to the bridge and, like any machine with Docker, has a Docker bridge.
+    /// Connects a simulated machine to the test network. Like any Docker host, it also has its own Docker bridge.
     fn plug_in(&mut self, node: u8) {
         let (bridge, name) = (self.name(0), self.name(node));
         ip_checked(&format!("netns add {name}"));
@@ -305,7 +306,7 @@ fn lan() -> Option<Lan> {
 }
 
 #[test]
-fn nodes_detect_arrivals_and_departures_and_changed_roles() {
+fn mdns_detects_nodes_that_appear_leave_or_change_role() {
     let Some(mut lan) = lan() else { return };
     (1..=3).for_each(|node| lan.plug_in(node));
     let (mut one, mut two) = (lan.start(1), lan.start(2));
@@ -333,7 +334,7 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     one.wait_for_line(&["sees 0002", "Leader(3)"], TIMEOUT);
     three.wait_until_resolves("pi-4b-0001.local", &["10.77.0.1"]);
 
-    // Leadership moves.
+    // Leadership moves from node 2 to node 1.
     two.order("step down");
     one.order("lead 4");
     three.wait_for_line(&["sees 0001", "Leader(4)"], TIMEOUT);
@@ -359,7 +360,7 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     );
 }
 
-/// A node that belongs to no bramble, for the peer list to discover.
+/// A fake node that has not joined a bramble. The tests discover it through a list of peer addresses.
 struct FakeCandidate(HostInfo);
 
 impl Admission for FakeCandidate {
@@ -391,7 +392,7 @@ async fn start_candidate(key: &NodeKey, address: &str) -> (SocketAddr, Cancellat
 }
 
 #[tokio::test]
-async fn a_peer_list_detects_arrivals_and_departures() {
+async fn peer_list_discovery_detects_nodes_that_start_or_stop() {
     let (key, other) = (
         Arc::new(NodeKey::generate().unwrap()),
         NodeKey::generate().unwrap(),
@@ -413,7 +414,7 @@ async fn a_peer_list_detects_arrivals_and_departures() {
 }
 
 #[tokio::test]
-async fn an_empty_peer_list_stays_pending() {
+async fn empty_peer_list_produces_no_events() {
     let key = Arc::new(NodeKey::generate().unwrap());
     let mut peers = Peers::start(key, [], Duration::from_millis(100));
     assert!(timeout(Duration::from_millis(300), peers.next()).await.is_err());

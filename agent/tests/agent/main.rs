@@ -1,4 +1,4 @@
-//! Tests agents and their nodes' discovery over real networks. Engines are tested in `engines`.
+//! Tests the agent and node discovery over real networks. Engines are tested in `engines`.
 
 #![expect(clippy::unwrap_used, reason = "a failing test should panic where it fails")]
 

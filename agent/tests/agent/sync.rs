@@ -53,7 +53,7 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn orders_are_executed_and_reported_immediately() {
+async fn node_applies_leader_orders_and_reports_the_result_immediately() {
     let world = World::new().await;
     let hello = world
         .leader
@@ -120,7 +120,7 @@ async fn an_unwanted_replica_is_drained_and_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leaving_node_drains_its_replicas_and_ignores_later_orders() {
+async fn node_that_leaves_drains_its_replicas_and_starts_no_more() {
     let mut world = World::without_agent().await;
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
@@ -161,7 +161,7 @@ async fn a_crashed_replica_is_reported_and_restarted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_orders_are_rejected_without_a_request_storm() {
+async fn node_rejects_stale_orders_without_flooding_the_leader() {
     let world = World::with_r1().await;
     world.leader.order(1, &[]);
     let before = world.leader.requests.lock().len();
@@ -174,7 +174,7 @@ async fn older_orders_are_rejected_without_a_request_storm() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_redirect_from_a_follower_is_followed() {
+async fn node_follows_a_redirect_to_the_leader() {
     let mut world = World::without_agent().await;
     let follower = Leader::start(&world.authority).await;
     let leader = Some((world.leader.id, world.leader.address));
@@ -186,7 +186,7 @@ async fn a_redirect_from_a_follower_is_followed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() {
+async fn replicas_keep_running_while_the_node_looks_for_a_new_leader() {
     let (world, other) = World::with_r1_and_another_controller().await;
     // For a while there is no leader.
     world.leader.step_down();
@@ -212,13 +212,13 @@ async fn failed_leader_is_retried_if_no_other_leader_is_known() {
 
     world.leader.set_peer_status(PeerStatus::Member);
     world.leader.order(2, &[R1, ReplicaId(2)]);
-    // The node skips the leader for this long.
+    // After a failed request, the node avoids that leader for this long.
     sleep(SILENCE).await;
     world.leader.wait_for_phase(ReplicaId(2), Phase::Ready).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
+async fn invocation_totals_survive_a_leader_change_and_a_planned_stop() {
     let (mut world, other) = World::with_r1_and_another_controller().await;
     let mut function_totals = FunctionTotals::default();
     function_totals.observe(NodeId::from_number(9), 1, 100);
@@ -268,7 +268,7 @@ async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
+async fn engine_outage_is_reported_to_the_leader() {
     let world = World::with_r1().await;
     world.engine.set_reachable(false);
     let request = world
@@ -328,7 +328,7 @@ async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_non_member_cannot_make_a_node_leave() {
+async fn removed_controller_cannot_make_a_node_leave_the_bramble() {
     let (world, non_member) = World::with_r1_and_another_controller().await;
     // This controller was itself removed, but still has its certificate.
     non_member.set_peer_status(PeerStatus::Removed);
@@ -346,7 +346,7 @@ async fn a_non_member_cannot_make_a_node_leave() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn route_changes_apply_in_order_and_a_gap_requests_all_routes() {
+async fn node_requests_all_routes_only_after_missing_a_route_change() {
     let world = World::with_r1().await;
     let revision = |number| Generation { epoch: 1, number };
     for (since, number, expected) in [(2, 3, Some(revision(3))), (7, 8, None)] {

@@ -1,4 +1,4 @@
-//! A function that is written in Python and as a shell script, for the tests of both engines.
+//! Python and shell source code for a test function, shared by the Docker and process engine tests.
 
 use std::{
     fs::{self, Permissions},
@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-/// Uses modules that need shared libraries, additional files or many other modules.
+/// A Python handler whose imports depend on shared libraries, additional files or many other modules.
 const PYTHON: &str = r#"
 import json, sqlite3, ssl, urllib.request
 
@@ -16,7 +16,7 @@ def handle(event, context):
     return {"statusCode": 200, "body": json.dumps([two, authorities > 0])}
 "#;
 
-/// Uses every library of the kit. The boot test runs it too.
+/// A Python handler that uses every preinstalled library (the "kit"). The boot test runs it too.
 pub(crate) const KIT: &str = include_str!("kit_handler.py");
 
 /// The settings for [`KIT`]: the default memory limit, and enough time for its imports on a busy machine.
@@ -25,7 +25,7 @@ pub(crate) const KIT_SETTINGS: &str = r#","limits":{"memory":"128Mi"},"envVars":
 /// The response of [`KIT`].
 pub(crate) const KIT_RESPONSE: &[u8] = b"the kit works";
 
-/// Uses features that the built-in shell lacks, and echoes the request.
+/// A shell handler that echoes the request, using features that the built-in shell lacks.
 const SHELL: &str = r#"
 while read -r line; do
   echo "$line"
@@ -57,7 +57,7 @@ pub(crate) fn write_with(sources: &Path, function: &str, python: &str) {
     }
 }
 
-/// Returns the expected response from Python, which finds certificates if this machine has them.
+/// Returns the Python handler's expected response, which depends on whether this machine has CA certificates.
 pub(crate) fn python_response() -> Vec<u8> {
     let certificates = Path::new("/etc/ssl/certs/ca-certificates.crt");
     format!("[2, {}]", certificates.exists()).into_bytes()

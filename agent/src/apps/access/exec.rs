@@ -37,7 +37,7 @@ static COMMANDS: Semaphore = Semaphore::const_new(MAX_COMMANDS);
 /// clients.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
-/// The number of polls, and the delay between them, while a service is paused for a backup or a standby copy.
+/// How many times, and at what interval, to poll a service that is paused while a backup or a standby copy is made.
 const PAUSE_WAIT: (u32, Duration) = (60, Duration::from_millis(500));
 
 /// A client is considered slow if sending one frame takes longer than this.
@@ -133,7 +133,7 @@ async fn run(
         sent = forward_output(&process, &mut output, client) => sent.is_ok(),
     };
     if !is_complete {
-        // Hang up while the input is still open, so that the command cannot treat truncated input as complete.
+        // End the command before closing its input, so that it cannot mistake truncated input for complete input.
         if let Err(error) = process.hang_up(storage.copy).await {
             tracing::warn!(error = %error.message(), "failed to end a command whose client has gone");
         }
@@ -190,7 +190,8 @@ async fn forward_output(
             if let Ok(sent) = timeout(SLOW_THRESHOLD, &mut sending).await {
                 break sent?;
             }
-            // Docker discards the output that it has not delivered two seconds after the command exits.
+            // If the command has exited, buffer its remaining output now. Docker discards undelivered output two
+            // seconds after the exit.
             if !matches!(timeout(SLOW_THRESHOLD, process.pid()).await, Ok(Some(_))) {
                 while backlog.len() < MAX_BACKLOG
                     && let Ok(Some(frame)) = timeout(SLOW_THRESHOLD, output.next()).await

@@ -3,7 +3,8 @@
 //! The tool exchanges [frames](api::streams) with the node over a socket:
 //!
 //! - The first `Input` is the job. For a write, the content follows, and then `InputEnd`.
-//! - The tool echoes each `Heartbeat` once all earlier input is processed, and then changes nothing until more arrives.
+//! - The tool echoes each `Heartbeat` once all earlier input is processed, and then changes no files until more input
+//!   arrives.
 //! - For a read, the first `Output` is a summary, and the content follows.
 //! - The code in `Exit` is an HTTP status.
 
@@ -35,19 +36,19 @@ pub(super) const SOCKET: &str = "/io/socket";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
-    /// The folder that becomes the root. The other paths are inside it.
+    /// The folder that the tool chroots into. The other paths are inside this folder.
     pub(super) root: PathBuf,
-    /// The mount points of the volumes, which links must not lead out of.
+    /// The mount points of the volumes. Symbolic links must not lead out of a volume.
     pub(super) volumes: Vec<PathBuf>,
     pub(super) path: PathBuf,
     pub(super) action: FileAction,
 }
 
-/// Describes the content that follows.
+/// The first output of a read job, which describes the content in the following frames.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
     pub(super) bytes: u64,
-    /// The entity tag of a single file.
+    /// The HTTP ETag, if the content is a single file.
     pub(super) tag: Option<String>,
 }
 
@@ -215,7 +216,8 @@ fn write(
     };
     let mut staging = Staging::default();
     staging.add(&target, content, attributes)?;
-    // Check the tag again, unless the file is a mount point and has therefore already been overwritten in place.
+    // Check the ETag again before replacing the file. Skip this for a mount point, which has already been overwritten
+    // in place.
     if !is_mount(&target) {
         check()?;
     }

@@ -1,7 +1,8 @@
 //! Serves requests for an app's files by running the [file tool](super::file_tool).
 //!
-//! A write holds the copy's lock for short periods, and the tool is idle between them. A backup or a standby copy
-//! therefore pauses an upload along with the app, and a long upload does not block the worker.
+//! An upload locks the volume copy only for short periods, and the tool is idle in between. Making a backup or a
+//! standby copy therefore pauses the upload as well as the app, and a long upload does not block the copy's worker
+//! task.
 
 use std::{
     fs::{self, DirBuilder},
@@ -60,10 +61,10 @@ const MAX_TOOLS: usize = 8;
 static TOOLS: Semaphore = Semaphore::const_new(MAX_TOOLS);
 static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
 
-/// How long a request waits for another tool to exit.
+/// How long a request waits for a file tool to exit when the maximum number are already running.
 const TOOL_WAIT: Duration = Duration::from_secs(10);
 
-/// How long a write holds the copy's lock at a time.
+/// The longest time that a write keeps the volume copy locked without a break.
 const MAX_LOCK_HOLD: Duration = Duration::from_secs(1);
 
 /// The time that an interrupted tool has to delete its temporary files.
@@ -72,7 +73,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Uploads below this size are accepted even on a full card, so that a configuration file can be fixed.
 const SMALL_UPLOAD: usize = 1 << 20;
 
-/// The free space that an upload must leave, so that the upload fails before the app has to stop.
+/// The free bytes that an upload must leave, so that the upload fails before a full disk forces the app to stop.
 const MARGIN: u64 = 32 << 20;
 
 fn interrupted() -> Refusal {
@@ -297,7 +298,7 @@ impl Session {
         }
     }
 
-    /// Streams the tool's output. The body ends with an error unless it is complete.
+    /// Streams the tool's output as a response. If the output is incomplete, the body ends with an error.
     async fn read(mut self) -> Result<Response<Body>, Refusal> {
         let summary = self.receive().await?.ok_or_else(interrupted)?;
         let Summary { bytes, tag } = serde_json::from_slice(&summary).map_err(|_| interrupted())?;
@@ -329,7 +330,8 @@ impl Session {
     ) -> Result<(), Refusal> {
         let (mut orders, mut received) = (shared.orders.subscribe(), 0_usize);
         loop {
-            // After a move has read the copy, nothing may be written to it. If the move is cancelled, the write continues.
+            // Do not write once a move has started to read the volume copy. The write waits, and continues if the move
+            // is cancelled.
             let is_being_read = || {
                 let orders = shared.orders();
                 orders

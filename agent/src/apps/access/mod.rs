@@ -63,7 +63,7 @@ impl Refusal {
     }
 }
 
-/// Returns the storage and order of `copy`. Fails unless the copy is complete.
+/// Returns the storage and the leader's order for the volume copy `copy`. Fails unless the copy is complete.
 fn find(shared: &Shared, copy: &str) -> Result<(Arc<Storage>, Order), Message> {
     let found = copy.parse().ok().and_then(|copy: Generation| {
         let storage = shared.copies.lock().get(&copy).cloned()?;

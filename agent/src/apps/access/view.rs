@@ -35,7 +35,8 @@ pub(super) fn check(path: &str) -> Result<(), Message> {
     }
 }
 
-/// Returns the view for a path that starts with the name of one of the volumes in the folder `volumes`.
+/// Returns the view of the volume named by the first component of `path`. `volumes` is the folder that contains the
+/// volumes.
 pub(super) fn of_volume(path: &str, volumes: &Path, names: &[String]) -> Result<View, Message> {
     let name = path.split('/').next().unwrap_or_default();
     if !names.iter().any(|known| known == name) {
@@ -70,7 +71,7 @@ pub(super) fn of_container(
     // In a single-volume view, a mount below the path would appear empty.
     let is_below = |bind: &Bind| Some(bind) != volume && Path::new(&bind.target).starts_with(path);
     match (volume, running) {
-        // Prefer the volume view, in which the tool survives a restart of the container.
+        // Prefer the single-volume view, because the tool then keeps running if the service's container restarts.
         (Some(volume), _) if !binds.iter().any(is_below) => Ok(View::Volume(volume.clone())),
         (_, Some(id)) => {
             let mounted = binds.iter().filter(|bind| is_volume(bind));

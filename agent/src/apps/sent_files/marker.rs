@@ -1,4 +1,4 @@
-//! A volume's record of the files that were sent for it.
+//! A volume's marker file, which records the files that were uploaded for the volume with the Compose file.
 //!
 //! ```text
 //! FINGERPRINT       of the latest files
@@ -16,17 +16,17 @@ use std::{
 
 use super::is_safe;
 
-/// The placeholder hash for a sent file of which no version is known to have been copied.
+/// The placeholder hash for an uploaded file that is not known to have ever been copied into the volume.
 pub(super) const UNKNOWN: &str = "-";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Marker {
     pub(super) fingerprint: String,
-    /// The hash of the version that was last copied, for every path that was ever sent.
+    /// Maps the path of every file ever uploaded to the hash of the version that was last copied into the volume.
     pub(super) files: BTreeMap<String, String>,
-    /// The paths whose latest version was not copied.
+    /// The paths of the files whose latest version was not copied into the volume.
     pub(super) skipped: BTreeSet<String>,
-    /// The hashes that were read without a path.
+    /// The file hashes that the marker lists without a path, in the format of version 0.7.
     pub(super) hashes: Vec<String>,
 }
 

@@ -32,10 +32,10 @@ fn read_marker(host: &impl Host, folder: &Path, name: &str) -> io::Result<Option
 }
 
 impl<H: Host> Storage<H> {
-    /// Creates the volumes that never existed, and copies changed files into the others.
+    /// Creates new volumes, and copies changed files into existing volumes.
     ///
     /// # Errors
-    /// Fails if a volume that was created is missing.
+    /// Fails if a volume that was created earlier is now missing.
     pub(super) async fn prepare_volumes(
         &self,
         volumes: &BTreeMap<String, Volume>,
@@ -43,7 +43,8 @@ impl<H: Host> Storage<H> {
         self.update_volumes(volumes, |update| !update.is_current()).await
     }
 
-    /// Adds paths to markers written by version 0.7, while the model still has the files that they describe.
+    /// Adds file paths to volume markers written by version 0.7, which hold only hashes. This is possible only while
+    /// the app's model still contains the files that a marker describes.
     pub(super) async fn upgrade_markers(
         &self,
         volumes: &BTreeMap<String, Volume>,
@@ -69,7 +70,7 @@ impl<H: Host> Storage<H> {
             let marker = read_marker(&*self.host, &folder, name).map_err(io_failed)?;
             updates.extend(Some(Update { name, volume, marker }).filter(is_due));
         }
-        // Continue if a power cut left a staging folder behind, because the operations also remove it.
+        // Do not return early if a power cut left a staging folder behind, because the operations below remove it.
         if updates.is_empty() && self.host.kind(&folder.join(STAGING)).is_none() {
             return Ok(());
         }
@@ -82,7 +83,7 @@ impl<H: Host> Storage<H> {
         self.execute(&folder, &plan::operations(&updates, &entries)).await
     }
 
-    /// Returns the first few files whose new versions were not copied into their volumes, by their paths in the containers.
+    /// Returns the container paths of the first few uploaded files whose latest version was not copied into a volume.
     pub(super) fn skipped_files(&self, model: &Model) -> Vec<String> {
         let (folder, mut files) = (self.folder(), BTreeSet::new());
         for Mount { target, source } in model.services.values().flat_map(|service| &service.mounts) {
@@ -96,12 +97,14 @@ impl<H: Host> Storage<H> {
     }
 }
 
-/// Whether `path` stays inside its folder. A model from a backup has not been checked by this bramble.
+/// Whether the relative `path` stays inside its base folder. The check is needed because this bramble has not validated
+/// an app model that comes from a backup.
 pub(super) fn is_safe(path: &str) -> bool {
     !path.contains(char::is_control) && path.split('/').all(|part| !matches!(part, "" | "." | ".."))
 }
 
-/// Writes a file that every user of a container can read. On the node, its private parent folder protects it.
+/// Writes a file that every user in a container can read. Other users on the node cannot reach the file, because its
+/// parent folder is private.
 pub(super) fn write_file(path: &Path, file: &File) -> io::Result<()> {
     fs::write(path, &file.content)?;
     fs::set_permissions(

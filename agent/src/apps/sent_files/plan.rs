@@ -1,4 +1,5 @@
-//! Decides which sent files to copy into a volume, without I/O. A change that a service has made is never undone.
+//! Decides which of the files uploaded with a Compose file to copy into a volume. A service's own changes are never
+//! overwritten. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,20 +17,22 @@ use crate::apps::{
 
 const ROOT: Owner = (0, 0);
 
-/// The owner of files that were sent for a volume without an owner: the first user of a typical computer.
+/// The default owner of uploaded files, used if the volume specifies none. These are the ids of the first user on a
+/// typical Linux computer.
 const SENDER: Owner = (1000, 1000);
 
 /// The suffixes of the files that form an SQLite database. Mixing versions of these files corrupts the database.
 const DATABASE_PARTS: [&str; 4] = ["-wal", "-shm", "-journal", ""];
 
-/// Files that only keep a folder in version control. Some servers refuse a folder that is not empty.
+/// Files that exist only to keep an empty folder in version control. They get special treatment because some servers
+/// require an empty data folder.
 const PLACEHOLDERS: [&str; 2] = ["/.gitkeep", "/.keep"];
 
 pub(super) fn hash(file: &File) -> String {
     hex(&Sha256::digest(&file.content))
 }
 
-/// Returns `path` and the files that must only change together with it.
+/// Returns `path` and the files that may only be replaced together with it, such as an SQLite database's journal.
 fn related(path: &str) -> impl Iterator<Item = String> {
     let stem = DATABASE_PARTS.iter().find_map(|suffix| path.strip_suffix(suffix));
     let stem = stem.filter(|stem| !stem.is_empty() && !stem.ends_with('/'));
@@ -65,7 +68,7 @@ impl Update<'_> {
             .is_some_and(|marker| marker.fingerprint == self.fingerprint())
     }
 
-    /// Returns the sent files, by their paths in the marker.
+    /// Returns the files uploaded for this volume, keyed by path in the format that the marker uses.
     fn sent(&self) -> BTreeMap<String, &File> {
         let files = self
             .volume
@@ -81,7 +84,7 @@ impl Update<'_> {
         format!("volumes/{}{path}", self.name)
     }
 
-    /// Returns the paths whose entries [`operations`] needs.
+    /// Returns the paths that must be inspected on disk before calling [`operations`].
     pub(super) fn paths_to_inspect(&self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         if let Some(marker) = self.marker.as_ref().filter(|_| !self.is_current()) {
@@ -93,8 +96,8 @@ impl Update<'_> {
         paths
     }
 
-    /// Returns the hash of the file at `path`, or `None` if the path is free. If anything else is in the way, returns
-    /// an empty string, which matches no hash.
+    /// Returns the hash of the file at `path`, or `None` if nothing exists there. If something other than a regular
+    /// file blocks the path, returns an empty string, which matches no hash.
     fn actual_hash<'e>(&self, path: &str, entries: &'e Entries) -> Option<&'e str> {
         let entry = |path| entries.get(&self.path_in_copy(path));
         let is_reachable = parents(path).all(|parent| matches!(entry(parent), None | Some(Entry::Folder)));
@@ -129,7 +132,7 @@ impl Update<'_> {
         files
     }
 
-    /// Adds the changes to the volume to `plan`, and returns its next marker.
+    /// Adds this volume's changes to `plan`, and returns the volume's new marker.
     fn decide(&self, entries: &Entries, plan: &mut Plan) -> Marker {
         let (sent, mut marker) = (self.sent(), self.marker.clone().unwrap_or_default());
         let mut hashes: BTreeMap<_, _> = sent
@@ -206,7 +209,8 @@ impl Update<'_> {
             }
             marker.files.insert(path.clone(), hashes[path].clone());
         }
-        // Other files that are no longer sent stay, because the volume may hold their only copy.
+        // Of the files that are no longer uploaded, delete only old journals and placeholders. The volume may hold the
+        // only copy of any other file.
         for path in copied
             .keys()
             .filter(|path| !sent.contains_key(*path) && has_hash_in(&copied, path))
@@ -229,8 +233,8 @@ struct Plan {
     removed: Vec<String>,
 }
 
-/// Returns the operations for these updates. Every file is durable before it is renamed into place, and the markers come
-/// last, so planning again after a power cut completes the work.
+/// Returns the file operations for these updates. Every file is flushed before it is renamed into place, and the
+/// markers are written last. After a power cut, a new plan therefore finishes the remaining work.
 pub(super) fn operations(updates: &[Update<'_>], entries: &Entries) -> Vec<Operation> {
     let (mut plan, mut markers) = (Plan::default(), Vec::new());
     for update in updates {

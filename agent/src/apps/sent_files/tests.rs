@@ -20,7 +20,7 @@ fn pairs(files: &str) -> impl Iterator<Item = (&str, &str)> {
     files.split_whitespace().map(|pair| pair.split_once('=').unwrap())
 }
 
-/// A fake copy with the volume `v`. Maps each path to its content and whether that has been synced.
+/// A fake volume copy with one volume, `v`. Maps each path to the file's content and whether the file has been synced.
 #[derive(Clone, Debug, Default)]
 struct Disk(BTreeMap<String, (String, bool)>);
 
@@ -85,7 +85,8 @@ impl Disk {
         self.execute(&self.plan(files));
     }
 
-    /// Deploys `files`, and then changes them as a service would. An empty text deletes a file.
+    /// Deploys `files`, and then applies `changes` as a running service would. A change with empty content deletes the
+    /// file.
     fn with_changes(files: &str, changes: &str) -> Self {
         let mut disk = Self::default();
         disk.deploy(files);
@@ -148,7 +149,7 @@ fn redeploy_skips_files_that_the_service_changed() {
 }
 
 #[test]
-fn legacy_marker_never_restores_a_deleted_file() {
+fn redeploy_with_a_legacy_marker_never_restores_a_deleted_file() {
     for (changes, second, expected, skipped) in [
         ("", "a=3 b=2 c=2", "a=3 b=2 c=2", ""),
         ("b=", "a=3 b=2 c=4", "a=3 c=4", "/b"),
@@ -166,7 +167,7 @@ fn legacy_marker_never_restores_a_deleted_file() {
 }
 
 #[test]
-fn a_deleted_file_stays_deleted_after_a_deployment_without_it() {
+fn deleted_file_stays_deleted_when_omitted_and_then_sent_again() {
     let mut disk = Disk::with_changes("a=1 b=1", "b=");
     disk.deploy("a=2");
     disk.deploy("a=3 b=1");

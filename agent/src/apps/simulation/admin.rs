@@ -1,4 +1,4 @@
-//! The admin's requests. Each one first passes the same checks as in the management API.
+//! Simulates an admin's requests. Each request must pass the same checks as in the management API.
 
 use std::time::Duration;
 
@@ -101,7 +101,8 @@ impl Simulation {
         }
     }
 
-    /// Makes the decisions that the bramble leaves to an admin, so that it can settle. One Pi stays drained.
+    /// Resolves the situations that need an admin's decision, so that the bramble can reach a stable state. One Pi
+    /// stays drained.
     pub(super) fn tidy_up(&mut self) {
         let state = self.leader.state.clone();
         for (name, app) in state.apps().iter() {

@@ -30,7 +30,7 @@ impl Item {
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     items: BTreeMap<PathBuf, Item>,
-    /// The items at the last commit, if they have changed since.
+    /// A snapshot of the items at the last file system commit, or `None` if nothing has changed since then.
     committed: Option<BTreeMap<PathBuf, Item>>,
 }
 

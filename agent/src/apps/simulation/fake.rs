@@ -58,7 +58,7 @@ pub(super) struct World {
     pub(super) processes: Mutex<BTreeMap<NodeId, Weak<Shared<Fake>>>>,
 }
 
-/// One process's access to its machine.
+/// The handle through which a simulated agent process accesses its machine.
 #[derive(Clone, Debug)]
 pub(super) struct Fake {
     pub(super) world: Arc<World>,
@@ -68,7 +68,8 @@ pub(super) struct Fake {
 }
 
 impl Fake {
-    /// Locks the machine. Fails once the process has exited, because in the simulation its tasks can outlive it.
+    /// Locks the machine's state. Fails once the simulated process has exited, because the process's async tasks may
+    /// still be running.
     fn machine(&self) -> Result<MutexGuard<'_, Machine>, EngineError> {
         let machine = self.machine.lock();
         (machine.process == self.process)
@@ -80,7 +81,8 @@ impl Fake {
         self.machine().is_ok_and(|machine| machine.is_reachable)
     }
 
-    /// Waits for up to `limit`. The duration depends only on the time, because tasks that wake together run in any order.
+    /// Waits for a random time of up to `limit`. The delay is derived from the seed and the current time, so that it is
+    /// reproducible even though tasks that wake together run in any order.
     async fn delay(&self, limit: Duration) {
         let now = u64::try_from(self.world.started.elapsed().as_millis()).unwrap();
         let mut rng = Rng::with_seed(self.world.seed.rotate_left(32) ^ now);
@@ -135,7 +137,8 @@ impl Fake {
         Ok(chunks)
     }
 
-    /// Whether the planted bug skips a sync, because a partial folder is about to be renamed.
+    /// Whether to skip this sync to simulate `Bug::MissingSync`. The bug affects only the sync before a `.part` folder
+    /// is renamed.
     fn skips_sync(&self, machine: &Machine) -> bool {
         let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|extension| extension == "part");
         self.world.bug == Some(Bug::MissingSync) && machine.folders().iter().any(is_partial)

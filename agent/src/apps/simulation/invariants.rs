@@ -14,17 +14,19 @@ use super::Simulation;
 /// Tracks the data that the bramble must not lose.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// The empty copy that each app's data descends from, until an admin deletes it.
+    /// Each app's origin, which is the initially empty volume copy that its data descends from. The entry is removed
+    /// when an admin deletes the data.
     origins: BTreeMap<String, Generation>,
-    /// The origin of every copy that was ordered.
+    /// Maps every volume copy that the leader has ordered to the original copy that it descends from.
     lineage: BTreeMap<Generation, Generation>,
     /// The number of writes by all apps.
     count: u64,
-    /// The number of the last acknowledged write, by origin. Each write builds on all earlier ones.
+    /// The sequence number of the last acknowledged write, keyed by the app's original volume copy. Each write builds
+    /// on all earlier writes.
     writes: BTreeMap<Generation, u64>,
-    /// The last write before each update, by the copy that was made for it.
+    /// The last write before each app update, keyed by the volume copy that was made for that update.
     before_update: BTreeMap<Generation, u64>,
-    /// The copies that recoveries and rollbacks left behind, until an admin deletes them.
+    /// The volume copies that recoveries and rollbacks left behind, until an admin deletes them.
     left_behind: Vec<Location>,
 }
 
@@ -32,7 +34,7 @@ fn require(holds: bool, violation: impl FnOnce() -> String) -> Result<(), String
     holds.then_some(()).ok_or_else(violation)
 }
 
-/// Returns the copy that the app uses, or will use when it is deployed again.
+/// Returns the volume copy that the app uses, or will use when it is deployed again.
 fn home<'a>(state: &'a State, name: &str) -> Option<&'a Location> {
     let apps = state.apps();
     apps.get(name).map(|app| &app.home).or(apps.kept_for(name))
@@ -45,8 +47,9 @@ impl Simulation {
             .last_write(location.generation)
     }
 
-    /// Makes every running app acknowledge a write, and checks that it runs on its home copy, which rules out running
-    /// twice. Apps whose volumes an admin has deleted are exempt, because they can keep running on a partitioned Pi.
+    /// Makes every running app acknowledge a write, and checks that the app uses its home (active) volume copy, so no
+    /// app can be running twice. Apps whose volumes an admin has deleted are exempt, because they can keep running on a
+    /// partitioned Pi.
     pub(super) fn write(&mut self) -> Result<(), String> {
         let ledger = &mut self.ledger;
         for (id, node) in &self.nodes {
@@ -69,7 +72,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Checks that every copy that the bramble relies on exists, with the right data.
+    /// Checks that all volume copies that the bramble relies on are present and hold the right data.
     pub(super) fn check_data(&self) -> Result<(), String> {
         let state = &self.leader.state;
         for (name, &origin) in &self.ledger.origins {

@@ -1,4 +1,5 @@
-//! The replicated state with the leader's memory and clocks, and the app that is deployed.
+//! The simulated leader, with its replicated state, in-memory state and clocks. Also defines the app that the
+//! simulation deploys.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use cluster::{
 
 use super::machine::{SETTINGS, VOLUME};
 
-/// The leader's id. The leader is not one of the Pis, so that their faults are independent.
+/// The leader's id. The leader is separate from the simulated Pis, so that leader faults and Pi faults are independent.
 pub(super) const ID: NodeId = NodeId::from_number(99);
 
 const SERVICE: &str = "db";
@@ -90,7 +91,7 @@ impl Leader {
         self.state.apply(Command::by_bramble(self.wall(), action))
     }
 
-    /// Returns the action that creates or redeploys an app. Its built-in image suits every Pi.
+    /// Returns the action that creates or redeploys an app. The app uses a built-in image that runs on every Pi.
     pub(super) fn put(&self, name: &str, place: Place) -> AppAction {
         let service = ServiceOutline {
             image: MOSQUITTO_IMAGE.to_owned(),

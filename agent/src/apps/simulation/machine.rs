@@ -1,4 +1,4 @@
-//! The hardware and the containers of a fake Pi, which outlive its process.
+//! A fake Pi's hardware and containers. They persist when the Pi's agent process exits.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,14 +19,14 @@ pub(super) const USB: &str = "/usb";
 pub(super) const MEMORY: &str = "/memory";
 pub(super) const BRAMBLE: &str = "bramble";
 
-/// The one volume of each app, and the file that is sent for it.
+/// The names of each app's only volume, and of the file that is uploaded into that volume.
 pub(super) const VOLUME: &str = "data";
 pub(super) const SETTINGS: &str = "settings";
 
-/// The file in the volume with the number of the app's latest write.
+/// The file that stores the sequence number of the app's latest write.
 const DATABASE: &str = "database";
 
-/// Where a file system check puts a volume, within its copy.
+/// The folder inside a volume copy to which a simulated file system check moves the volume.
 const LOST: &str = "lost+found";
 
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(super) struct Machine {
     pub(super) containers: BTreeMap<String, AppContainer>,
     /// The folders that each container mounts.
     pub(super) mounts: BTreeMap<String, Vec<PathBuf>>,
-    /// The number of processes that have exited, which identifies the current one.
+    /// The id of the current agent process. It increases each time a process exits.
     pub(super) process: u64,
     pub(super) is_reachable: bool,
     pub(super) has_usb: bool,
@@ -95,14 +95,14 @@ impl Machine {
         folders.find(|folder| folder.to_string_lossy().ends_with(&suffix))
     }
 
-    /// Returns the copies on which a container is running and not paused.
+    /// Returns the volume copies that are used by a running, unpaused container.
     pub(super) fn running(&self) -> BTreeSet<Generation> {
         let containers = self.containers.values();
         let running = containers.filter(|container| matches!(container.state, ContainerState::Running(_)));
         running.filter_map(|container| container.copy).collect()
     }
 
-    /// Returns the number of the latest write in a copy, unless the copy is absent or corrupt.
+    /// Returns the sequence number of the latest write in a volume copy, unless the copy is absent or corrupt.
     pub(super) fn last_write(&mut self, copy: Generation) -> Option<u64> {
         let folder = self.folder(copy)?;
         let disk = self.disk(&folder);

@@ -40,21 +40,21 @@ const SECOND: Duration = Duration::from_secs(1);
 /// How long faults are injected.
 const FAULT_SECONDS: u64 = 900;
 
-/// How long the bramble may take to settle after the faults. This allows for the pause after a failed transfer, which
-/// can double if the clock is set back.
+/// How long the bramble may take to settle after the faults. This includes the retry delay after a failed transfer.
+/// That delay can double if the clock is set back.
 const SETTLE_SECONDS: u64 = 1400;
 
-/// A deliberate bug that the invariants must detect. The fakes simulate these, and `tests/planted-bugs.patch` plants
-/// the first three in the real code.
+/// A deliberate bug that the invariants must detect. The fakes simulate each bug, and `tests/planted-bugs.patch`
+/// inserts the first three into the real code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
-    /// A Pi renames a copy without syncing it first.
+    /// A Pi renames a volume copy without syncing it first.
     MissingSync,
     /// A Pi does not notice that a volume is missing.
     UncheckedVolume,
     /// A Pi keeps an app running after its lease has ended.
     IgnoredLease,
-    /// The leader does not wait for the lease to end before a recovery.
+    /// The leader recovers an app on another Pi without waiting for the old Pi's lease to end.
     NoFence,
 }
 
@@ -62,9 +62,9 @@ struct Simulation {
     rng: Rng,
     world: Arc<World>,
     leader: Leader,
-    /// The second at which the next leader is elected, while there is none.
+    /// While there is no leader, the simulated second at which the next one is elected.
     election: Option<u64>,
-    /// The proposals that are on their way to the log, each with the second at which it arrives.
+    /// The proposals that are not yet committed, each with the simulated second at which it reaches the log.
     proposals: Vec<(u64, Action)>,
     requests: Vec<Request>,
     responses: Vec<Response>,
@@ -148,7 +148,7 @@ impl Simulation {
 
     fn inject_faults(&mut self) {
         let (now, pause) = (self.second(), self.rng.choice([2, 8, 30, 150, 250]).unwrap());
-        // Faults are most likely to do harm during a transfer.
+        // Inject more faults during a transfer or an update, when they are most likely to do harm.
         let is_transferring = self
             .leader
             .state
@@ -157,7 +157,7 @@ impl Simulation {
             .any(|(_, app)| app.transfer.is_some() || app.updates.pending.is_some());
         let had_committed = self.rng.bool();
         let fault = self.rng.u32(..if is_transferring { 150 } else { 300 });
-        // A Pi is more likely to be hit the more apps it has.
+        // Pis with more apps are more likely to be chosen for the fault.
         let state = &self.leader.state;
         let homes = state.apps().iter().map(|(_, app)| app.home.node);
         let victim = self
@@ -182,7 +182,8 @@ impl Simulation {
                 }
                 self.election = Some(now + 15);
             }
-            // This is the one case in which two Pis could both run an app.
+            // Partitioning a Pi whose app has a standby copy is the only fault that could make two Pis run the same
+            // app.
             (9..=12, Some(node)) if has_standby_copy => node.cut_off_until = now + 200,
             (13, Some(node)) => {
                 node.power_off(now + 2, had_committed);
@@ -196,7 +197,7 @@ impl Simulation {
             (15, Some(node)) => node.registry_down_until = now + pause.min(30),
             _ => {}
         }
-        // These faults are over before the leader would cancel a transfer.
+        // Add brief faults on Pis with unsynced data. They end before the leader would cancel a transfer.
         for node in self.nodes.values_mut().filter(|node| node.machine().is_dirty()) {
             match self.rng.u32(..20) {
                 0 | 1 => node.power_off(now + 2, had_committed),
@@ -220,7 +221,8 @@ impl Simulation {
         self.check_data()
     }
 
-    /// Starts a leader from a snapshot. Each open proposal of its predecessor is either committed first or lost.
+    /// Starts a new leader from a snapshot. Each pending proposal of the previous leader is either committed first or
+    /// lost.
     fn elect(&mut self) -> Result<(), String> {
         for (_, action) in std::mem::take(&mut self.proposals) {
             if self.rng.bool() {
@@ -275,7 +277,7 @@ impl Simulation {
 }
 
 #[test]
-fn apps_keep_their_invariants_under_faults_and_settle() {
+fn app_invariants_hold_under_random_faults() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     if let Some(seed) = number("BRAMBLE_SIM_SEED") {
         return println!("{:?}", Simulation::run(seed, None).unwrap());
@@ -306,7 +308,7 @@ fn apps_keep_their_invariants_under_faults_and_settle() {
 }
 
 #[test]
-fn planted_bugs_are_found() {
+fn simulation_detects_deliberate_bugs() {
     for (bug, symptom) in [
         (Bug::MissingSync, "lacks acknowledged writes"),
         (Bug::UncheckedVolume, "started without its volume"),

@@ -93,7 +93,7 @@ impl Node {
         self.machine.lock()
     }
 
-    /// Runs the same loops as `Apps::run`, without the ports.
+    /// Starts the simulated agent process. It runs the same loops as `Apps::run`, except port forwarding.
     fn start_process(&mut self, id: NodeId, world: &Arc<World>, now: u64) {
         let shared = Arc::new(Shared::new(Fake {
             world: world.clone(),
@@ -120,7 +120,8 @@ impl Node {
         }
     }
 
-    /// Crashes the process once it has orders. A crash loop is not simulated, because the process enforces the lease.
+    /// Crashes the agent process, but only if it has received the leader's orders. Crash loops are not simulated,
+    /// because only a running process can stop apps when the lease expires.
     pub(super) fn crash(&mut self) {
         let has_orders = |process: &Process| process.shared.orders.borrow().is_some();
         if self.process.as_ref().is_some_and(has_orders) {
@@ -281,7 +282,7 @@ impl Simulation {
         }
     }
 
-    /// Responds as `controller::apps::orders` does, but without holding the request.
+    /// Responds like `controller::apps::orders`, but immediately instead of long polling.
     fn respond(&mut self, from: NodeId, report: Report) -> Option<AppSyncResponse> {
         let (moment, known_digest) = (self.leader.now(), report.digest.clone());
         let (state, apps) = (&self.leader.state, &mut self.leader.memory.apps);

@@ -50,7 +50,7 @@ impl Simulation {
 }
 
 #[test]
-fn updates_and_rollbacks_keep_the_invariants_under_faults() {
+fn invariants_hold_when_faults_hit_updates_and_rollbacks() {
     let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(8, |text| text.parse().unwrap());
     let run = |seed| Simulation::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let events = Vec::from_iter((FIRST_SEED..FIRST_SEED + seeds).flat_map(run));

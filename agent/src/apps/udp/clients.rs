@@ -37,8 +37,8 @@ impl Slot {
 }
 
 impl Clients {
-    /// Admits a client of `app`. If a limit is exceeded, evicts the least recently used client of the app with the most
-    /// clients.
+    /// Admits a client of `app`. If that exceeds a limit, finds the app with the most clients and evicts its least
+    /// recently used client.
     pub(super) fn admit(&self, app: &str) -> Arc<Slot> {
         let slot = Arc::new(Slot {
             clock: self.clock.clone(),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn new_udp_clients_replace_only_idle_clients_of_the_busiest_apps() {
+    fn new_client_evicts_an_idle_client_of_the_busiest_app() {
         let clients = Clients::default();
         let mut slots = vec![clients.admit("game"), clients.admit("dns")];
         for _ in 0..2 * MAX_PER_APP {

@@ -1,4 +1,5 @@
-//! Forwards published UDP ports. The app's node gives each client its own socket, and other nodes reach it through a `tunnel`.
+//! Forwards published UDP ports. The node that runs the app opens one socket per client. Other nodes forward datagrams
+//! to that node through a `tunnel`.
 
 mod clients;
 pub(super) mod legacy;
@@ -45,7 +46,7 @@ const QUEUE_CAPACITY: usize = 32;
 
 const MAX_DATAGRAM: usize = u16::MAX as usize;
 
-/// How long to use a tunnel per client before checking whether the app's node has been updated.
+/// How long to use the 0.7 protocol of one tunnel per client before checking whether the app's node has been updated.
 const LEGACY_PERIOD: Duration = Duration::from_secs(600);
 
 /// Maximum number of queued datagrams to discard after failing to reach the app's node.
@@ -170,7 +171,8 @@ async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
                 queues.remove(&ended);
             }
         }
-        // An evicted session may still have its queue, and a busy one may not have recorded its last use yet.
+        // Check the client's slot as well as its queue, because an evicted session's queue may still be open. Mark the
+        // slot as used here, because a busy session may not have done so yet.
         let open = queues.get(&key).filter(|(queue, _)| !queue.is_closed());
         let slot = open.and_then(|(_, slot)| slot.upgrade());
         if let Some(slot) = slot.filter(|slot| !slot.evicted.is_cancelled()) {
@@ -236,7 +238,7 @@ async fn run_session(shared: Arc<Shared>, target: Target, mut session: Session) 
     }
 }
 
-/// Receives a datagram. Most clients are idle, so none holds a buffer while it waits.
+/// Receives a datagram. The buffer is allocated only once data arrives, because most clients are idle.
 async fn receive(socket: &UdpSocket) -> io::Result<Bytes> {
     loop {
         let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
@@ -271,7 +273,8 @@ mod tests {
             }
             Some(())
         };
-        // The first client returns just before its eviction, and just after it. No session has run by then.
+        // The first client sends again, either just before or just after it is evicted. No session task has run at that
+        // point.
         for position in [clients::MAX_PER_APP, clients::MAX_PER_APP + 1] {
             let mut requests =
                 Vec::from_iter((0..=clients::MAX_PER_APP).map(|client| datagram(client, "first")));

@@ -1,4 +1,5 @@
-//! A UDP socket that responds from the address which the client used. Clients discard responses from any other.
+//! A UDP socket that responds from the same local address that the client sent to. Clients discard responses from any
+//! other address.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -21,14 +22,14 @@ pub(in crate::apps) struct Socket(UdpSocket);
 /// An encoded [`Client`]. It travels with each datagram, so that only the app's node has to remember clients.
 pub(super) type Key = [u8; 40];
 
-/// A client's address, and the address of this node that it used.
+/// A client's address, and the local address that the client sent its datagram to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Client {
     address: SocketAddr,
     local: Option<IpAddr>,
 }
 
-/// Encodes an address as its IP version, or 0 if there is none, and 16 bytes.
+/// Encodes an IP address as one version byte (4, 6, or 0 for no address) followed by 16 address bytes.
 fn put_ip(bytes: &mut &mut [u8], ip: Option<IpAddr>) {
     let (version, bits) = match ip {
         Some(IpAddr::V4(ip)) => (4, ip.to_ipv6_mapped().to_bits()),
@@ -111,7 +112,7 @@ impl Socket {
                     ControlMessageOwned::Ipv4PacketInfo(info) => {
                         client.local = Some(info.ipi_spec_dst.s_addr.to_ne_bytes().into());
                     }
-                    // A multicast address cannot be a source.
+                    // Skip multicast addresses, which cannot be the source address of a response.
                     ControlMessageOwned::Ipv6PacketInfo(info) if info.ipi6_addr.s6_addr[0] != 0xff => {
                         client.local = client.local.or(Some(info.ipi6_addr.s6_addr.into()));
                     }

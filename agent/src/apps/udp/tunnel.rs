@@ -92,7 +92,7 @@ pub(super) async fn forward(
     }
 }
 
-/// Returns the end of a tunnel to a service on this node.
+/// Starts serving a tunnel to a service on this node, and returns the stream to connect to the other node.
 pub(in crate::apps) fn accept(shared: Arc<Shared>, target: Target) -> DuplexStream {
     let (local, remote) = duplex(BUFFER_SIZE);
     tokio::spawn(async move {
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn tunnel_multiplexes_clients_and_closes_without_heartbeats() {
+    async fn tunnel_carries_several_clients_until_heartbeats_stop() {
         let key = |number| -> Key { [number; size_of::<Key>()] };
         let sent = [
             (key(1), Bytes::new()),

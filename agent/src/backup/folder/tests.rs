@@ -18,7 +18,7 @@ fn file(header: &Header) -> Vec<u8> {
     [MAGIC.as_bytes(), b"00000000\n", &encode(header), b"\nsealed"].concat()
 }
 
-/// Saves a backup that lacks the apps `missing`.
+/// Saves a backup. `missing` lists the apps that the backup does not include.
 fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
     let header = header(day, content);
     let missing_apps = missing.iter().map(|app| (*app).to_owned()).collect();
@@ -27,7 +27,7 @@ fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
     save(folder, header, chunks, true).unwrap()
 }
 
-/// Returns the days and numbers of the backups.
+/// Lists the backups as `DAY` or `DAY-NUMBER`, separated by spaces.
 fn days(folder: &Path) -> String {
     let slots = tidy(folder, &header(1, "").name).unwrap();
     let names = slots
@@ -55,7 +55,7 @@ fn first_backup_of_the_day_is_never_replaced() {
 }
 
 #[test]
-fn seven_days_are_kept_and_other_files_are_untouched() {
+fn rotation_keeps_seven_days_of_backups_and_unrelated_files() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let others = [
@@ -80,7 +80,7 @@ fn seven_days_are_kept_and_other_files_are_untouched() {
 }
 
 #[test]
-fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
+fn rotation_keeps_the_last_backup_that_contains_each_app() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let back_up_days = |days: RangeInclusive<u32>, missing: &[&str]| {
@@ -96,7 +96,7 @@ fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
     back_up_days(3..=5, &["shop"]);
     back_up_days(6..=20, &["shop", "wiki"]);
     assert_eq!(days(folder), "02-2 05 14 15 16 17 18 19 20");
-    // A backup with a damaged list is not trusted to have any app.
+    // If a backup's list of missing apps is damaged, every app counts as missing from that backup.
     fs::write(folder.join("class-4b-2026-11-19.missing-apps.json"), "").unwrap();
     back_up_days(21..=24, &[]);
     assert_eq!(days(folder), "02-2 05 18 19 20 21 22 23 24");
@@ -105,7 +105,7 @@ fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
 }
 
 #[test]
-fn encrypted_backups_are_rotated_unless_their_passphrase_differs() {
+fn rotation_keeps_backups_with_a_different_passphrase() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let days_and_salts = [(10, "AAAA")]
@@ -124,7 +124,7 @@ fn encrypted_backups_are_rotated_unless_their_passphrase_differs() {
 }
 
 #[test]
-fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
+fn partial_backup_files_are_removed() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let start = || Ok(Bytes::from_static(b"bramble backup"));
@@ -168,7 +168,7 @@ fn seven_latest_backups_are_kept_despite_clock_jumps() {
 }
 
 #[test]
-fn a_damaged_order_list_falls_back_to_the_dates() {
+fn backups_are_sorted_by_date_if_the_order_file_is_damaged() {
     let folder = tempfile::tempdir().unwrap();
     let list = folder.path().join("class-4b.order.txt");
     back_up(folder.path(), 20, "a", &[]);
@@ -181,7 +181,7 @@ fn a_damaged_order_list_falls_back_to_the_dates() {
 }
 
 #[test]
-fn seven_backups_are_kept_despite_long_gaps() {
+fn seven_backups_are_kept_even_if_they_are_months_apart() {
     let folder = tempfile::tempdir().unwrap();
     let months = (2027..2032).flat_map(|year| [1, 3, 6, 9, 12].map(|month| (year, month)));
     for (earlier, (year, month)) in months.enumerate() {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use super::usage::{self, Cgroups};
 use crate::engine::{ObservedReplica, State};
 
-/// The containers from the latest listing, by address.
+/// Maps IP addresses to containers, based on Docker's latest container list.
 #[derive(Debug)]
 pub(super) struct Callers {
     cgroups: Cgroups,
@@ -26,7 +26,8 @@ pub(super) struct Callers {
 struct CallerTable {
     /// The function and the id of each container.
     containers: HashMap<IpAddr, (FunctionName, String)>,
-    /// The recycled sandboxes. They take precedence, because a listing may still show an earlier occupant.
+    /// The recycled sandboxes. These entries take precedence, because Docker's container list may still show the
+    /// function that used a sandbox before.
     recycled: HashMap<IpAddr, Recycled>,
     /// Whether any control groups were found. Rootless Docker puts them elsewhere.
     found_cgroups: bool,
@@ -48,7 +49,7 @@ impl Callers {
         }
     }
 
-    /// Replaces the table with a new listing.
+    /// Rebuilds the table from a new list of containers.
     pub(super) fn update(&self, list: &BTreeMap<ReplicaId, ObservedReplica>) {
         let containers = list.values().filter_map(|seen| match &seen.state {
             State::Running { address } | State::Frozen { address } => {
@@ -63,7 +64,8 @@ impl Callers {
         table.recycled.retain(|address, recycled| {
             containers.contains_key(address) || usage::has_group(&self.cgroups, &recycled.container)
         });
-        // A sandbox may have been assigned since the listing began.
+        // Keep running containers that are not in `list`, because a sandbox may have been assigned to a replica after
+        // the list was requested.
         let assigned = table
             .containers
             .drain()
@@ -72,13 +74,13 @@ impl Callers {
         table.containers = containers.into_iter().chain(assigned).collect();
     }
 
-    /// Adds a container that no listing has shown yet.
+    /// Adds a container that has not appeared in Docker's container list yet.
     pub(super) fn add(&self, address: IpAddr, function: FunctionName, id: String) {
         let mut table = self.table.lock();
         table.containers.insert(address, (function, id));
     }
 
-    /// Sets the function in a recycled sandbox, or `None` while it is vacant.
+    /// Records which function runs in a recycled sandbox. `None` means that the sandbox is vacant.
     pub(super) fn set_occupant(&self, address: IpAddr, occupant: Option<FunctionName>, container: String) {
         let mut table = self.table.lock();
         let since = Instant::now();
@@ -92,7 +94,7 @@ impl Callers {
         );
     }
 
-    /// Returns when the occupant of a sandbox with this address last changed.
+    /// Returns when the function in the sandbox at this address last changed.
     pub(super) fn reused_at(&self, address: IpAddr) -> Option<Instant> {
         let table = self.table.lock();
         Some(table.recycled.get(&address)?.since)
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_identifies_its_container_only_while_it_runs() {
+    fn address_identifies_only_a_running_container() {
         let cgroups = tempfile::tempdir().unwrap();
         let group = cgroups.path().join("system.slice/docker-id-1.scope");
         fs::create_dir_all(&group).unwrap();
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outdated_listing_does_not_restore_an_earlier_occupant() {
+    fn stale_container_list_does_not_override_a_recycled_sandbox() {
         let cgroups = tempfile::tempdir().unwrap();
         fs::create_dir_all(cgroups.path().join("docker/id-1")).unwrap();
         let callers = Callers::new(Cgroups::new(cgroups.path()));
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_listing_is_trusted_if_no_control_groups_are_found() {
+    fn container_list_is_trusted_if_no_control_groups_are_found() {
         let cgroups = tempfile::tempdir().unwrap();
         let callers = Callers::new(Cgroups::new(cgroups.path()));
         callers.update(&[running(1, "a")].into());

@@ -81,8 +81,8 @@ pub(super) fn status(error: &Error) -> Option<u16> {
     }
 }
 
-/// Ignores the statuses of requests that had no effect: 304 (not modified), 404 (not found) and 409 (already in
-/// progress).
+/// Treats errors with one of these HTTP `statuses` as success. Used for requests that had nothing to do: 304 (not
+/// modified), 404 (not found) and 409 (already in progress).
 pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Result<(), Error> {
     match result {
         Err(error) if status(&error).is_some_and(|s| statuses.contains(&s)) => Ok(()),
@@ -259,7 +259,8 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
     )
 }
 
-/// Extracts the cause from a start failure, which Docker prefixes with every program involved.
+/// Extracts the root cause from a container start error. Docker prefixes the cause with a message from every program
+/// involved.
 fn root_cause(message: &str) -> &str {
     let message = message.trim_end_matches([':', ' ']).trim_end_matches(": unknown");
     message
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn pull_errors_include_the_fix() {
+    fn image_pull_errors_suggest_a_fix() {
         let cases = [
             (
                 "manifest for nope:latest not found: manifest unknown: manifest unknown",
@@ -311,7 +312,7 @@ mod tests {
                 "Get \"https://x/v2/\": tls: failed to verify certificate: x509: certificate signed by unknown authority",
                 "set the proxy's CA in bramble.toml",
             ),
-            // With containerd's image store.
+            // The errors that Docker returns when it uses containerd's image store.
             (
                 "failed to resolve reference \"x\": x: not found",
                 "image `x` does not exist",
@@ -332,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn start_errors_name_the_cause() {
+    fn container_start_errors_state_the_cause() {
         let message = "OCI runtime create failed: container_linux.go:380: starting container process caused: exec: \"nope\": executable file not found in $PATH: unknown";
         let text = start_failed("x", "linux/arm64", server_error(message)).message();
         assert_eq!(

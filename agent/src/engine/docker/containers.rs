@@ -62,7 +62,7 @@ impl DockerEngine {
         Ok(containers)
     }
 
-    /// Lists this node's containers, using the cached listing if it is still valid.
+    /// Lists this node's containers, using the cached container list if it is still valid.
     pub(super) async fn recent_containers(
         &self,
         docker: &Docker,
@@ -75,7 +75,7 @@ impl DockerEngine {
         Ok(containers)
     }
 
-    /// Lists the containers of `replica`. Skips the request to Docker if the cached listing shows none.
+    /// Lists the containers of `replica`. Skips the request to Docker if the cached container list shows none.
     pub(super) async fn containers_of(
         &self,
         docker: &Docker,
@@ -96,7 +96,8 @@ impl DockerEngine {
     pub(super) async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
         for container in self.containers(docker, None).await? {
             let labels = container.labels.unwrap_or_default();
-            // After a reboot, a used sandbox has lost its replica's labels, but still has the name that the replica needs.
+            // Keep only sandboxes that are still running. After a reboot, a used sandbox is no longer linked to its
+            // replica, but still occupies the container name that the replica needs.
             let is_sandbox = labels.contains_key(labels::SANDBOX)
                 && matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED))
                 && labels.get(labels::BRAMBLE) == Some(&self.config.bramble);
@@ -214,7 +215,7 @@ impl DockerEngine {
                         error,
                     )
                 })?;
-                // The node-wide limit is not reported as the function's own.
+                // If the limit is just the node-wide cap, do not report it as the function's memory limit.
                 ending
                     .memory_limit
                     .take_if(|limit| Some(*limit) == connection.capabilities.memory);

@@ -23,8 +23,8 @@ use crate::{
 /// process ids.
 const MAX_PIDS: i64 = 512;
 
-/// Capabilities that Docker grants by default, but that no program needs for dropping root privileges: creating device
-/// files, and spoofing packets.
+/// The capabilities for creating device files and spoofing packets. Docker grants them by default, but no program needs
+/// them in order to switch from root to another user.
 pub(super) const DROPPED_CAPABILITIES: [&str; 2] = ["MKNOD", "NET_RAW"];
 
 /// The mount options for an in-memory `/tmp`. Docker defaults to `noexec`, but some programs unpack executables there.
@@ -114,12 +114,13 @@ pub(super) fn confined(
 ) -> ContainerCreateBody {
     let mut host = host_config(network, gateway, memory_limit, cpu_limit, capabilities);
     if *egress == Egress::default() {
-        // Docker may forward DNS queries to the node's name servers from outside the firewall rules. This address is
-        // the container's own, where no name server exists.
+        // Disable DNS by pointing it at the container's own loopback address. Otherwise Docker might forward queries to
+        // the node's name servers, bypassing the firewall rules.
         host.dns = Some(vec!["127.0.0.1".to_owned()]);
     }
     ContainerCreateBody {
-        // The agent probes replicas itself. Docker would write to the card after every check.
+        // Disable Docker's health check, which would write to the card every time that it runs. The agent probes
+        // replicas itself.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()
@@ -143,7 +144,8 @@ pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     let host = body.host_config.get_or_insert_default();
     let tmpfs_bytes = host.memory.unwrap_or_default() / 2;
     host.readonly_rootfs = Some(true);
-    // Even an empty file takes about 1 KiB of memory. This allows as many as would fit if each had one page of data.
+    // Limit the number of files, because even an empty file takes about 1 KiB of memory. The limit is the number of 4
+    // KiB files that would fit.
     let inodes = tmpfs_bytes / 4096;
     host.tmpfs = Some(tmp(&format!(
         "{TMPFS_OPTIONS},nr_inodes={inodes},size={tmpfs_bytes}"
@@ -171,8 +173,8 @@ fn tmp(options: &str) -> HashMap<String, String> {
     HashMap::from([("/tmp".to_owned(), options.to_owned())])
 }
 
-/// Mounts `directory` read-only. The directory is mounted instead of its files, so that changes are visible in the
-/// replica.
+/// Mounts `directory` read-only. The whole directory is mounted instead of individual files, so that changes are
+/// visible in the replica.
 pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, target: &str) {
     let host = body.host_config.get_or_insert_default();
     host.binds
@@ -180,9 +182,8 @@ pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, target: &s
         .push(format!("{}:{target}:ro", directory.display()));
 }
 
-/// Grants the capabilities needed by a program that starts as the image's `user`, or as the user that the function
-/// specifies. Many images start as root only to change file ownership and switch users. An ordinary user needs no
-/// capabilities.
+/// Grants capabilities if the container starts as root. The function's user setting overrides the image's `user`. Many
+/// images start as root only to change file ownership and switch users. A non-root user needs no capabilities.
 pub(super) fn grant_capabilities(body: &mut ContainerCreateBody, user: &str) {
     let user = body.user.as_deref().unwrap_or(user);
     let name = user.split(':').next().unwrap_or_default();
@@ -204,8 +205,8 @@ pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)));
     let watchdog = spec.watchdog_env();
-    // Docker uses the last duplicate, so the user's variables win. The command is an exception, because it has a
-    // separate field.
+    // Docker uses the last value of a repeated variable, so the user's variables override the defaults. `fprocess` is
+    // an exception, because the command has its own field in the spec.
     let user_vars = spec
         .env
         .iter()
@@ -220,7 +221,7 @@ pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
         .collect()
 }
 
-/// Returns the settings that all containers start from.
+/// Returns the base settings shared by all containers.
 pub(super) fn host_config(
     network: &str,
     gateway: Option<IpAddr>,
@@ -230,8 +231,8 @@ pub(super) fn host_config(
 ) -> HostConfig {
     // A single replica must never exhaust the node's memory, whatever its function requests.
     let memory = memory_limit.into_iter().chain(capabilities.memory).min();
-    // A replica with a limit gets no extra swap, which would wear the card and hide that the limit is too low. A
-    // typical replica without a limit may be swapped out entirely while it is idle.
+    // A replica with a memory limit gets no swap, because swapping would wear the card and hide that the limit is too
+    // low. A replica without a limit gets enough swap for a typical replica to be swapped out entirely while idle.
     let swap = match memory_limit {
         Some(_) => Memory::ZERO,
         None => DEFAULT_MEMORY_REQUEST,
@@ -239,7 +240,7 @@ pub(super) fn host_config(
     let bytes = |memory: Memory| i64::try_from(memory.bytes()).unwrap_or(i64::MAX);
     let nano_cpus = cpu_limit
         .filter(|cpu| capabilities.cpu_quota && cpu.millis() > 0)
-        // A limit above the cap would have no effect, and cgroup v1 refuses it.
+        // A CPU limit above the virtual Pi's cap would have no effect, and cgroup v1 rejects such a limit.
         .filter(|cpu| capabilities.cpu_cap.is_none_or(|cap| *cpu < cap))
         .map(|cpu| {
             // Docker accepts at least a hundredth of a core, and at most the node's cores.
@@ -340,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn every_container_is_confined() {
+    fn containers_are_restricted_by_default() {
         let host = container("").host_config.unwrap();
         assert_eq!(host.cap_drop.unwrap(), ["ALL"]);
         assert_eq!(host.security_opt.unwrap(), ["no-new-privileges"]);
@@ -357,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn only_containers_without_egress_have_no_name_server() {
+    fn dns_is_disabled_only_for_containers_without_egress() {
         let servers = |egress: &str| {
             let mut desired = desired("");
             desired.egress = Some(egress.parse().unwrap());
@@ -389,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn source_code_is_mounted_alongside_secrets_and_open_files_are_limited() {
+    fn mounting_source_code_keeps_secrets_and_limits_open_files() {
         let mut body = container("");
         mount_secrets(&mut body, Path::new("/run/secrets/env"));
         mount_source(&mut body, Path::new("/run/sources/env"));
@@ -406,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_with_source_code_writes_no_files_to_the_card() {
+    fn source_code_function_cannot_write_to_the_card() {
         let mut body = container(r#","limits":{"memory":"64Mi"}"#);
         mount_source(&mut body, Path::new("/run/sources/env"));
         let host = body.host_config.unwrap();
@@ -416,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kit_is_read_only_and_a_function_can_override_its_variables() {
+    fn python_kit_is_mounted_read_only_with_overridable_variables() {
         let mut kit = Kit::default();
         kit.mounts.push(("/usr/lib/arm".into(), "/opt/kit/lib".into()));
         let mut body = container(r#","envVars":{"GPIOZERO_PIN_FACTORY":"pigpio"}"#);
@@ -438,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_cannot_be_bypassed_with_swap_or_exceed_the_node() {
+    fn limited_container_gets_no_swap_and_at_most_all_cores() {
         let host = container(r#","limits":{"memory":"64Mi","cpu":"64"},"readOnlyRootFilesystem":true"#)
             .host_config
             .unwrap();
@@ -449,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_memory_is_capped_and_replicas_are_killed_before_the_node() {
+    fn replica_memory_is_capped_at_the_node_limit() {
         let limits = |extra: &str| {
             let host = container_with_memory(extra, Some(Memory::from_mib(724)))
                 .host_config
@@ -463,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn user_variables_win_except_for_the_command() {
+    fn user_variables_override_defaults_except_fprocess() {
         let env = container(r#","envProcess":"cat","envVars":{"A":"1","fprocess":"other"}"#)
             .env
             .unwrap();

@@ -1,8 +1,9 @@
 //! Gives a container access to this node's devices: the device files, and the groups needed to open them.
 //!
-//! A container sees a device under its host name, may read and write it, and cannot create other devices. The device
-//! retains its owner, group and mode, and replicas run unprivileged, so a replica joins the groups of its devices. It
-//! never joins root's group, because such devices are restricted deliberately.
+//! A container sees each device under the same name as on the host. It may read and write these devices, but cannot
+//! create others. A device keeps its owner, group and mode, and replicas run unprivileged, so a replica is added to the
+//! groups that own its devices. A replica is never added to the root group, because devices in that group are
+//! restricted deliberately.
 
 use std::{
     collections::BTreeSet,
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn requested_devices_keep_their_host_names() {
+    fn devices_have_the_same_name_in_the_container_as_on_the_host() {
         let root = tree(&["gpiochip0", "i2c-1", "null"]);
         std::os::unix::fs::symlink("gpiochip0", root.path().join("dev/gpiochip4")).unwrap();
         let files = find(root.path(), &devices("gpio"), &devices("gpio,i2c")).unwrap();
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_joins_each_device_group_once_but_never_the_root_group() {
+    fn replica_joins_every_device_group_except_root() {
         let device = |name: &str, group| DeviceFile {
             host_path: format!("/dev/{name}").into(),
             container_path: format!("/dev/{name}"),

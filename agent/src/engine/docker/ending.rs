@@ -58,9 +58,9 @@ impl ExitCache {
     }
 }
 
-/// Returns whether the watchdog last reported that its function was killed. Only the kernel does that to a replica that
-/// should be running. Docker can distinguish it from a crash only if the kernel's report arrives before the container
-/// exits.
+/// Returns whether the output ends with the watchdog's report that the function was killed. If the replica should be
+/// running, only the kernel's out-of-memory killer does that. Docker itself detects such a kill only if the kernel
+/// notifies it before the container exits.
 fn function_was_killed(last_output: &str) -> bool {
     last_output.ends_with("Forked function has terminated: signal: killed")
 }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_killed_function_is_distinguished_from_a_crashed_one_without_docker() {
+    fn killed_function_is_detected_from_the_watchdog_output() {
         let ended = "Listening on port: 8080 / 2026/12/18 22:04:51 Forked function has terminated: signal: ";
         assert!(function_was_killed(&format!("{ended}killed")));
         assert!(!function_was_killed(&format!("{ended}terminated")));

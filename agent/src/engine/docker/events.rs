@@ -1,4 +1,4 @@
-//! Listens to Docker's events. They only wake the agent, which then finds the changes by listing.
+//! Listens to Docker's events. An event only wakes the agent, which then lists the containers to find out what changed.
 
 use std::{
     collections::HashMap,
@@ -16,11 +16,11 @@ use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
 use super::{client::status, labels, listing::Listing};
 
-/// The delays after the last event at which the containers are listed again. Docker reports an exit before it has
-/// released the container's network, so an immediate listing still shows the container as running.
+/// How long after the last event the agent lists the containers again. Docker reports an exit before it has released
+/// the container's network, so an immediate listing still shows the container as running.
 const RECHECK_DELAYS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
 
-/// Listens until it is dropped or Docker stops.
+/// Listens to Docker's events until this value is dropped or Docker stops.
 #[derive(Debug)]
 pub(super) struct Listener {
     tasks: [JoinHandle<()>; 2],
@@ -67,7 +67,7 @@ impl Listener {
                 ("label".to_owned(), vec![format!("{}={node}", labels::NODE)]),
             ]);
             let options = EventsOptionsBuilder::default().filters(&filters).build();
-            // If Docker refuses to send events, it is still running, and the agent falls back on its timer.
+            // A refused request for events shows that Docker is still running. The agent then falls back on polling.
             let mut is_refused = false;
             let events = docker.events(Some(options)).take_while(|event| {
                 is_refused = event.as_ref().err().and_then(status).is_some();
@@ -81,14 +81,16 @@ impl Listener {
         Self { tasks, has_ended }
     }
 
-    /// Returns whether the Docker daemon has stopped. This may be the only sign of a restart, because systemd holds the
-    /// socket open and requests wait for the next daemon instead of failing.
+    /// Returns whether the event stream has ended because the Docker daemon stopped. This may be the only sign that
+    /// Docker restarted, because systemd holds the socket open, so other requests wait for the new daemon instead of
+    /// failing.
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
 }
 
-/// Notifies `changed` on each event, after the [`RECHECK_DELAYS`] of the last one, and when `events` closes.
+/// Notifies `changed` on each event and when `events` closes. After the last event, notifies it again after each of the
+/// [`RECHECK_DELAYS`].
 async fn wake(mut events: impl Stream + Unpin, listing: &Listing, changed: &Notify) {
     let mut delays = [].iter();
     loop {
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_event_wakes_the_agent_immediately_and_twice_more_later() {
+    async fn docker_event_triggers_one_immediate_and_two_delayed_checks() {
         let later = stream::once(tokio::time::sleep(Duration::from_secs(60)));
         let woken = woken_at(stream::iter([()]).chain(later)).await;
         assert_eq!(woken, [0, 300, 2300, 60_000, 60_300, 62_300]);
@@ -168,13 +170,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_closed_event_stream_means_docker_stopped_unless_it_refused_the_request() {
+    async fn only_an_accepted_event_stream_signals_that_docker_stopped() {
         assert!(has_ended_after("200 OK").await);
         assert!(!has_ended_after("403 Forbidden").await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_agent_is_not_woken_without_events() {
+    async fn agent_is_not_woken_without_events() {
         assert!(woken_at(stream::pending::<()>()).await.is_empty());
     }
 }

@@ -1,5 +1,5 @@
-//! Installs the rules for closed networks in a firewall chain that belongs to this node, using the same programs as
-//! Docker. [`super::rules`] generates the rules.
+//! Installs the firewall rules that restrict outgoing traffic from closed networks. The rules go in this node's own
+//! chain, and are installed with the same iptables programs that Docker uses. [`super::rules`] generates them.
 
 use std::{fs, io, net::IpAddr, process::Stdio, time::Duration};
 
@@ -16,7 +16,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 /// The kernel setting that sends packets between containers on one bridge through the firewall.
 const BRIDGE_FILTER_SYSCTL: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
-/// Removes a node's rules. Failures are ignored, because the rules could not have been installed either.
+/// Removes a node's firewall rules. Failures are ignored, because a node that cannot change the firewall has no rules
+/// to remove.
 pub(super) async fn remove_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
     _ = Firewall::nat_of(node).set(Vec::new()).await;
@@ -27,8 +28,8 @@ pub(super) async fn remove_rules(node: NodeId) {
 pub(super) struct Firewall {
     table: &'static str,
     chain: String,
-    /// The rules that were last installed, and their listing right afterwards. A different listing means that another
-    /// program changed them.
+    /// The rules that were last installed, and how iptables listed them right afterwards. If iptables later lists
+    /// something different, another program has changed them.
     installed: Option<(Vec<String>, Vec<String>)>,
 }
 
@@ -49,7 +50,7 @@ impl Firewall {
         }
     }
 
-    /// Ensures that the chain contains exactly these rules and is in use. Idempotent.
+    /// Ensures that the chain contains exactly these rules, and that packets are sent through it. Idempotent.
     ///
     /// # Errors
     /// Returns the cause of the failure and its fix.
@@ -97,10 +98,10 @@ impl HostNetwork {
         }
     }
 
-    /// Checks whether one of these interfaces is on this machine.
+    /// Checks that at least one of these interfaces exists on this machine.
     ///
     /// # Errors
-    /// Returns the cause and its fix if none is.
+    /// If none of them exists. The message gives the cause and a fix.
     pub(super) fn check_local<'a>(
         &self,
         interfaces: impl IntoIterator<Item = &'a String>,
@@ -115,10 +116,10 @@ impl HostNetwork {
         Ok(())
     }
 
-    /// Checks whether this machine's firewall sees the packets that come through one of these interfaces.
+    /// Checks that packets from these interfaces pass through this machine's firewall.
     ///
     /// # Errors
-    /// Returns the cause and its fix if it does not.
+    /// If the packets bypass the firewall. The message gives the cause and a fix.
     pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
         self.check_local(interfaces)?;
         let are_filtered = fs::read_to_string(BRIDGE_FILTER_SYSCTL);
@@ -148,7 +149,8 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, M
             .kill_on_drop(true)
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
-            // If the program exits before reading everything, its output gives the reason.
+            // Ignore errors from writing. If the program exits before reading all its input, its error output gives the
+            // reason.
             _ = stdin.write_all(input.as_bytes()).await;
         }
         child.wait_with_output().await
@@ -158,7 +160,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, M
         .unwrap_or(Err(io::ErrorKind::TimedOut.into()));
     match output {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        // This includes the error for not being root.
+        // The program failed, for example because the node does not run as root.
         Ok(output) => Err(last_output::of(&output.stderr).into()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(message!(
             "engine.iptables-missing",

@@ -1,7 +1,7 @@
 //! Freezes containers through their control groups.
 //!
-//! `docker pause` and `docker unpause` write the same files, but start a process to do so, which would delay calls.
-//! Docker still reports a container that is frozen this way as running.
+//! `docker pause` and `docker unpause` write the same cgroup files, but start a process to do so, which would delay
+//! calls. Docker still reports a container that is frozen this way as running.
 
 use std::{collections::HashMap, fs, io, path::PathBuf};
 
@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 
 use super::usage::Cgroups;
 
-/// The file's contents for a running container and for a frozen one.
+/// The values of the cgroup freezer file for a running container and for a frozen container.
 type StateValues = [&'static str; 2];
 
 /// Freezes and resumes containers by writing to their control group files.
@@ -43,7 +43,7 @@ impl Freezer {
         self.cache.lock().clear();
     }
 
-    /// Returns the file that freezes the container `id`.
+    /// Returns the cgroup file that controls whether container `id` is frozen, and the values to write to it.
     fn file(&self, id: &str) -> Option<(PathBuf, StateValues)> {
         let mut files = self.cgroups.names(id).flat_map(|group| {
             let file = self.cgroups.root.join(&group).join("cgroup.freeze");
@@ -72,7 +72,8 @@ impl Freezer {
     /// Fails if the control group is not writable, or is elsewhere because Docker is rootless or runs in a container.
     pub(super) async fn set(&self, id: &str, freeze: bool) -> io::Result<()> {
         let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
-        // The kernel changes one control group at a time, and may be starting a container.
+        // The write can block, because the kernel changes one control group at a time and may be busy starting a
+        // container.
         let written = spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await;
         self.cache.lock().remove(id);
         written?
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_that_is_still_freezing_is_reported_as_frozen() {
+    fn freezing_state_counts_as_frozen() {
         let root = cgroups(V1, "FREEZING\n");
         assert!(Freezer::new(Cgroups::new(root.path())).is_frozen("c0ffee"));
     }

@@ -1,6 +1,6 @@
 //! Reads an image's `HEALTHCHECK`, and runs it in a replica.
 //!
-//! Docker's own health checks stay off, because it saves the container's state to the card after each one.
+//! Docker's own health checks stay off, because Docker saves the container's state to the card after each check.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::engine::{EngineError, HealthCheck};
 const DEFAULT_TIME: Duration = Duration::from_secs(30);
 const DEFAULT_RETRIES: u32 = 3;
 
-/// The shortest interval allowed, as used by the OpenFaaS templates. It is limited because each check starts several
-/// processes.
+/// The shortest allowed interval between health checks, which is the one that the OpenFaaS templates use. A minimum is
+/// needed because each check starts several processes.
 const MIN_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How much of a failed check's output is reported.
@@ -79,7 +79,8 @@ fn failure(code: u16, output: &[u8]) -> Message {
     }
 }
 
-/// Extracts the container id from a run id. In a sandbox, a tag follows the id.
+/// Extracts the container id from a run id. For a replica in a sandbox, the run id is the container id followed by a
+/// tag.
 fn container_id(run: &str) -> &str {
     run.split(' ').next().unwrap_or(run)
 }
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_disabled_check_is_not_run() {
+    fn missing_or_disabled_health_check_is_not_run() {
         for test in [json!(null), json!([]), json!(["NONE"]), json!(["CMD"])] {
             assert_eq!(read(&image(json!({"Healthcheck": {"Test": test}}))), None);
         }
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shell_form_uses_the_images_shell() {
+    fn cmd_shell_check_uses_the_shell_set_in_the_image() {
         for (form, shell, expected) in [
             ("CMD", json!(["bash", "-ec"]), "check"),
             ("CMD-SHELL", json!(["bash", "-ec"]), "bash -ec check"),
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn options_have_defaults_and_limits() {
+    fn out_of_range_health_check_options_are_corrected() {
         let options = json!({"Test": ["CMD", "check"], "Interval": 1, "Timeout": 0, "Retries": -1});
         let check = read(&image(json!({"Healthcheck": options}))).unwrap();
         assert_eq!(
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watchdogs_lock_file_check_is_recognised() {
+    fn standard_watchdog_health_check_is_recognised() {
         for (program, test, expected) in [
             (
                 "./fwatchdog",

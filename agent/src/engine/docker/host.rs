@@ -91,7 +91,7 @@ impl DockerHost {
         Ok(())
     }
 
-    /// Returns the ids of the node's running containers, or of `all` its containers.
+    /// Returns the ids of the node's running containers. If `all` is true, includes stopped containers.
     async fn containers(&self, node: NodeId, all: bool) -> Result<Vec<String>, EngineError> {
         let mut ids = Vec::new();
         for filter in label_filters(node) {

@@ -52,7 +52,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(300);
 /// The size of each archive chunk, equal to the capacity of a pipe.
 const CHUNK_SIZE: usize = 64 << 10;
 
-/// The number of times a load is retried when it conflicts with another node on the same Docker.
+/// How many times to retry loading images after a conflict with another node that uses the same Docker daemon.
 const LOAD_RETRIES: u32 = 8;
 
 /// The interval between checks of whether another node has finished creating an image.
@@ -78,7 +78,7 @@ impl Images {
         }
     }
 
-    /// Returns this node's Python kit if `image` uses it, and the node has Python.
+    /// Returns this node's Python kit, provided that `image` uses the kit and the node has Python.
     pub(super) async fn kit_for(&self, image: &ImageConfig) -> Option<Kit> {
         image.labels.as_ref()?.get(builtin::KIT_LABEL)?;
         let python = self.builtin.programs.get(Some(Need::Python3)).await;
@@ -99,7 +99,8 @@ impl Images {
 
     /// Ensures that the image of `runtime` exists and is current.
     pub(super) async fn ensure_runtime(&self, docker: &Docker, runtime: Runtime) -> Result<(), EngineError> {
-        // The demo's nodes share one Docker. No call is waiting, so this node can let another one create the image first.
+        // A demo's nodes share one Docker daemon. No call needs the image yet, so wait for any other node that is
+        // already creating it.
         let lock = File::open(&self.builtin.builtin_dir);
         while let Ok(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
             tokio::time::sleep(LOCK_POLL_INTERVAL).await;
@@ -111,7 +112,7 @@ impl Images {
             .await
     }
 
-    /// Ensures that `image`, the image of the built-in function `name`, is current, and returns it.
+    /// Ensures that the image of the built-in function `name` is up to date, and returns the image's name.
     pub(super) async fn ensure_built_in(
         &self,
         docker: &Docker,
@@ -119,7 +120,8 @@ impl Images {
         name: &str,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        // The shared lock makes `ensure_runtime` wait. Taking it never blocks.
+        // Hold a shared lock, so that `ensure_runtime` waits for this image. Continue without the lock if it is
+        // unavailable.
         let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
         self.builtin.ensure(docker, image, name, progress).await?;
         Ok(image.to_owned())
@@ -162,8 +164,8 @@ pub(super) struct BuiltinImages {
     builtin_dir: PathBuf,
     builtins: OnceCell<Arc<Builtins>>,
     programs: Programs,
-    /// Serialises the creation of built-in images. All are created together, except those that contain a host program,
-    /// which many nodes never need.
+    /// Serialises the creation of built-in images. They are created in one batch. Images that contain a program from
+    /// the host are created separately, because many nodes never need them.
     create_lock: Mutex<()>,
 }
 
@@ -187,7 +189,8 @@ impl BuiltinImages {
     ) -> Result<(), EngineError> {
         let builtins = match self.builtins().await {
             Ok(builtins) => builtins,
-            // An image that was loaded manually is better than none.
+            // If the built-in functions cannot be read, fall back on an existing image, which a user may have loaded
+            // manually.
             Err(_) if inspect(docker, image).await?.is_some() => return Ok(()),
             Err(error) => return Err(error),
         };
@@ -233,8 +236,8 @@ impl BuiltinImages {
         let archive = Arc::new(archive);
         let mut retries = 0..LOAD_RETRIES;
         while let Err(error) = load(&docker, archive.clone()).await {
-            // Another node on this Docker is also loading them, and containerd's store rejects one of two concurrent
-            // loads.
+            // Retry if another node on this Docker daemon is loading the same images. containerd's image store rejects
+            // one of two concurrent loads.
             let collided = docker_message(&error).is_some_and(|message| message.contains("already exists"));
             if !collided || retries.next().is_none() {
                 return Err(failed(Box::new(error)));
@@ -270,7 +273,7 @@ async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes the built-in images of earlier versions, which have lost their names, unless a container still uses them.
+/// Removes old built-in images whose names have passed to newer versions. Images that a container still uses are kept.
 async fn remove_replaced(docker: &Docker) {
     let filters = HashMap::from([("dangling", vec!["true"]), ("label", vec![builtin::LABEL])]);
     let options = PruneImagesOptionsBuilder::default().filters(&filters).build();
@@ -336,7 +339,7 @@ impl PullProgress {
     /// Returns the percentage downloaded, if it has changed enough to report.
     fn add(&mut self, message: CreateImageInfo, now: Instant) -> Option<i64> {
         let (id, detail) = (message.id?, message.progress_detail?);
-        // Unpacking counts the same bytes again.
+        // Count only download progress, because Docker reports the same bytes again while unpacking.
         if message.status.as_deref() == Some("Downloading") {
             self.layers.insert(id, (detail.current?, detail.total?));
         }
@@ -373,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_covers_all_layers_and_is_rate_limited() {
+    fn pull_progress_is_summed_over_layers_and_throttled() {
         let mut meter = PullProgress::default();
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);

@@ -10,9 +10,9 @@ use api::{
 
 use crate::engine::egress;
 
-/// The node that a container belongs to. Containers without it are never touched.
+/// The node that a container belongs to. The agent never touches containers without this label.
 pub const NODE: &str = "bramble.node";
-/// The bramble that the node belonged to.
+/// The bramble that the node belonged to when it created the container.
 pub const BRAMBLE: &str = "bramble.bramble";
 /// The replica.
 pub const REPLICA: &str = "bramble.replica";
@@ -20,7 +20,7 @@ pub const REPLICA: &str = "bramble.replica";
 pub const FUNCTION: &str = "bramble.function";
 /// Version of the function.
 pub const VERSION: &str = "bramble.version";
-/// The generation of the orders that created the container.
+/// The generation of the leader's orders that created the container.
 pub const GENERATION: &str = "bramble.generation";
 /// The grace period for stopping, in seconds.
 pub const GRACE: &str = "bramble.grace";
@@ -31,21 +31,22 @@ pub const EGRESS: &str = "bramble.egress";
 /// Identifies the runtime image and the mounts of a function with source code; absent before version 0.7.
 pub const RUNTIME: &str = "bramble.runtime";
 
-/// The key of a container that was started as a sandbox. Its replica's labels are in the folder of that name.
+/// The key of a container that was started as a sandbox. The labels of the replica that runs in it are stored in a
+/// folder named after this key.
 pub const SANDBOX: &str = "bramble.sandbox";
 /// The sandbox's kind, as JSON.
 pub const SANDBOX_KIND: &str = "bramble.sandbox-kind";
 
 /// The random prefix of a replica's log lines in a recycled sandbox.
 pub const TAG: &str = "bramble.tag";
-/// The CPU time that earlier occupants of a replica's sandbox have used, in microseconds.
+/// The CPU time that previous replicas used in the same sandbox, in microseconds.
 pub const EARLIER_CPU_TIME: &str = "bramble.earlier-cpu-time";
 
 /// The node that an app's container or network belongs to.
 pub const APP_NODE: &str = "bramble.app-node";
 /// The app.
 pub const APP: &str = "bramble.app";
-/// The copy of the app's volumes.
+/// Identifies which copy of the app's volumes the container uses.
 pub const APP_COPY: &str = "bramble.app-copy";
 /// The app's service.
 pub const SERVICE: &str = "bramble.service";
@@ -103,7 +104,7 @@ impl Labels {
             .collect()
     }
 
-    /// Returns `None` unless Bramble created the container for this bramble.
+    /// Parses a container's labels. Returns `None` unless the container is a replica of the given `bramble`.
     pub(super) fn read(labels: &HashMap<String, String>, bramble: &str) -> Option<Self> {
         fn get<T: FromStr>(labels: &HashMap<String, String>, key: &str) -> Option<T> {
             labels.get(key)?.parse().ok()
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_round_trip_only_within_their_own_bramble() {
+    fn labels_round_trip_only_if_the_bramble_id_matches() {
         let mut labels = Labels {
             replica: ReplicaId(7),
             function: "env.class-4b".parse().unwrap(),

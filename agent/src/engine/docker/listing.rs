@@ -1,5 +1,5 @@
-//! Caches Docker's last container listing. Recycling a sandbox changes nothing in Docker, and takes less time than
-//! listing.
+//! Caches Docker's latest container list. Recycling a sandbox changes nothing in Docker, and listing the containers
+//! again would take longer than the recycling itself.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use bollard::models::ContainerSummary;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The age at which a listing expires, in case an event was missed.
+/// The age at which the cached container list expires, in case a Docker event was missed.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// A cached list of this node's containers, valid until an event or a request may have changed them. Clones share the
@@ -21,7 +21,7 @@ struct Inner {
     containers: Option<(Instant, Arc<[ContainerSummary]>)>,
 }
 
-/// Invalidates the listing when it is dropped.
+/// A guard that invalidates the cached container list when the guard is dropped.
 pub(super) struct ChangeGuard<'a>(&'a Listing);
 
 impl Drop for ChangeGuard<'_> {
@@ -40,9 +40,10 @@ impl Listing {
         self.0.lock().version
     }
 
-    /// Stores a listing that was requested at `version`, unless something has changed since.
+    /// Caches a container list, unless the cache was invalidated after the list was requested. `version` is the cache's
+    /// version at the time of the request.
     pub(super) fn set(&self, version: u64, containers: &[ContainerSummary]) {
-        // The mounts are the largest part, and nothing reads them.
+        // Drop the mounts, which are the largest part of each entry and are never read.
         let trimmed = |container: &ContainerSummary| ContainerSummary {
             mounts: None,
             ..container.clone()

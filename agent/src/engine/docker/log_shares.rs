@@ -1,8 +1,8 @@
-//! Limits each namespace's logs to its share of this node's SD card, for any image.
+//! Limits how fast each namespace writes logs to this node's SD card, regardless of the images that it uses.
 //!
 //! Docker has no rate limit for logs, but it forwards output only as fast as attached clients read it. The agent
-//! therefore attaches to the containers of limited namespaces, and stops reading while their share is used up. The
-//! function's writes then block, and no lines are lost.
+//! therefore attaches to the containers of limited namespaces, and stops reading while a namespace is over its share.
+//! The function's writes then block, and no lines are lost.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,8 +28,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::labels::FUNCTION;
 use crate::engine::OutputLine;
 
-/// The number of bytes that a namespace may write at once after being idle. The pool's burst is larger, so that one
-/// namespace cannot use it up.
+/// The number of log bytes that a namespace may write at once after being idle. The combined allowance for all
+/// namespaces is larger, so that one namespace cannot use it up.
 const BURST: u64 = 4 << 20;
 const POOL_BURST: u64 = 8 * BURST;
 
@@ -39,7 +39,7 @@ const LINE_OVERHEAD: u64 = 32;
 /// How long a namespace's logs show a notice after it was last throttled.
 const NOTICE_DURATION: Duration = Duration::from_secs(60);
 
-/// Recent output, expressed as the time at which the rate limit will have covered it.
+/// The state of a rate limiter: the time at which all output so far would have been written at the allowed rate.
 #[derive(Clone, Copy, Debug, Default)]
 struct Debt(Option<Instant>);
 
@@ -55,7 +55,7 @@ impl Debt {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The namespace's share in bytes per second, taken from its newest container.
+    /// The namespace's log rate limit in bytes per second, taken from its newest container.
     rate: u64,
     debt: Debt,
     paused_at: Option<Instant>,
@@ -64,7 +64,7 @@ struct Account {
 #[derive(Debug, Default)]
 struct Ledger {
     namespaces: HashMap<String, Account>,
-    /// The combined debt of all namespaces except `openfaas-fn`.
+    /// The rate limiter shared by all namespaces except `openfaas-fn`.
     pool: Debt,
 }
 
@@ -84,7 +84,7 @@ impl Ledger {
     }
 }
 
-/// Watches the output of the containers that have a share.
+/// Watches the output of the containers that have a log rate limit.
 #[derive(Debug, Default)]
 pub(super) struct LogShares {
     ledger: Arc<Mutex<Ledger>>,
@@ -92,7 +92,7 @@ pub(super) struct LogShares {
     readers: Mutex<HashMap<String, Option<AbortOnDropHandle<()>>>>,
 }
 
-/// Returns the namespace of a container and its share, if it has one.
+/// Returns a container's namespace and log rate limit, or `None` if it has no limit.
 fn share_of(container: &ContainerSummary) -> Option<(String, u64)> {
     let labels = container.labels.as_ref()?;
     let function: FunctionName = labels.get(FUNCTION)?.parse().ok()?;
@@ -116,7 +116,8 @@ impl LogShares {
         let ids: HashSet<_> = limited.iter().map(|(_, id, _)| *id).collect();
         readers
             .retain(|id, reader| ids.contains(id) && reader.as_ref().is_none_or(|task| !task.is_finished()));
-        // Debts outlive containers, so that a restart does not renew the burst.
+        // Keep a namespace's rate limiter after its containers exit, so that restarting them does not grant a new
+        // burst.
         let now = Instant::now();
         ledger
             .namespaces
@@ -158,7 +159,7 @@ impl LogShares {
     }
 }
 
-/// Reads a container's output as fast as its namespace's share allows.
+/// Reads a container's output as fast as its namespace's log rate limit allows.
 async fn read(docker: Docker, id: String, namespace: String, ledger: Arc<Mutex<Ledger>>) {
     let options = AttachContainerOptionsBuilder::default()
         .stream(true)

@@ -5,7 +5,8 @@ use futures_util::{StreamExt, stream::BoxStream};
 
 use crate::engine::{LogSelection, OutputLine};
 
-/// Returns the lines of container `id`. If its replica has a `tag`, lines without it belong to other functions.
+/// Returns the log lines of container `id`. If `tag` is set, lines without that tag are skipped, because they come from
+/// other functions that used the same sandbox.
 pub(super) fn of(
     docker: &Docker,
     id: &str,
@@ -32,7 +33,7 @@ pub(super) fn of(
     let tag = tag.map(|tag| format!("{tag} ")).unwrap_or_default();
     let strip_tag = move |line: LogOutput| {
         let mut line = parse_line(&line);
-        // An earlier occupant may have left an unfinished line.
+        // Drop any text before the tag, because the sandbox's previous function may have left an unfinished line.
         line.text.drain(..line.text.find(&tag)? + tag.len());
         Some(line)
     };
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_split_into_time_and_text() {
+    fn log_line_is_split_into_time_and_text() {
         let line = LogOutput::StdOut {
             message: "2026-11-21T10:20:30.5Z two  words \r\n".into(),
         };

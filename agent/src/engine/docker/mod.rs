@@ -114,7 +114,7 @@ pub struct DockerConfig {
     pub sandboxes_dir: PathBuf,
     /// The directory of unpacked Python wheels.
     pub packages_dir: PathBuf,
-    /// The directory for the output of apps' earlier containers.
+    /// The directory for the saved logs of app containers that have been replaced.
     pub app_logs_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
@@ -138,7 +138,8 @@ pub struct DockerEngine {
     sandboxes: Sandboxes,
     cgroups: Cgroups,
     freezer: Freezer,
-    /// The containers that this engine froze. Their ids are cached, because a call waits while one is resumed.
+    /// The ids of the containers that this engine froze. Caching the ids makes resuming faster, which matters because a
+    /// call is waiting.
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
     callers: Callers,
     log_shares: LogShares,

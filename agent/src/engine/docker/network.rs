@@ -1,9 +1,9 @@
 //! Manages this node's Docker networks. The node reaches replicas by their addresses on these networks, and replicas
 //! reach the gateway at its address on the open network.
 //!
-//! Unrestricted replicas share the open network. The others are on *closed* networks, one per [`Egress`]. Rules depend
-//! only on the network, so they apply from the moment a container starts, regardless of which container had its address
-//! before (docs/internals/architecture.md#containers-and-images).
+//! Unrestricted replicas share the open network. Restricted replicas are on *closed* networks, one per [`Egress`].
+//! Firewall rules depend only on the network, so they apply from the moment a container starts, regardless of which
+//! container had its address before (docs/internals/architecture.md#containers-and-images).
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -32,7 +32,8 @@ use super::{
 };
 use crate::engine::{EngineError, ObservedReplica};
 
-/// The interval between checks of the rules while no container starts. Another program may have reloaded the firewall.
+/// How often the firewall rules are checked between container starts, in case another program has reloaded the
+/// firewall.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns the name of the node's network for replicas with this egress.
@@ -136,14 +137,16 @@ impl DockerEngine {
         docker: &Docker,
         list: &BTreeMap<ReplicaId, ObservedReplica>,
     ) {
-        // The lock may be held for longer than a listing should take.
+        // Do not wait for the lock, because that could delay listing the containers for too long.
         let Ok(mut networks) = self.networks.try_lock() else {
             return;
         };
-        // A container that is being started may not be on its network yet.
+        // Remove networks only while no container is starting, because a starting container may not have joined its
+        // network yet.
         if self.start_queue.is_idle() {
             let is_used = |egress: &Egress| {
-                // Most functions use this network, and recreating it would slow down their starts by a third.
+                // Always keep the Internet-only network. Most functions use it, and recreating it would slow down their
+                // starts by a third.
                 *egress == Egress::INTERNET
                     || list.values().any(|seen| seen.egress == *egress)
                     || self.sandboxes.needs_network(egress)
@@ -159,8 +162,8 @@ impl DockerEngine {
 pub(super) struct ClosedInterfaces(Arc<Mutex<Option<Vec<String>>>>);
 
 impl ClosedInterfaces {
-    /// Returns whether `address` is behind one of these interfaces. Until they are known, all Docker networks are
-    /// treated as closed.
+    /// Returns whether `address` is on a closed (egress-restricted) network. Until those networks have been read from
+    /// Docker, all Docker networks are treated as closed.
     pub(super) fn contains(&self, address: IpAddr) -> bool {
         let networks = HostNetwork::detect(None).networks;
         let closed = self.0.lock();
@@ -179,22 +182,25 @@ impl ClosedInterfaces {
 pub(super) struct Networks {
     node: NodeId,
     bramble: String,
-    /// The open network's last addresses. They are reused if the network is pruned, because the node listens there.
+    /// The open network's last known address range. If the network is deleted, it is recreated with the same range,
+    /// because the node listens on one of those addresses.
     addresses: Option<Ipam>,
-    /// The closed networks, by interface.
+    /// The allowed destinations of each closed network, keyed by interface name.
     closed: BTreeMap<String, Egress>,
     published: ClosedInterfaces,
     firewall: Firewall,
     /// The open network's interface.
     open_interface: Option<String>,
-    /// The chain that redirects connections to apps, once the bramble has any.
+    /// The firewall chain that redirects connections to apps. `None` until the bramble has an app.
     nat: Option<Firewall>,
-    /// The interfaces of apps' networks, as of the node's start or the last grant of `NET_RAW`.
+    /// The interfaces of apps' networks. The list is refreshed when the node starts and whenever a service is granted
+    /// `NET_RAW`.
     apps: Vec<String>,
     checked_at: Instant,
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
-    /// The last problem with the rules. Repeats are not logged, because logs are written to the card.
+    /// The last problem with the firewall rules. The same problem is not logged twice in a row, because logs are
+    /// written to the card.
     last_problem: Option<Message>,
 }
 
@@ -235,7 +241,7 @@ impl Networks {
         let found = docker.list_networks(Some(options)).await?;
         let closed = found.iter().filter_map(|network| {
             let egress = network.labels.as_ref()?.get(labels::EGRESS)?;
-            // An egress that only a later version understands is treated as closed.
+            // If the egress label comes from a newer version and cannot be parsed, allow no destinations.
             Some((interface(network)?, egress.parse().unwrap_or_default()))
         });
         self.closed = closed.collect();
@@ -350,7 +356,7 @@ impl Networks {
             let had_addresses = addresses.is_some();
             let mut created = self.create(docker, egress, addresses).await;
             if created.is_err() && had_addresses {
-                // Another network has taken these addresses.
+                // Another network has taken the previous addresses, so let Docker choose new ones.
                 created = self.create(docker, egress, None).await;
             }
             // Status 409 means that the network was created concurrently.
@@ -390,7 +396,8 @@ impl Networks {
             name: name(self.node, egress),
             driver: Some("bridge".to_owned()),
             ipam: addresses,
-            // Our rules are for IPv4. Docker switches IPv6 off in containers whose networks have none.
+            // Disable IPv6 on closed networks, because the firewall rules cover only IPv4. Docker then also disables
+            // IPv6 inside their containers.
             enable_ipv6: is_closed.then_some(false),
             labels: Some(labels),
             options: Some(options),
@@ -407,7 +414,7 @@ impl Networks {
 
 /// Returns the networks with this name.
 async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
-    // Docker also returns networks whose names contain this one.
+    // Docker's name filter also matches substrings, so the results are filtered again below.
     let filters = HashMap::from([("name", vec![name])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     let mut found = docker.list_networks(Some(options)).await?;

@@ -10,7 +10,7 @@ use api::{
 /// The port on which functions reach the gateway.
 const GATEWAY_PORT: u16 = 8080;
 
-/// The inputs to the rules, other than the closed networks.
+/// The details of the host's network that the firewall rules depend on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostNetwork {
     /// The address at which functions reach the gateway.
@@ -96,7 +96,8 @@ pub(super) fn chain_rules<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<
     rules.filter(move |rule| rule.split(' ').any(|word| word == chain))
 }
 
-/// Returns the line that names the listed table. An empty table may not be listed, but Docker always has rules in `nat`.
+/// Returns the table header, such as `*nat`, from the output of `iptables-save`. An empty table may have no header. It
+/// must then be `filter`, because Docker always has rules in `nat`.
 fn table(listed: &str) -> &str {
     listed
         .lines()
@@ -104,8 +105,8 @@ fn table(listed: &str) -> &str {
         .unwrap_or("*filter")
 }
 
-/// Returns the rule that lets closed networks reach the port for apps, and the rules that redirect functions' connections
-/// from `interfaces` to it.
+/// Returns the rules that connect functions to apps. The single rule lets closed networks reach `LINK_PORT`. The other
+/// rules redirect app connections from `interfaces` to that port.
 pub(super) fn app_links<'a>(
     gateway: IpAddr,
     interfaces: impl Iterator<Item = &'a String>,
@@ -119,9 +120,9 @@ pub(super) fn app_links<'a>(
     )
 }
 
-/// Returns the chains that must jump to ours. In the `filter` table, `INPUT` handles packets for the node itself, and
-/// `FORWARD` handles all others. Docker inserts its accept rules ahead of ours in `FORWARD`, but `DOCKER-USER` takes
-/// precedence over them. Not every Docker has that chain.
+/// Returns the chains that must jump to this node's chain. In the `filter` table, `INPUT` handles packets for the node
+/// itself, and `FORWARD` handles all other packets. Docker inserts its accept rules ahead of ours in `FORWARD`, so
+/// `DOCKER-USER`, which runs before those rules, is included if it exists.
 pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
     if table(listed) == "*nat" {
         return vec!["PREROUTING"];
@@ -131,8 +132,9 @@ pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
     ["INPUT", "FORWARD"].into_iter().chain(user_chain).collect()
 }
 
-/// Returns the input for `iptables-restore --noflush` that gives `chain` exactly these rules, and puts it first for
-/// packets from Docker's networks. Without rules, the chain is removed. Returns `None` if nothing has to change.
+/// Returns the input for `iptables-restore --noflush` that gives `chain` exactly these rules, and sends packets from
+/// Docker's networks through it before any other rule. If `rules` is empty, the chain is removed. Returns `None` if
+/// nothing has to change.
 pub(super) fn transaction(chain: &str, rules: &[String], listed: &str) -> Option<String> {
     let exists = listed.contains(&format!("\n:{chain} "));
     if rules.is_empty() && !exists {
@@ -185,7 +187,7 @@ mod tests {
         rules
     }
 
-    /// Returns the verdict for a packet to this address on an ordinary port.
+    /// Returns whether the rules allow a packet to this address, on a port that has no rule of its own.
     fn passes(rules: &[String], address: &str) -> bool {
         let address: Network = address.parse().unwrap();
         let matches = |rule: &&String| {
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_can_be_allowed_with_or_without_internet_access() {
+    fn single_address_can_be_allowed_with_or_without_internet_access() {
         for (egress, internet) in [("192.168.1.20", false), ("internet,192.168.1.20", true)] {
             let rules = rules_for(egress);
             assert!(passes(&rules, "192.168.1.20"), "{egress}");
@@ -258,12 +260,12 @@ mod tests {
     }
 
     #[test]
-    fn without_closed_networks_there_are_no_rules() {
+    fn no_rules_are_generated_without_closed_networks() {
         assert_eq!(rules(&BTreeMap::new(), &host_network()), [] as [&str; 0]);
     }
 
     #[test]
-    fn rules_are_inserted_first_and_replace_earlier_ones() {
+    fn transaction_replaces_old_rules_and_puts_the_node_chain_first() {
         let rules = ["-j RETURN".to_owned()];
         let without_docker = "*filter\n:INPUT ACCEPT [5:9]\n:FORWARD ACCEPT [0:0]\nCOMMIT\n";
         assert_eq!(
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_chain_is_removed_without_affecting_other_nodes() {
+    fn empty_chain_is_removed_without_affecting_other_nodes() {
         assert_eq!(
             transaction(CHAIN, &[], LISTED).unwrap(),
             "*filter\n\

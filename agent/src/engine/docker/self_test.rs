@@ -25,7 +25,8 @@ use super::{
 };
 use crate::engine::{EngineError, OOM_SCORE, Progress};
 
-/// The built-in function whose image is used. Every built-in image contains the tools.
+/// The built-in function whose image the self-test uses. Any would do, because every built-in image contains the
+/// command-line tools.
 const FUNCTION: &str = "env";
 
 /// The time limit for the whole test, which may include creating the built-in images on a slow card.
@@ -34,7 +35,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 /// The time limit for removing a container.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The memory that must be available, in case the kernel ignores the limit.
+/// The free memory required for the memory limit test, in case the kernel does not enforce the limit.
 const MIN_FREE_MEMORY: Memory = Memory::from_mib(100);
 
 /// The exit code of a program that was killed with SIGKILL.
@@ -93,7 +94,8 @@ impl Tester {
             return DockerTest::Failed { version, error };
         }
         let started = Instant::now();
-        // This container has the same limit as the second, which proves that the limit alone does not kill a program.
+        // Run a trivial program under the same memory limit first, to show that the limit kills only programs that
+        // exceed it.
         match self.exit_code(&["true"]).await {
             Ok(0) => {}
             other => {
@@ -107,7 +109,7 @@ impl Tester {
         } else if available < MIN_FREE_MEMORY {
             LimitTest::Skipped
         } else {
-            // `tail` has to hold its whole input, which is a single line.
+            // The input is one long line, so `tail` has to hold all of it in memory and exceeds the limit.
             let bytes = (2 * TEST_LIMIT.bytes()).to_string();
             match self
                 .exit_code(&["head", "-c", &bytes, "/dev/zero", "|", "tail", "-n", "1"])
@@ -121,7 +123,8 @@ impl Tester {
         DockerTest::Ran { version, took, limit }
     }
 
-    /// Creates the image only if it is missing, because a running node of another version may have created it.
+    /// Creates the image only if it is missing. An existing image is never replaced, because it may belong to a running
+    /// node of another version.
     async fn ensure_image(&self, builtin_dir: &Path) -> Result<(), EngineError> {
         if inspect(&self.docker, &self.image).await?.is_some() {
             return Ok(());

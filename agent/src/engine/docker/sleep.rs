@@ -9,11 +9,11 @@ use bollard::{
 use super::{Connection, DockerEngine, client::ignore_statuses};
 use crate::engine::{EngineError, UNLOAD_GRACE};
 
-/// The suffix of an unloaded container's name. It is the only way for a restarted agent to distinguish the container
-/// from one that crashed.
+/// The suffix added to a container's name when it is stopped for being idle. Without the suffix, a restarted agent
+/// could not tell such a container from one that crashed.
 const ASLEEP_SUFFIX: &str = "-asleep";
 
-/// Returns whether this stopped container was unloaded for being idle.
+/// Returns whether this container was stopped for being idle.
 pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
     name(container).ends_with(ASLEEP_SUFFIX)
 }
@@ -51,7 +51,8 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Resumes a replica. If this engine froze it, this bypasses Docker, which may be slow or unavailable.
+    /// Resumes a replica. A replica that this engine froze is resumed directly through its control group, because
+    /// Docker may be slow or unavailable.
     pub(super) async fn thaw(
         &self,
         connection: Result<Connection, EngineError>,
@@ -76,7 +77,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Resumes a container, however it was frozen.
+    /// Resumes a container, whether it was paused by Docker or frozen through its control group.
     pub(super) async fn resume(
         &self,
         connection: &Connection,
@@ -118,7 +119,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Starts the container of an unloaded replica again.
+    /// Restarts the container of a replica that was stopped for being idle.
     pub(super) async fn load(
         &self,
         connection: &Connection,
@@ -141,7 +142,7 @@ impl DockerEngine {
                 error,
             )
         })?;
-        // The rename comes last, because a call is waiting for the start.
+        // Rename the container only after starting it, so that the waiting call is not delayed.
         self.rename(connection, container, false).await
     }
 

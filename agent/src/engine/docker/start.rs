@@ -19,11 +19,12 @@ use super::{
 };
 use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image};
 
-/// How long a start waits for a call that would entitle it to a reserved sandbox. Calls often follow a deployment.
+/// How long a starting replica waits for its first call. Calls often follow a deployment, and a replica with a waiting
+/// call may use a reserved sandbox.
 const FIRST_CALL_WAIT: Duration = Duration::from_millis(250);
 
 impl DockerEngine {
-    /// Ensures that `replica` runs as `desired`, replacing its container if that does not match.
+    /// Ensures that `replica` runs as `desired`, replacing its container if the container does not match.
     pub(super) async fn start(
         &self,
         connection: &Connection,
@@ -81,7 +82,7 @@ impl DockerEngine {
             .await?;
         progress(Message::default());
         let _permit = self.start_queue.acquire(replica).await;
-        // The start may have become urgent while it was queued.
+        // Try the vacant sandboxes again, because a call may have arrived while this start was queued.
         if self.start_in_sandbox(connection, &labels, desired).await?
             || self.start_in_new_sandbox(connection, &labels, desired).await?
         {
@@ -220,7 +221,8 @@ impl DockerEngine {
         image.await.map(|_| true)
     }
 
-    /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.
+    /// Fails with an explanation if the image's program does not support this kernel's page size. Succeeds if the
+    /// supported size cannot be determined.
     async fn check_page_size(
         &self,
         connection: &Connection,

@@ -19,10 +19,11 @@ const YIELD_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub(super) struct StartQueue {
     all: Semaphore,
-    /// Background starts acquire this first, so that one permit always remains for urgent starts.
+    /// Non-urgent starts must acquire this smaller semaphore first, so that one start permit always remains for urgent
+    /// starts.
     background: Semaphore,
     urgent: watch::Sender<BTreeSet<ReplicaId>>,
-    /// Has a receiver for each urgent start that is queued or running.
+    /// Tracks urgent starts. Each one holds a receiver while it is queued or running.
     urgent_starts: watch::Sender<()>,
 }
 
@@ -65,7 +66,7 @@ impl StartQueue {
         self.all.available_permits() == MAX_CONCURRENT_STARTS
     }
 
-    /// Waits for a permit to start `replica`, which skips the queue if it becomes urgent.
+    /// Waits for a permit to start `replica`. The replica skips the queue as soon as a call is waiting for it.
     pub(super) async fn acquire(&self, replica: ReplicaId) -> StartPermit<'_> {
         let queue = async {
             let permit = self.background.acquire().await;

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn measuring_works_with_cgroup_v1_and_v2() {
+    fn usage_is_measured_with_cgroup_v1_and_v2() {
         let scope = [
             (
                 "system.slice/docker-c0ffee.scope/cpu.stat",
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn containers_are_found_in_the_group_of_their_node() {
+    fn containers_under_a_node_cgroup_are_measured() {
         for file in [
             ("pi.slice/docker-c0ffee.scope/cpu.stat", "usage_usec 1000"),
             ("cpuacct/pi.slice/c0ffee/cpuacct.usage", "1000000"),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_is_measured_without_memory_accounting() {
+    fn cpu_time_is_measured_even_if_memory_accounting_is_off() {
         assert_eq!(
             measured(&[("docker/c0ffee/cpu.stat", "usage_usec 1000\n")]),
             Some((1, 0))

@@ -21,7 +21,7 @@ use tokio::{
 
 use super::output::Output;
 
-/// The time that a child gets to stop its own processes after its grace period.
+/// The extra time, after the grace period, that a child gets to stop its own subprocesses before it is killed.
 const KILL_DELAY: Duration = Duration::from_secs(1);
 
 /// Spawns children from one thread that lives as long as the engine, because a child's parent-death signal fires when
@@ -70,7 +70,7 @@ pub(super) struct ChildProcess {
     group: Pid,
     exit_status: watch::Receiver<Option<ExitStatus>>,
     output: Output,
-    /// The watchdog exits when this is closed, which happens when the node exits.
+    /// The child's standard input. It closes when the node exits, which makes the watchdog exit too.
     _input: Option<ChildStdin>,
 }
 
@@ -162,9 +162,10 @@ impl StopHandle {
             return;
         }
         signal(Signal::TERM);
-        // A stopped process receives no other signal.
+        // Resume the process in case it is frozen, because a frozen process cannot handle SIGTERM.
         signal(Signal::CONT);
-        // On a second signal, a watchdog exits immediately and kills its processes, which are in separate groups.
+        // Send SIGINT before SIGKILL. A second signal makes a watchdog exit immediately and kill its subprocesses,
+        // which are in other process groups.
         for (limit, next) in [(grace, Signal::INT), (KILL_DELAY, Signal::KILL)] {
             let exited = timeout(limit, self.exit_status.wait_for(Option::is_some)).await;
             if exited.is_ok() {

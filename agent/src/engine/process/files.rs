@@ -73,13 +73,15 @@ impl Files {
             (builtins.functions(), "functions"),
         ] {
             let to = root.join("usr/bin").join(name);
-            // A link takes no space, but cannot cross file systems.
+            // Prefer a hard link, which takes no space. Fall back on copying, because hard links cannot cross file
+            // systems.
             if fs::hard_link(&from, &to).is_err() {
                 fs::copy(&from, &to)?;
             }
         }
         for tool in &builtins.table.tools {
-            // A symbolic link would not work, because a replica may have a host program mounted over a tool.
+            // Use hard links, because a replica may mount a host program over one tool. With a symbolic link, that
+            // mount would cover the shared binary instead.
             fs::hard_link(root.join("usr/bin/functions"), root.join("bin").join(tool))?;
         }
         make_world_readable(&root)
@@ -93,7 +95,7 @@ impl Files {
             let link = path_in_root(&root, link);
             create_parent(&link)?;
             if fs::read_link(&link).is_ok_and(|earlier| earlier != *target) {
-                // The file may have a different name after a system upgrade.
+                // Replace the link, because a system upgrade may have renamed its target.
                 _ = fs::remove_file(&link);
             }
             match symlink(target, link) {
@@ -120,7 +122,7 @@ impl Files {
     pub(super) fn copy_resolver(&self) {
         let copy = self.root().join("etc/resolv.conf");
         let current = fs::read("/etc/resolv.conf").unwrap_or_default();
-        // Writes only if it has changed, because other replicas may be reading it.
+        // Write the file only if it has changed, because other replicas may be reading it.
         if fs::read(&copy).ok().as_ref() != Some(&current) {
             // If this fails, replicas can resolve only this node's names.
             _ = fs::write(&copy, current).and_then(|()| make_world_readable(&copy));

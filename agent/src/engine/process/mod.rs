@@ -4,8 +4,8 @@
 //! replica also gets separate mount, UTS and IPC namespaces. If the node runs as root, the replica runs as an
 //! unprivileged user. [`Engine::open`] warns about the isolation that is missing compared with containers.
 //!
-//! Children always exit with their node: the watchdog exits when its input closes, and the kernel kills replicas
-//! without a watchdog.
+//! Children always exit with their node: the watchdog exits when its input closes, and the kernel kills any replica
+//! that has no watchdog.
 
 mod child;
 mod files;
@@ -64,9 +64,9 @@ pub struct ProcessConfig {
     pub gateway: IpAddr,
     /// Whether gpiozero simulates its pins, as on a virtual Pi.
     pub mock_pins: bool,
-    /// A directory for this engine alone; its contents are removed.
+    /// A directory that only this engine uses. The engine deletes any existing contents.
     pub run_dir: PathBuf,
-    /// Program and first arguments that run [`sandbox::exec`]: `bramble sandbox`.
+    /// The command prefix that runs [`sandbox::exec`], normally `bramble sandbox`.
     pub sandbox: Vec<OsString>,
 }
 
@@ -215,8 +215,8 @@ impl ProcessEngine {
             memory: spec.memory_limit().map(Memory::bytes),
             files: source.is_some().then_some(SOURCE_MAX_OPEN_FILES),
             user,
-            // The watchdog exits with its children when its input closes. The kernel kills replicas without a
-            // watchdog.
+            // A watchdog exits with its children when its input closes. A replica that has no watchdog needs the kernel
+            // to kill it when the node exits.
             die_with: program
                 .first()
                 .is_none_or(|program| program != "fwatchdog")
@@ -262,9 +262,10 @@ impl ProcessEngine {
         command.env(&function.port_env, address.port().to_string());
         command.env("bramble_listen_address", address.ip().to_string());
         command.env("bramble_exit_with_stdin", "true");
-        // Replicas on one machine cannot share a port: only the first would get it.
+        // Do not use a fixed metrics port, because only the first replica on this machine could bind it.
         command.env("bramble_metrics_port", "0");
-        // The watchdog empties this folder, so a function must never choose it. A colon would split the path in two.
+        // The watchdog empties the folders in `bramble_private_tmp`, so a function must never set that variable. A path
+        // that contains a colon is left out, because it would be read as two paths.
         let private = if open.isolates { "/tmp".into() } else { tmp.clone() };
         match std::env::join_paths([private]) {
             Ok(path) if source.is_some() => command.env("bramble_private_tmp", path),
@@ -288,8 +289,8 @@ impl ProcessEngine {
                 .env("TMPDIR", &tmp)
                 .env("HOME", &tmp)
                 .current_dir(&tmp);
-            // Without a separate root, paths are passed in variables: the secrets in the one that OpenFaaS libraries
-            // read, and the source code in one that our runtimes read.
+            // Without a separate root directory, pass the paths in environment variables. OpenFaaS libraries read
+            // `secret_mount_path`, and Bramble's runtimes read `function_path`.
             if let Some(secrets) = &secrets {
                 command.env("secret_mount_path", secrets);
             }
@@ -362,7 +363,8 @@ impl ProcessEngine {
         }
     }
 
-    /// Stops a replica's process but retains its entry. The next start replaces both.
+    /// Stops a replica's process, but keeps the replica in the engine's list. The next start replaces the entry with a
+    /// new process.
     async fn unload(&self, replica: ReplicaId) {
         let handle = {
             let mut replicas = self.replicas.lock();
@@ -424,8 +426,8 @@ impl Replica {
         } else if let Some(code) = self.running.exit_code() {
             let last_output = last_output::of(&self.running.output().tail());
             seen.state = State::Exited(ExitInfo {
-                // The kernel does not kill processes for exceeding this kind of limit, so the allocator's error is the
-                // only sign.
+                // The kernel does not kill a process for exceeding its memory rlimit, so the allocator's error message
+                // is the only sign that it ran out of memory.
                 out_of_memory: self.memory_limit.is_some() && last_output.contains("memory allocation of"),
                 code,
                 memory_limit: self.memory_limit,
@@ -474,7 +476,8 @@ impl Engine for ProcessEngine {
         *self.open.lock() = Some(OpenState {
             builtins,
             isolates: isolation.is_ok(),
-            // Without a separate root, another user could not access the program.
+            // Switch users only if replicas have a separate root directory. Otherwise the unprivileged user could not
+            // access the program.
             user: user.filter(|_| isolation.is_ok()),
         });
         Ok(EngineFacts {
@@ -553,7 +556,8 @@ impl Engine for ProcessEngine {
         let mut replicas = self.replicas.lock();
         for (replica, measured) in &mut measured {
             if let Some(entry) = replicas.get_mut(replica) {
-                // The CPU time of a process that was never reaped disappears from the total.
+                // Never let the CPU time decrease. The measured total drops when a process exits without being reaped
+                // by its parent.
                 entry.cpu_time = entry.cpu_time.max(measured.cpu_time);
                 measured.cpu_time = entry.cpu_time;
             }

@@ -15,7 +15,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// The bytes counted for each line in addition to its text.
 const LINE_OVERHEAD: usize = 48;
 
-/// The lines of one child. Clones share them.
+/// The buffered output of one child process. Clones share the buffer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Output(Arc<Shared>);
 
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_buffer_is_bounded_and_retains_the_last_lines() {
+    async fn full_buffer_keeps_only_the_most_recent_lines() {
         let output = Output::default();
         for number in 0..100_000 {
             output.write(format!("line {number}\n").as_bytes());
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_receives_later_lines_until_the_output_ends() {
+    async fn follow_mode_streams_new_lines_until_the_output_ends() {
         let output = Output::default();
         output.write(b"before\n");
         let follow = LogSelection {

@@ -153,7 +153,7 @@ impl Settings {
     }
 }
 
-/// Extends the sandbox `command` so that every replica joins `group`, if that has a cap.
+/// Adds arguments to the sandbox `command` that put every replica in `group`. Adds nothing if the group has no CPU cap.
 pub(crate) fn with_cpu_group(group: &CpuGroup, command: &[OsString]) -> Vec<OsString> {
     let option = group.cap().map(|_| ["--cgroup".into(), group.folder().into()]);
     command
@@ -219,7 +219,7 @@ fn confine(settings: &Settings) -> io::Result<()> {
             .map_err(failed_to("limit memory"))?;
     }
     if let Some(parent) = settings.die_with {
-        // This must follow the change of user, which would reset it.
+        // Set the parent-death signal after switching users, because switching users clears it.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)
             .map_err(failed_to("set the parent-death signal"))?;
@@ -236,7 +236,7 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     let (user, group) = (getuid(), getgid());
     let mut namespaces = UnshareFlags::NEWNS | UnshareFlags::NEWUTS | UnshareFlags::NEWIPC;
     if !user.is_root() {
-        // An ordinary user may do this in a user namespace.
+        // A non-root user can create the other namespaces only inside a new user namespace.
         namespaces |= UnshareFlags::NEWUSER;
     }
     #[expect(
@@ -294,7 +294,8 @@ pub(super) fn path_in_root(root: &Path, path: &Path) -> PathBuf {
 /// Mounts a file or directory read-only, even for its owner.
 fn mount_read_only(from: &Path, to: &Path) -> io::Result<()> {
     mount_bind_recursive(from, to)?;
-    // In a user namespace, the file system's existing restrictions must be retained.
+    // Keep the mount's existing restrictions, such as `nosuid`, because a remount in a user namespace must not drop
+    // them.
     let restrictions = statvfs(to)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY;
     flags.set(
@@ -329,7 +330,7 @@ fn chown_pipes(user: u32) -> io::Result<()> {
     let (input, output, errors) = (io::stdin(), io::stdout(), io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
         let mode = rustix::fs::fstat(stream)?.st_mode;
-        // Anything else, such as `/dev/null`, must keep its owner.
+        // Change only pipes. Other files, such as `/dev/null`, must keep their owner.
         if FileType::from_raw_mode(mode) == FileType::Fifo {
             fchown(stream, Some(user), Some(user))?;
         }

@@ -1,8 +1,8 @@
 //! Packs the built-in functions as images, in the format that every `docker load` accepts (`docker save`, version 1).
 //!
-//! All images share one layer with both binaries, so the engine stores it once. They differ only in their
-//! configuration, and in further layers for those that need a host program. The output is reproducible and contains no
-//! names from this machine.
+//! All images share one layer with the `fwatchdog` and `functions` binaries, so the engine stores that layer once. The
+//! images differ only in their configuration, except that images which need a host program have extra layers. The
+//! output is reproducible and contains no names from this machine.
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +30,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 #[derive(Debug)]
 pub struct Archive {
     layers: Vec<Layer>,
-    /// The small files, by name.
+    /// The archive's metadata files, as pairs of name and content.
     files: Vec<(String, Vec<u8>)>,
 }
 
@@ -59,7 +59,8 @@ struct ImageConfig<'a> {
 struct ContainerConfig {
     user: &'static str,
     env: Vec<String>,
-    /// Set as in OpenFaaS images. There is no entry point, because it would treat a derived image's `CMD` as arguments.
+    /// The command, set as `CMD` as in OpenFaaS images. There is no entry point, because Docker would pass a derived
+    /// image's `CMD` to it as arguments.
     cmd: Vec<String>,
     working_dir: &'static str,
     labels: BTreeMap<&'static str, String>,
@@ -84,8 +85,8 @@ struct History {
 const EPOCH: &str = "1970-01-01T00:00:00Z";
 
 impl Archive {
-    /// Collects the images of all functions that need the host `program` or, without one, of those that need none.
-    /// Blocks while it reads all their files.
+    /// Collects the images of all built-in functions that need the host `program`. If `program` is `None`, collects the
+    /// images that need no host program. Blocks while reading the images' files.
     ///
     /// # Errors
     /// Fails if a file is no longer readable.
@@ -205,7 +206,7 @@ mod tests {
         {"name":"shell","title":"Shell","sentence":"Runs it.","mode":"direct","hidden":true,"needs":"sh"}],
         "tools":["cat"]}"#;
 
-    /// The files of a tar file by name, with their times.
+    /// The content and modification time of each file in a tar archive, by name.
     type Files = BTreeMap<String, (Vec<u8>, u64)>;
 
     /// Creates built-in functions with two dummy programs in `directory`.
@@ -308,7 +309,8 @@ mod tests {
                 .any(|name| name.ends_with("test") || name.ends_with("long.py"))
         );
 
-        // A `functions` that can compile the runtime adds a layer. A link avoids running a file that was just written.
+        // If the `functions` binary can compile the runtime, the image gets an extra layer. Fake the binary with a
+        // symlink, to avoid executing a file that was just written.
         let compiling = tempfile::tempdir().unwrap();
         let compiler = self::builtins(compiling.path());
         fs::remove_file(compiler.functions()).unwrap();

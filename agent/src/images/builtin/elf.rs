@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_for_a_dynamic_program_names_its_loader() {
+    fn dynamic_linking_error_includes_the_loader_path() {
         // The test binary itself is dynamically linked.
         let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         match check_static(&program) {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_supported_page_size_is_read_from_the_program() {
+    fn supported_page_size_is_read_from_the_elf_file() {
         let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         let pages = page_bytes(&program[..64 << 10]).unwrap();
         assert!(pages >= 4096 && pages.is_power_of_two(), "{pages}");

@@ -1,8 +1,8 @@
-//! Provides the Python kit: the libraries from the host's Debian packages that every Python function can import.
+//! Provides the Python kit: a set of libraries, from the host's Debian packages, that every Python function can import.
 //!
-//! The kit is not copied into the image. The image has only links, and the engine mounts the host's folders that they
-//! lead to. The links use names that Debian's updates do not change, so an image that was built on `bramble/python`
-//! uses the kit of whichever node runs it.
+//! The kit is not copied into the image. The image contains only symbolic links, and the engine mounts the host folders
+//! that the links point to. The links use names that stay the same across Debian updates, so an image derived from
+//! `bramble/python` uses the kit of whichever node runs it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use std::{
 
 use super::{program::Program, shell};
 
-/// The label of images that use the kit. Images that are built on them inherit it.
+/// The label that marks images that use the Python kit. Derived images inherit the label.
 pub const KIT_LABEL: &str = "bramble.kit";
 
 /// Debian's Python packages, on the host and in replicas. Only those with a link in [`MODULES`] can be imported.
@@ -23,8 +23,8 @@ const PACKAGES: &str = "/usr/lib/python3/dist-packages";
 /// Fonts for Pillow, on the host and in replicas.
 const FONTS: &str = "/usr/share/fonts/truetype/dejavu";
 
-/// The mount point of the host's shared libraries in replicas. At their usual path, they would hide the libraries of
-/// the image's Python.
+/// Where the host's shared libraries are mounted in replicas. Mounting them at their usual path would hide the
+/// libraries that the image's own Python needs.
 const LIBRARIES: &str = "/opt/kit/lib";
 
 /// The folder of links that is on Python's module path.
@@ -65,7 +65,7 @@ const NAMES: [&str; 25] = [
 /// The distributions whose metadata is named differently from their module.
 const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
 
-/// The system libraries that wheels expect, and that Python itself may not load.
+/// System libraries that wheels expect to find. They are listed here because Python itself might not depend on them.
 const WHEEL_LIBRARIES: [&str; 8] = [
     "libatomic.so.1",
     "libdl.so.2",
@@ -77,7 +77,7 @@ const WHEEL_LIBRARIES: [&str; 8] = [
     "libutil.so.1",
 ];
 
-/// The part of the kit that this host has.
+/// The parts of the Python kit that are installed on this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kit {
     /// The host's folders, each with the path at which replicas can read it.
@@ -89,7 +89,8 @@ pub struct Kit {
 }
 
 impl Kit {
-    /// Finds the kit, and adds the links to it to `python`. `libraries` is the host's folder of shared libraries.
+    /// Finds the Python kit on this host, and adds its symbolic links to `python`. `libraries` is the host's folder of
+    /// shared libraries.
     pub(super) fn find(python: &mut Program, program: &Path, libraries: &Path, suffix: &str) -> Self {
         let packages = Path::new(PACKAGES);
         for name in entries(packages) {
@@ -148,7 +149,8 @@ fn packages_modified() -> Option<SystemTime> {
     fs::metadata(PACKAGES).and_then(|found| found.modified()).ok()
 }
 
-/// Returns the names of the kit's modules, whether or not they are installed, and of their metadata in `packages`.
+/// Returns the entries of `packages` to link to: all of the kit's modules, even if they are not installed, and the
+/// metadata of the installed ones.
 fn entries(packages: &Path) -> BTreeSet<String> {
     let is_metadata = |name: &String| {
         let distribution = name.split('-').next().unwrap_or_default().to_lowercase();
@@ -166,7 +168,8 @@ fn entries(packages: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the loader's list of the shared libraries that the kit's compiled modules need. None of their code runs.
+/// Asks the dynamic loader which shared libraries the kit's compiled modules need, and returns its output. No module
+/// code is executed.
 fn needed_libraries(program: &Path, libraries: &Path, suffix: &str) -> io::Result<String> {
     let mut modules = Vec::new();
     for name in NAMES {
@@ -175,7 +178,7 @@ fn needed_libraries(program: &Path, libraries: &Path, suffix: &str) -> io::Resul
     if modules.is_empty() {
         return Ok(String::new());
     }
-    // Prefers the reference BLAS, because OpenBLAS allocates more for its buffers than a replica's default limit.
+    // Prefer the reference BLAS, because OpenBLAS allocates buffers that exceed a replica's default memory limit.
     let preferred = ["blas", "lapack"].map(|name| libraries.join(name));
     let output = Command::new(program)
         .arg("--version")
@@ -197,7 +200,7 @@ fn needed_libraries(program: &Path, libraries: &Path, suffix: &str) -> io::Resul
 fn compiled_modules(folder: &Path, suffix: &str, depth: u8, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        // Pillow's module for Tk would add a dozen libraries.
+        // Skip Pillow's Tk module, which would pull in a dozen more libraries.
         if name.ends_with(suffix) && !name.starts_with("_imagingtk") {
             found.push(entry.path());
         } else if depth > 0 && name != "__pycache__" && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -213,8 +216,8 @@ fn link_library(python: &mut Program, libraries: &Path, library: &Path) -> io::R
     if library.starts_with(PACKAGES) {
         return Ok(());
     }
-    // The link beside the file has no minor version in its name. Debian's alternatives are skipped, because they lead
-    // through /etc.
+    // Prefer the symlink next to the library, because its name has no minor version and so survives updates. Do not use
+    // symlinks from Debian's alternatives system, because they resolve through /etc.
     let sibling = file.with_file_name(name);
     let is_direct = fs::read_link(&sibling).is_ok_and(|target| Some(target.as_os_str()) == file.file_name());
     match if is_direct { &sibling } else { &file }.strip_prefix(libraries) {
@@ -235,7 +238,7 @@ mod tests {
     use crate::images::builtin::Need;
 
     #[test]
-    fn only_the_kit_and_its_metadata_are_linked() {
+    fn only_kit_packages_and_their_metadata_get_symlinks() {
         let packages = tempfile::tempdir().unwrap();
         let kit = ["numpy", "numpy-2.2.4.dist-info", "Pillow-9.4.0.egg-info"];
         let others = ["pip", "pip-25.1.1.dist-info", "numpy_extra-1.dist-info"];
@@ -250,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_libraries_are_linked_by_names_that_survive_updates() {
+    fn library_symlinks_omit_the_minor_version() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         let lib = root.join("lib");

@@ -1,7 +1,9 @@
-//! Writes the layers of built-in images: one with our two binaries, and one with a host program if needed.
+//! Writes the layers of built-in images: one with the `fwatchdog` and `functions` binaries, and one with a host program
+//! if needed.
 //!
-//! Each layer is written twice, first only to measure it, so it is never fully in memory. The output is reproducible:
-//! it has no owners, and no times except those of a program's files, which Python compares with its compiled files.
+//! Each layer is generated twice, first to measure it and then to write it, so it never has to be held in memory. The
+//! output is reproducible, because it records no owners or timestamps. Only a host program's files keep their
+//! timestamps, which Python uses to validate its compiled files.
 
 use std::{
     collections::BTreeSet,
@@ -28,7 +30,8 @@ pub(super) enum Content {
     Builtins(Arc<Builtins>),
     /// A host program.
     Program(Arc<Program>),
-    /// The Python runtime's byte code. It changes with both other layers, so it is part of neither.
+    /// The Python runtime's byte code. It has its own layer, because it depends on both the built-in binaries and the
+    /// host's Python.
     ByteCode(Vec<u8>),
 }
 
@@ -36,7 +39,7 @@ pub(super) enum Content {
 #[derive(Debug)]
 pub(super) struct Layer {
     content: Content,
-    /// SHA-256 of its bytes.
+    /// The SHA-256 of the layer's tar file.
     pub(super) hash: String,
     /// The layer's size in bytes.
     pub(super) bytes: u64,
@@ -167,7 +170,7 @@ impl FileCopier<'_, '_> {
         }
         for file in &program.files {
             self.add_parents(file)?;
-            // Copies the file itself, even if the path is a link.
+            // If the path is a symbolic link, copy the file that it points to.
             self.copy(file, &fs::metadata(file)?)?;
         }
         Ok(())

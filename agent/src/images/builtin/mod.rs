@@ -39,7 +39,7 @@ pub use program::{Need, Program, Programs};
 pub use python::NoPython;
 pub use table::{Function, Mode, Table};
 
-/// The label that identifies the files from which a built-in image was created.
+/// The label that holds the hash of the binaries from which a built-in image was created.
 pub const LABEL: &str = "bramble.builtin";
 
 /// The label that holds the version of a built-in image's host program.
@@ -110,9 +110,9 @@ pub struct Builtins {
     directory: PathBuf,
     /// The available functions and tools.
     pub table: Table,
-    /// The platform of the files.
+    /// The platform that the binaries were built for.
     pub platform: Platform,
-    /// Identifies the files: SHA-256 in hexadecimal.
+    /// The SHA-256 of the binaries, in hexadecimal.
     pub hash: String,
     /// The total size of the files.
     pub bytes: u64,
@@ -191,8 +191,8 @@ impl Builtins {
         self.table.functions.iter().find(|function| function.name == name)
     }
 
-    /// Returns the labels of current images that contain `program`, or no host program. Images with other labels belong
-    /// to another version.
+    /// Returns the labels that an up-to-date built-in image has. `program` is the host program in the image, if any. An
+    /// image with different labels belongs to another version.
     pub fn labels(&self, program: Option<&Program>) -> BTreeMap<&'static str, String> {
         let version = program.map(|program| (PROGRAM_LABEL, program.version.clone()));
         let kit = program.and_then(|program| program.kit.as_ref());
@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_error_for_missing_files_includes_the_fix() {
+    fn missing_binary_error_suggests_a_fix() {
         let error = Builtins::load(Path::new("/nonexistent")).unwrap_err().to_string();
         assert!(
             error.contains("/nonexistent/fwatchdog") && error.contains("cargo build"),
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_for_an_invalid_program_includes_the_fix() {
+    fn invalid_binary_error_suggests_a_fix() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("fwatchdog"), "#!/bin/sh\n").unwrap();
         let error = Builtins::load(directory.path()).unwrap_err().to_string();

@@ -18,13 +18,14 @@ use super::{
     program::{Need, Program},
 };
 
-/// The path inside replicas. It is also the path of Debian's Python, which is preferred to others in `PATH`.
+/// The path of Python inside replicas. On the host, Debian's Python has the same path, and is preferred to any other
+/// Python in `PATH`.
 const PROGRAM: &str = "/usr/bin/python3";
 
 /// Debian's location for TLS certificates.
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// Where the runtime looks for its [`byte_code`], as a path in a layer.
+/// The path inside an image layer at which the Python runtime looks for its [`byte_code`].
 pub(super) const BYTE_CODE: &str = "usr/lib/bramble-python.bin";
 
 /// The name prefixes of standard library parts that no function needs: tests, GUI modules, tools for installing or
@@ -90,8 +91,8 @@ pub(super) fn find() -> Result<Program, NoPython> {
         .map_err(|error| NoPython(error.to_string()))
 }
 
-/// Returns the runtime's modules, compiled by the host's Python, so that replicas need not compile them at each start.
-/// They still start without this, only more slowly.
+/// Returns the runtime's modules as byte code compiled by the host's Python, so that replicas need not compile them at
+/// each start. Without the byte code, replicas still start, but more slowly.
 pub(super) fn byte_code(functions: &Path) -> Option<Vec<u8>> {
     let mut command = Command::new(functions);
     command.args(["runtime", "python-byte-code"]);
@@ -113,7 +114,7 @@ fn collect_files(needs: &Dependencies) -> io::Result<Program> {
     for path in needs.folders.iter().chain([&needs.program]) {
         python.add(path)?;
     }
-    // The loader also lists the program itself, without a name, and the kernel's vDSO.
+    // Skip the entries that have no path: the program itself and the kernel's vDSO.
     for library in needs.libraries.iter().filter(|library| library.is_absolute()) {
         python.add(library)?;
     }
@@ -135,8 +136,9 @@ fn collect_files(needs: &Dependencies) -> io::Result<Program> {
     if program != Path::new(PROGRAM) {
         python.links.insert(PROGRAM.into(), program);
     }
-    // A system update may fix a library without changing Python itself. Only the contents reveal that, because all
-    // files in a system have the same timestamp, and a fix often leaves the size unchanged.
+    // Hash the files' contents, because a system update may patch a library without changing Python's version. Metadata
+    // would not reveal that: all files in a system image have the same timestamp, and a patch often leaves the size
+    // unchanged.
     let mut version = Sha256::new_with_prefix(&needs.version);
     for file in python.files.iter().filter(|file| file.is_file()) {
         version.update(fs::read(file)?);
@@ -150,7 +152,7 @@ fn query_dependencies(program: &str) -> io::Result<Dependencies> {
     let output = Command::new(program)
         .args(["-I", "-S", "-c", include_str!("python.py")])
         .args(EXCLUDED)
-        // This variable is not set in replicas.
+        // Unset this variable to match the environment inside replicas.
         .env_remove("LD_LIBRARY_PATH")
         .output()?;
     if output.status.success() {
@@ -167,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_python_is_found_with_its_dependencies() {
+    fn host_python_and_its_dependencies_are_found() {
         let python = find().unwrap();
         let includes = |part: &str| {
             python
@@ -179,12 +181,12 @@ mod tests {
             assert!(includes(part), "{part} is missing: {python:?}");
         }
         assert!(!includes("libtk") && !includes("lib-dynload"), "{python:?}");
-        // The kit is never copied.
+        // The Python kit is mounted, so its files must not be among those to copy.
         assert!(!includes("dist-packages") && !includes("liblapack"), "{python:?}");
     }
 
     #[test]
-    fn a_patched_library_changes_the_version() {
+    fn patching_a_library_changes_the_version_hash() {
         let folder = tempfile::tempdir().unwrap();
         let library = folder.path().join("libssl.so.3");
         let version = |text: &str| {
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_for_an_unusable_python_includes_the_reason() {
+    fn unusable_python_error_includes_the_reason() {
         let folder = tempfile::tempdir().unwrap();
         let missing = folder.path().join("python3");
         assert!(query_dependencies(&missing.to_string_lossy()).is_err());

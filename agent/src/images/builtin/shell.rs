@@ -14,7 +14,7 @@ use super::{
 /// The shell's path on the host and inside replicas, where it replaces the built-in shell.
 const SHELL: &str = "/bin/sh";
 
-/// Finds the shell, and asks the loader for its dependencies. Blocks for a few milliseconds.
+/// Finds the shell, and asks the dynamic loader which libraries the shell needs. Blocks for a few milliseconds.
 pub(super) fn find() -> Program {
     find_at(Path::new(SHELL)).unwrap_or_else(|_| Program::new(Need::Sh))
 }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_shell_is_found_with_its_libraries() {
+    fn host_shell_and_its_libraries_are_found() {
         let shell = find();
         let files: Vec<_> = shell.files.iter().map(|file| file.to_string_lossy()).collect();
         assert!(files.iter().any(|file| file == "/bin/sh"), "{files:?}");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_program_is_not_used_as_the_shell() {
+    fn script_or_missing_file_is_rejected_as_the_shell() {
         let folder = tempfile::tempdir().unwrap();
         let script = folder.path().join("sh");
         fs::write(&script, "#!/bin/true\n").unwrap();

@@ -15,7 +15,8 @@ pub struct Table {
     v: u32,
     /// The functions.
     pub functions: Vec<Function>,
-    /// The names that images link to the `functions` binary, so that any `fprocess` can find the tools.
+    /// The names of the built-in tools. In an image, each name is a link to the `functions` binary, so that any
+    /// `fprocess` can find the tools.
     pub tools: Vec<String>,
 }
 
@@ -39,13 +40,13 @@ pub struct Function {
     /// The environment variables of the function's image.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
-    /// The environment variable that sets its port.
+    /// The environment variable that sets the function's port.
     #[serde(default = "port")]
     pub port_env: String,
-    /// Whether this is a runtime for users' code, which is not listed in the store.
+    /// Whether this entry is a runtime for users' code. Runtimes are not listed in the function store.
     #[serde(default)]
     pub hidden: bool,
-    /// The host program that it needs.
+    /// The host program that the function needs, if any.
     #[serde(default)]
     pub needs: Option<Need>,
 }
@@ -117,7 +118,7 @@ mod tests {
         "tools":["cat","env"]}"#;
 
     #[test]
-    fn the_table_defines_start_commands_and_requirements() {
+    fn start_commands_and_requirements_are_parsed_from_the_table() {
         let table = Table::parse(TABLE.as_bytes()).unwrap();
         let (program, env) = table.functions[0].command_and_env();
         assert_eq!(program, ["fwatchdog"]);
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_table_version_is_rejected() {
+    fn newer_table_version_is_rejected() {
         let future = TABLE.replace("\"v\":1", "\"v\":2");
         assert!(
             Table::parse(future.as_bytes())

@@ -9,14 +9,14 @@ use super::program::Program;
 
 const FOLDER: &str = "/usr/share/zoneinfo";
 
-/// Returns the program with the time zone data, if the host has any.
+/// Adds the host's time zone data, if any, to the files of `program`.
 pub(super) fn add_to(program: Program) -> Program {
     add_folder(program, Path::new(FOLDER))
 }
 
 fn add_folder(mut program: Program, folder: &Path) -> Program {
     let is_added = program.add(folder).is_ok();
-    // This file is the source of all zones, so it changes with every update of the data.
+    // Hash only `tzdata.zi`. It defines all time zones, so it changes with every update of the data.
     let rules = fs::read(folder.join("tzdata.zi")).unwrap_or_default();
     let version = Sha256::new_with_prefix(&program.version).chain_update([u8::from(is_added)]);
     program.version = hex(&version.chain_update(rules).finalize());
@@ -28,7 +28,7 @@ mod tests {
     use super::{super::Need, *};
 
     #[test]
-    fn an_image_is_rebuilt_when_time_zone_data_is_installed_or_updated() {
+    fn new_time_zone_data_changes_the_version_hash() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().canonicalize().unwrap().join("zoneinfo");
         let find = || add_folder(Program::new(Need::Zoneinfo), &folder);

@@ -90,7 +90,7 @@ fn a_voltage_dip_is_reported_during_and_after_the_event() {
 }
 
 #[test]
-fn a_board_without_a_voltage_sensor_does_not_report_a_healthy_supply() {
+fn power_supply_status_is_unknown_without_a_voltage_sensor() {
     let under_voltage =
         |files: &[(&str, &str)]| Machine::new(files).health_monitor().check().sensors.under_voltage;
     let chip = [
@@ -105,7 +105,7 @@ fn a_board_without_a_voltage_sensor_does_not_report_a_healthy_supply() {
 }
 
 #[test]
-fn each_card_is_measured_only_once() {
+fn sd_card_speed_is_measured_once_per_card() {
     let machine = Machine::new(&[]);
     let measured = measure_card(&machine.health_monitor().config).unwrap();
     let found = measure_card(&machine.health_monitor().config).unwrap();
@@ -117,7 +117,7 @@ fn each_card_is_measured_only_once() {
 }
 
 #[test]
-fn a_virtual_pi_without_its_own_root_has_no_card_or_warnings() {
+fn virtual_pi_ignores_the_storage_and_sensors_of_its_host() {
     let machine = Machine::new(&[]);
     let mut health_monitor = machine.health_monitor_at("/".into());
     assert!(measure_card(&health_monitor.config).is_none());

@@ -18,7 +18,7 @@ pub struct LocalStatus {
     pub stage: Stage,
     /// The leader's last signal, and when it arrived.
     pub from_leader: Option<(Light, Duration)>,
-    /// The time until which a waiting node identifies its board to a user.
+    /// The time until which the light blinks, so that a user can find a Pi that is waiting to be admitted.
     pub identify_until: Option<Duration>,
     /// The time until which the light blinks for the self-test.
     pub test_until: Option<Duration>,
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_self_test_blinks_the_light_until_its_time_is_up() {
+    fn self_test_blinks_the_light_for_the_requested_time() {
         let tested = LocalStatus {
             test_until: Some(2 * SECOND),
             ..local_status(Stage::Member, Some((LightSignal::Leader, 1)))
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_node_identifies_its_board_for_the_requested_time() {
+    fn waiting_node_shows_the_identify_signal_for_the_requested_time() {
         let waiting = LocalStatus {
             identify_until: Some(9 * SECOND),
             ..local_status(Stage::Waiting, None)
@@ -150,20 +150,20 @@ mod tests {
     }
 
     #[test]
-    fn losing_the_leader_overrides_the_last_signal() {
+    fn node_shows_the_cut_off_signal_after_losing_the_leader() {
         let local = local_status(Stage::Member, Some((LightSignal::Identify, 1)));
         assert_eq!(merge(&local, 5 * SECOND).says, LightSignal::Identify);
         assert_eq!(merge(&local, 6 * SECOND).says, LightSignal::CutOff);
     }
 
     #[test]
-    fn stopping_overrides_the_last_signal() {
+    fn stopping_node_shows_the_shutdown_signal() {
         let local = local_status(Stage::Leaving, Some((LightSignal::Identify, 1)));
         assert_eq!(merge(&local, SECOND).says, LightSignal::ShuttingDown);
     }
 
     #[test]
-    fn writing_to_a_stick_shows_the_do_not_unplug_signal() {
+    fn light_warns_against_unplugging_while_a_usb_stick_is_written() {
         let mut local = local_status(Stage::Member, Some((LightSignal::Leader, 1)));
         local.keep_plugged = true;
         assert_eq!(merge(&local, SECOND).says, LightSignal::ShuttingDown);

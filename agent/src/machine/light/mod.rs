@@ -21,7 +21,8 @@ mod merge;
 
 pub use merge::{LocalStatus, Stage, merge};
 
-/// The interval between confirmations of the signal. A player drops a signal 1.5 s after its last confirmation.
+/// How often the current signal is sent to the light's `Player` again. The player stops showing a signal 1.5 s after it
+/// last received it.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time limit for turning the light off when the node stops.
@@ -32,7 +33,7 @@ const TURN_OFF_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct NodeLight {
     started: Instant,
     status: Arc<watch::Sender<LocalStatus>>,
-    /// The setting of each light that is being driven, and its error if it does not work.
+    /// Maps the configuration string of each light in use to its error, or to `None` if the light works.
     lamps: Arc<watch::Sender<BTreeMap<String, Option<String>>>>,
 }
 
@@ -47,7 +48,7 @@ impl Default for NodeLight {
 }
 
 impl NodeLight {
-    /// Sets this node's stage.
+    /// Sets this node's lifecycle stage.
     pub fn set_stage(&self, stage: Stage) {
         self.status.send_if_modified(|status| {
             let changed = status.stage != stage;
@@ -69,7 +70,8 @@ impl NodeLight {
         self.status.send_modify(|status| status.test_until = Some(until));
     }
 
-    /// Waits for the lights to try the current signal, then returns the setting and any error of each.
+    /// Gives the lights time to show the current signal, then returns each light's configuration string and error, if
+    /// any.
     pub(crate) async fn lamps(&self) -> Vec<(String, Option<RedactedText>)> {
         sleep(3 * CONFIRM_INTERVAL).await;
         let lamps = self.lamps.borrow().clone().into_iter();
@@ -78,7 +80,7 @@ impl NodeLight {
             .collect()
     }
 
-    /// Sets whether a USB stick is being written to, and must not be removed.
+    /// Sets whether the light warns against unplugging a USB stick that is being written to.
     pub(crate) fn keep_plugged(&self, keep: bool) {
         self.status.send_modify(|status| status.keep_plugged = keep);
     }
@@ -94,8 +96,8 @@ impl NodeLight {
         });
     }
 
-    /// Drives the light that `config` names until `stop` is cancelled. `root` is the root of the machine's files. A
-    /// broken light is logged once, and never makes the node unhealthy.
+    /// Drives the light specified by `config` until `stop` is cancelled. `root` is the root of the machine's file
+    /// system. A broken light is logged once, and never makes the node unhealthy.
     pub async fn drive(self, config: LightConfig, root: PathBuf, stop: CancellationToken) {
         let log_error = |error| {
             warn!(
@@ -115,7 +117,7 @@ impl NodeLight {
         self.play_as(None, player, stop).await;
     }
 
-    /// Like [`Self::play`], and records the light's state for the self-test if it has a `name`.
+    /// Like [`Self::play`], but if `name` is given, also records the light's state under that name for the self-test.
     async fn play_as(self, name: Option<String>, player: Player, stop: CancellationToken) {
         let mut changes = self.status.subscribe();
         loop {
@@ -127,7 +129,7 @@ impl NodeLight {
             }
             tokio::select! {
                 () = stop.cancelled() => break,
-                // The sender lives as long as `self`.
+                // `changed` cannot fail, because the sender lives as long as `self`.
                 _ = changes.changed() => {}
                 () = tick::next(CONFIRM_INTERVAL) => {}
             }
@@ -149,7 +151,7 @@ mod tests {
     use super::*;
     use hardware::light::{Frame, lamp::Memory};
 
-    /// Waits until the lamp shows a frame that is `wanted`.
+    /// Waits until the lamp shows a frame for which `wanted` returns `true`.
     async fn wait_for_frame(lamp: &Memory, wanted: impl Fn(&Frame) -> bool) {
         wait::until_async("the lamp to show the frame", async || {
             lamp.take_frames().iter().any(&wanted)
@@ -172,7 +174,8 @@ mod tests {
             wait_for_frame(&lamp, |frame| frame.level > 0).await;
             // Simulates a hang by blocking the only thread that could confirm the signal.
             std::thread::sleep(Duration::from_millis(1900));
-            // The player's thread may be late. Its own tests check the two seconds with a simulated clock.
+            // Allow extra time, because the player's thread may be scheduled late. The player's own tests check the
+            // two-second limit with a simulated clock.
             wait::until("the light to turn off", || {
                 lamp.take_frames().last() == Some(&Frame::DARK)
             });

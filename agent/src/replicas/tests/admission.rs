@@ -1,11 +1,12 @@
-//! Tests that new replicas wait for the memory of stopping ones, and that sandboxes give way to both.
+//! Tests that new replicas wait for stopping replicas to free their memory, and that sandbox pools shrink to leave
+//! memory for replicas.
 
 use api::functions::sandboxes::{Pool, SandboxKind};
 
 use super::*;
 use crate::replicas::admission::reason;
 
-/// Orders replicas, given their numbers and memory requests in MiB.
+/// Sets the desired replicas. Each entry of `requests` is a replica number and its memory request in MiB.
 fn order(world: &mut World, requests: &[(u64, u32)]) {
     let replica = |(number, mib): &(u64, u32)| {
         let desired = function(&format!(r#","requests":{{"memory":"{mib}Mi"}}"#));
@@ -14,7 +15,7 @@ fn order(world: &mut World, requests: &[(u64, u32)]) {
     world.order(&requests.iter().map(replica).collect::<Vec<_>>());
 }
 
-/// Creates a world in which replica 1 is serving, and reserves 600 of the 824 MiB.
+/// Creates a world with one ready replica, which reserves 600 of the node's 824 MiB.
 fn crowded() -> World {
     let mut world = World::new();
     order(&mut world, &[(1, 600)]);
@@ -29,7 +30,7 @@ fn started(steps: &[Step]) -> Vec<u64> {
 }
 
 #[test]
-fn a_new_replica_reports_that_it_is_waiting_for_a_stopping_one() {
+fn new_replica_waits_for_a_stopping_replica_to_free_memory() {
     for agent_is_new in [false, true] {
         let mut world = crowded();
         if agent_is_new {
@@ -55,7 +56,7 @@ fn a_new_replica_reports_that_it_is_waiting_for_a_stopping_one() {
 }
 
 #[test]
-fn replicas_that_fit_start_immediately_and_reserve_their_memory() {
+fn only_replicas_that_fit_in_free_memory_start_immediately() {
     let mut world = crowded();
     order(&mut world, &[(2, 300), (3, 160), (4, 160), (5, 64)]);
     assert_eq!(started(&world.replicas.steps(world.now)), [3, 5]);
@@ -63,7 +64,7 @@ fn replicas_that_fit_start_immediately_and_reserve_their_memory() {
 }
 
 #[test]
-fn new_replicas_do_not_wait_for_wanted_or_crashed_replicas() {
+fn new_replica_does_not_wait_for_memory_unless_another_is_stopping() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 600)]);
     assert_eq!(
@@ -90,7 +91,7 @@ fn a_sleeping_replica_keeps_its_memory_reservation() {
 }
 
 #[test]
-fn sandbox_pools_shrink_for_replicas_and_on_low_memory() {
+fn sandbox_pools_shrink_when_their_memory_is_needed() {
     let mut world = crowded();
     let pools = [8, 2].map(|size| Pool {
         kind: SandboxKind::for_lessons(),

@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::*;
 use crate::{engine::HealthCheck, replicas::health_check::repeat};
 
-/// Checks a ready replica every 10 seconds, and returns the second at which it is restarted. Each check takes
-/// `check_secs`, and `passes` maps the elapsed seconds to its result. Checking restarts every `awake_secs`, as it does
-/// after the replica has slept.
+/// Runs a health check on a ready replica every 10 seconds, and returns the seconds until the replica is restarted.
+/// Each check takes `check_secs`, and `passes` returns the check's result for a given elapsed time. The check loop
+/// starts over every `awake_secs`, as it does when a replica wakes.
 async fn restart_time(check_secs: u64, awake_secs: u64, passes: fn(u64) -> Option<bool>) -> Option<u64> {
     let mut world = World::new();
     world.order(&[(R1, function(""))]);
@@ -59,13 +59,13 @@ async fn only_consecutive_failures_cause_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_start_period_ends_at_the_first_success() {
+async fn startup_grace_period_ends_when_a_health_check_passes() {
     assert_eq!(restart_time(0, 300, |_| Some(false)).await, Some(50));
     assert_eq!(restart_time(0, 300, |second| Some(second == 0)).await, Some(30));
 }
 
 #[tokio::test(start_paused = true)]
-async fn failures_add_up_across_sleeps() {
+async fn failure_count_is_kept_while_the_replica_sleeps() {
     assert_eq!(restart_time(0, 4, |second| Some(second == 0)).await, Some(12));
 }
 

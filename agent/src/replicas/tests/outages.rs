@@ -180,7 +180,7 @@ fn a_replica_that_keeps_crashing_the_engine_is_eventually_backed_off() {
 }
 
 #[test]
-fn a_pending_restart_does_not_affect_the_next_run() {
+fn unresponsive_replica_that_then_crashes_is_restarted_only_once() {
     let mut world = World::with_r1_ready();
     world.miss_probes();
     world.kill(R1, 1);

@@ -31,7 +31,7 @@ enum Change {
 
 use Change::{Ready, Restarted, Unready};
 
-/// Returns a function with these annotations, whose keys lack the prefix `com.openfaas.`.
+/// Returns a function with these annotations. The prefix `com.openfaas.` is added to each key.
 fn annotated(annotations: &[(&str, &str)]) -> DesiredReplica {
     let annotation = |(key, value): &(&str, &str)| format!(r#""com.openfaas.{key}":"{value}""#);
     let annotations: Vec<_> = annotations.iter().map(annotation).collect();
@@ -134,7 +134,7 @@ async fn probe_annotations_set_when_a_replica_is_ready_and_restarted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn successes_before_readiness_are_one_period_apart() {
+async fn successful_readiness_probes_are_sent_at_the_configured_interval() {
     let annotations = [
         ("ready.http.successThreshold", "3"),
         ("ready.http.periodSeconds", "4"),
@@ -143,7 +143,7 @@ async fn successes_before_readiness_are_one_period_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_liveness_path_causes_a_restart() {
+async fn only_failed_liveness_probes_cause_a_restart() {
     for (key, expected) in [("ready.http.path", Unready), ("health.http.path", Restarted)] {
         let changes = changes(&[(key, "/check")], Some("/check")).await;
         assert_eq!(changes, [(Ready, 0), (expected, 16)], "{key}");

@@ -49,7 +49,8 @@ struct Node {
 }
 
 impl Node {
-    /// Orders replicas 0, 1 and so on, given their namespaces and requests in MiB. The node has 824 MiB for them.
+    /// Creates a node with 824 MiB for replicas. Each item of `functions` is one replica's namespace and memory request
+    /// in MiB. The replicas are numbered from 0.
     fn new(functions: impl IntoIterator<Item = (char, u32)>) -> Self {
         let order = |((namespace, mib), number)| {
             let mut desired = function(&format!(
@@ -91,7 +92,7 @@ impl Node {
                 world.probe_result(replica, Ok(()));
                 host.called.remove(&replica);
             }
-            // Starts come first, because a real stop may be slow.
+            // Run the start steps first, because a real engine may be slow to stop a replica.
             for step in steps.iter().rev() {
                 let namespace = world
                     .replicas
@@ -125,7 +126,7 @@ impl Node {
 }
 
 #[test]
-fn replicas_that_do_not_fit_are_ready_without_starting() {
+fn replica_that_does_not_fit_is_reported_ready_but_not_started() {
     let node = Node::new([('a', 400); 3]);
     assert_eq!(node.loaded(), [0, 1]);
     assert_eq!(node.world.phase(R2), Phase::Ready);
@@ -133,7 +134,7 @@ fn replicas_that_do_not_fit_are_ready_without_starting() {
 }
 
 #[test]
-fn a_call_recycles_the_sandbox_of_the_least_recently_used_sibling() {
+fn call_takes_the_least_recently_used_sandbox_of_its_namespace() {
     let mut node = Node::new([('b', 250), ('a', 250), ('a', 250), ('a', 250)]);
     for number in [1, 3] {
         node.call(number);
@@ -148,7 +149,7 @@ fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
     node.call(2);
     node.run(40);
     assert_eq!(node.loaded(), [1, 2]);
-    // The sandbox becomes vacant between the two calls, but its stop has not been reported yet.
+    // The sandbox becomes vacant between the two calls, before its previous replica is reported as stopped.
     for (number, vacant) in [(3, 0), (4, 1)] {
         node.call(number);
         let Node { world, host, .. } = &mut node;
@@ -221,7 +222,7 @@ fn a_new_version_is_ready_only_after_it_has_started() {
 }
 
 #[test]
-fn idle_replicas_give_way_to_an_app() {
+fn idle_replicas_are_stopped_to_free_memory_for_an_app() {
     let mut node = Node::new([('a', 400); 2]);
     node.world.replicas.advise(Advice {
         app_memory: Memory::from_mib(300),
@@ -232,7 +233,7 @@ fn idle_replicas_give_way_to_an_app() {
 }
 
 #[test]
-fn a_flood_neither_blocks_another_namespace_nor_displaces_a_warm_function() {
+fn call_flood_does_not_starve_other_namespaces_or_busy_functions() {
     let mut node = Node::new([('a', 100); 200].into_iter().chain([('b', 100)]));
     for tick in 0..24 {
         match tick {
@@ -248,7 +249,7 @@ fn a_flood_neither_blocks_another_namespace_nor_displaces_a_warm_function() {
 }
 
 #[test]
-fn random_calls_are_all_served_without_a_change_of_phase() {
+fn random_calls_are_all_served_and_replicas_stay_ready() {
     for seed in 0..20 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut node =

@@ -1,8 +1,8 @@
-//! Tests replicas that were unloaded for being idle.
+//! Tests idle replicas that were unloaded (stopped to free their memory).
 
 use super::*;
 
-/// Creates a world in which R1 was ready and was then unloaded for being idle.
+/// Creates a world in which replica `R1` became ready and was then stopped while idle.
 pub(super) fn with_r1_stopped() -> World {
     let mut world = World::new();
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
@@ -15,7 +15,7 @@ pub(super) fn with_r1_stopped() -> World {
 }
 
 #[test]
-fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
+fn sleeping_replica_stays_ready_while_a_call_restarts_it() {
     let mut world = with_r1_stopped();
     assert!(world.reconcile().is_empty());
     assert_eq!(world.phase(R1), Phase::Ready);
@@ -41,7 +41,7 @@ fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
 }
 
 #[test]
-fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
+fn replica_that_cannot_wake_is_reported_as_failing() {
     let mut world = with_r1_stopped();
     world.set_called(true);
     world.reconcile();
@@ -59,7 +59,7 @@ fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
 }
 
 #[test]
-fn restarted_agent_leaves_a_stopped_replica_stopped() {
+fn agent_restart_does_not_wake_a_sleeping_replica() {
     let mut world = with_r1_stopped();
     world.replicas = Replicas::new(MEMORY);
     world.observe();
@@ -71,7 +71,7 @@ fn restarted_agent_leaves_a_stopped_replica_stopped() {
 }
 
 #[test]
-fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
+fn sleeping_replica_is_removed_if_unwanted_or_woken_if_sleep_is_off() {
     let mut world = with_r1_stopped();
     world.order(&[]);
     assert!(matches!(&world.reconcile()[..], [Step::Stop { .. }]));
@@ -83,7 +83,7 @@ fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
 }
 
 #[test]
-fn a_replica_stays_ready_and_routed_while_its_runtime_is_replaced() {
+fn replica_stays_ready_while_its_runtime_is_replaced() {
     let mut world = World::new();
     let source = Some(1);
     world.order(&[(R1, DesiredReplica { source, ..env() }), (R2, env())]);

@@ -24,7 +24,8 @@ fn install(store: &VersionStore, text: &str, update: u64) {
     store.install(version(text), update).unwrap();
 }
 
-/// Returns the version that a card with 0.5.0 starts and, if that is on trial, its fallback.
+/// Returns the installed version that would start on an SD card that came with 0.5.0. If that version is on trial, also
+/// returns the version to roll back to.
 fn next_start(store: &VersionStore) -> Option<(String, Option<String>)> {
     let chosen = store.choose(version("0.5.0"))?;
     assert!(chosen.program.exists());
@@ -43,7 +44,7 @@ fn good(version: &str) -> Option<(String, Option<String>)> {
 }
 
 #[test]
-fn an_unproven_version_is_abandoned_after_three_starts() {
+fn version_still_on_trial_after_three_starts_is_rolled_back() {
     let (_state, store) = node();
     assert_eq!(next_start(&store), None);
     install(&store, "0.6.0", 7);
@@ -81,7 +82,7 @@ fn failed_version_rolls_back_to_the_last_good_version() {
 }
 
 #[test]
-fn a_newer_card_or_package_wins_over_an_older_download() {
+fn update_is_removed_unless_newer_than_the_preinstalled_version() {
     let (_state, store) = node();
     install(&store, "0.6.0", 1);
     store.mark_good(version("0.6.0")).unwrap();
@@ -91,7 +92,7 @@ fn a_newer_card_or_package_wins_over_an_older_download() {
 }
 
 #[test]
-fn a_corrupt_version_is_restored_instead_of_started() {
+fn corrupt_version_is_reinstalled_from_its_update_file() {
     let (_state, store) = node();
     install(&store, "0.6.0", 1);
     store.mark_good(version("0.6.0")).unwrap();
@@ -177,7 +178,7 @@ fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
 }
 
 #[test]
-fn the_newest_signed_update_on_a_stick_is_found() {
+fn usb_stick_scan_finds_the_newest_trusted_update() {
     let (state, store) = node();
     let put = |name: &str, file: &UpdateFile| fs::write(state.path().join(name), file.pack()).unwrap();
     put("a.update", &UpdateFile::new("0.6.0", SCRIPT));
@@ -191,7 +192,7 @@ fn the_newest_signed_update_on_a_stick_is_found() {
 }
 
 #[test]
-fn a_program_that_hangs_during_its_check_is_killed() {
+fn version_check_times_out_if_the_program_hangs() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("bramble");
     replace(&program, 0o700, |file| {
@@ -203,7 +204,7 @@ fn a_program_that_hangs_during_its_check_is_killed() {
 }
 
 #[test]
-fn a_card_holds_one_system_update_beside_the_program_update() {
+fn new_system_update_replaces_only_the_previous_system_update() {
     let (_state, versions) = node();
     install(&versions, "0.6.0", 1);
     let store = |text: &str| {
@@ -219,7 +220,7 @@ fn a_card_holds_one_system_update_beside_the_program_update() {
 }
 
 #[test]
-fn a_system_on_trial_keeps_the_program_that_a_rollback_needs() {
+fn older_program_is_kept_while_a_system_update_can_be_rolled_back() {
     let (state, store) = node();
     install(&store, "0.6.0", 1);
     store.mark_good(version("0.6.0")).unwrap();

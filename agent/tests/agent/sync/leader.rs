@@ -25,10 +25,10 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::{Authority, Identity, PeerId, PeerStatus};
 use wait::Wait;
 
-/// Polls often enough to see brief phases.
+/// Polls often enough to observe replica phases that last only briefly.
 const WAIT: Wait = Wait::up_to(wait::LIMIT).every(Duration::from_millis(5));
 
-/// A scripted controller that follows the protocol and records its requests.
+/// A scripted controller that follows the sync protocol and records the requests it receives.
 #[derive(Clone)]
 pub(super) struct Leader {
     pub(super) id: NodeId,
@@ -98,7 +98,7 @@ impl Leader {
             .send_replace(SyncResponse::NotLeader { leader: None });
     }
 
-    /// Orders these replicas from now on.
+    /// Makes all later responses tell the node to run `replicas`, with generation `number`.
     pub(super) fn order(&self, number: u64, replicas: &[ReplicaId]) {
         let generation = Generation { epoch: 1, number };
         let deployment = FunctionDeployment {

@@ -33,11 +33,12 @@ pub(super) struct World {
     pub(super) authority: Authority,
     pub(super) state: TempDir,
     pub(super) identity: Arc<Identity>,
-    /// The number of the agent's heartbeats.
+    /// How many times the agent's heartbeat has fired.
     pub(super) beats: Arc<AtomicUsize>,
     pub(super) stop: CancellationToken,
     pub(super) counts: Option<Counts>,
-    /// The handle for leaving, and a future that completes when no replicas are left.
+    /// The handle that makes the node leave the bramble, and a future that completes once all its replicas have
+    /// stopped.
     pub(super) leave: Option<(LeaveHandle, BoxFuture<'static, ()>)>,
 }
 
@@ -68,7 +69,8 @@ async fn start_healthy_server() -> SocketAddr {
 impl World {
     /// Creates a world whose agent has not started yet.
     pub(super) async fn without_agent() -> Self {
-        // A paused clock jumps to the next timer whenever all tasks wait, even for a socket. This keeps those jumps short.
+        // A paused clock jumps to the next timer whenever all tasks are waiting, even if they are waiting for a socket.
+        // A 1 ms timer keeps those jumps short.
         tokio::spawn(async {
             loop {
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -152,7 +154,7 @@ impl World {
         world
     }
 
-    /// Creates a world with R1 in which the agent knows a second controller.
+    /// Creates a world in which replica `R1` is running and the agent knows a second controller.
     pub(super) async fn with_r1_and_another_controller() -> (Self, Leader) {
         let mut world = Self::without_agent().await;
         let other = Leader::start(&world.authority).await;

@@ -40,7 +40,8 @@ pub(crate) fn add(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32, bytes: 
     archive.append_data(&mut header, name, bytes).unwrap();
 }
 
-/// Returns the archive of an image that responds with its environment. `mark` makes it unique.
+/// Returns the image archive of a function that responds with its environment variables. `mark` is added as a file to
+/// make the image unique.
 fn archive(name: Option<&str>, platform: &str, mark: &str) -> Vec<u8> {
     let config = json!({
         "Env": ["PATH=/usr/bin", "fprocess=functions env", "mode=serializing"],
@@ -118,7 +119,7 @@ async fn start_holder(world: &mut World, archive: Vec<u8>, content: &str) -> Can
         ..Routes::default()
     });
     let holders: BTreeMap<String, BTreeSet<NodeId>> = [("sha256:wanted".to_owned(), [id].into())].into();
-    // The receiver keeps the last value.
+    // The sender can be dropped, because the receiver keeps the last value.
     let (_, receiver) = watch::channel(holders);
     world.config.sources = Sources::new(Client::new(own.clone()), Client::bulk(own), gateway, receiver);
     world.engine = DockerEngine::new(world.config.clone());
@@ -188,11 +189,12 @@ async fn copy_of(world: &World, content: &str) -> Option<HeldImage> {
     held.into_iter().find(|image| image.content == content)
 }
 
-/// Serialises the tests that copy images, because one test could remove another's copy as unused.
+/// The lock that makes the tests that copy images run one at a time. Otherwise one test could remove another test's
+/// image as unused.
 const COPY_LOCK: &str = "docker-copies";
 
 #[test]
-fn copied_image_is_removed_on_low_disk_space_only_if_unused() {
+fn disk_cleanup_removes_a_copied_image_only_if_it_is_unused() {
     let _lock = fixtures::lock(COPY_LOCK);
     with_docker(async |world| {
         let mark = format!("copied-{}", world.config.node.tail());
@@ -215,7 +217,7 @@ fn copied_image_is_removed_on_low_disk_space_only_if_unused() {
             total_bytes: 8_000_000_000,
             free_bytes: 0,
         };
-        // Protects the images of other tests on this Docker.
+        // Mark all other images as used, because other tests share this Docker daemon.
         let mut used = ids(world).await;
         used.remove(&copy.id);
         let cleaned = make_room(&world.config.image_store, &used, full).await;
@@ -241,7 +243,7 @@ async fn bramble_tags(world: &World, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn using_a_copied_image_replaces_a_legacy_tag_with_a_dated_tag() {
+fn legacy_image_tag_gains_a_timestamp_when_the_image_is_used() {
     let _lock = fixtures::lock(COPY_LOCK);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
@@ -285,7 +287,7 @@ fn using_a_copied_image_replaces_a_legacy_tag_with_a_dated_tag() {
 }
 
 #[test]
-fn a_copy_that_does_not_match_the_deployed_image_is_rejected_and_removed() {
+fn copied_image_with_the_wrong_content_hash_is_discarded() {
     with_docker(async |world| {
         let mark = format!("other-{}", world.config.node.tail());
         let other = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);

@@ -1,4 +1,4 @@
-//! Tests the limit on each namespace's share of the card for logs.
+//! Tests the limit on how fast each namespace may write logs to the SD card.
 
 use std::time::Duration;
 
@@ -14,11 +14,12 @@ use super::{
 #[test]
 fn log_flood_is_throttled_and_the_container_can_still_stop() {
     with_docker(async |world| {
-        // Without prefixes, output goes straight to Docker, as it does for any other image.
+        // With `prefix_logs` off, the function's output goes straight to Docker, as it would from an image without this
+        // watchdog.
         let limited = r#","labels":{"bramble.log-share":"16384"},"envVars":{"prefix_logs":"false","exec_timeout":"5m","write_timeout":"5m"}"#;
         world.run(start(R1, sh("tee /dev/stderr", limited))).await;
         let address = world.ready(R1).await;
-        // This takes half an hour at the allowed rate, and is far more than Docker buffers.
+        // Logging these 30 MB would take half an hour at the allowed rate, and Docker's buffers hold far less.
         let flood = format!("{}\n", "x".repeat(999)).repeat(30_000);
         let call = tokio::spawn(async move {
             let (mut response, mut request) = TcpStream::connect(address).await?.into_split();

@@ -43,7 +43,7 @@ pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, 
     (head[9..12].parse().unwrap(), response[head_end..].to_vec())
 }
 
-/// Starts a call, and returns once the replica is working on it. The task returns the status.
+/// Starts a call, and returns once the replica is handling it. The returned task yields the HTTP status.
 pub(crate) async fn begin_call(address: std::net::SocketAddr) -> tokio::task::JoinHandle<u16> {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
@@ -123,7 +123,7 @@ fn a_built_in_function_runs_in_a_confined_and_labelled_container() {
 }
 
 #[test]
-fn a_container_is_identified_by_its_address_while_it_exists() {
+fn container_ip_identifies_its_function_until_the_replica_stops() {
     with_docker(async |world| {
         for (replica, name) in [(R1, "one"), (R2, "two")] {
             world
@@ -143,7 +143,7 @@ fn a_container_is_identified_by_its_address_while_it_exists() {
 }
 
 #[test]
-fn bodies_go_through_pipelines_of_small_tools_intact() {
+fn request_bodies_pass_through_shell_pipelines_without_corruption() {
     with_docker(async |world| {
         world.run(start(R1, sh("cat | rev | tr a-z A-Z", ""))).await;
         let address = world.ready(R1).await;
@@ -166,7 +166,7 @@ fn bodies_go_through_pipelines_of_small_tools_intact() {
 }
 
 #[test]
-fn starting_is_idempotent() {
+fn starting_a_running_replica_changes_nothing() {
     with_docker(async |world| {
         let env = desired("env", "bramble/env:latest", "");
         world.run(start(R1, env.clone())).await;
@@ -223,7 +223,7 @@ fn listing_and_cleanup_affect_only_containers_of_this_node() {
 }
 
 #[test]
-fn an_exit_is_reported_with_the_last_output() {
+fn exited_replica_is_reported_with_its_last_output() {
     with_docker(async |world| {
         // The watchdog refuses to start without a valid mode, and logs the reason.
         let broken = desired(
@@ -379,7 +379,7 @@ fn built_in_images_are_created_once() {
 }
 
 #[test]
-fn python_and_shell_functions_run_with_a_full_runtime() {
+fn source_functions_get_the_python_standard_library_and_a_real_shell() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
         source_code::write(sources.path(), "dice.openfaas-fn");
@@ -399,7 +399,7 @@ fn python_and_shell_functions_run_with_a_full_runtime() {
 }
 
 #[test]
-fn python_function_can_use_the_mounted_library_kit() {
+fn python_function_can_import_the_preinstalled_libraries() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
         source_code::write_with(sources.path(), "kit.openfaas-fn", source_code::KIT);
@@ -453,7 +453,7 @@ fn tmp_is_writable_and_executable_with_a_read_only_root() {
 }
 
 #[test]
-fn events_wake_the_agent() {
+fn docker_events_wake_the_agent() {
     with_docker(async |world| {
         // Without an event, the agent is not woken.
         tokio::time::timeout(Duration::from_millis(200), world.engine.changed())
@@ -469,7 +469,7 @@ fn events_wake_the_agent() {
 }
 
 #[test]
-fn a_watchdog_without_a_health_route_is_ready_with_its_lock_file() {
+fn engine_detects_the_watchdog_lock_file() {
     with_docker(async |world| {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
@@ -511,8 +511,8 @@ fn an_unresponsive_docker_is_reported_with_its_address() {
     );
 }
 
-/// Creates a root directory in which the GPIO chip is a device that yields zeros. If the test may create devices, the
-/// device belongs to a group without members.
+/// Creates a root directory with a fake GPIO device that reads as zeros. If the test has permission to create device
+/// nodes, the device is owned by a group that has no members.
 fn root_with_fake_gpio() -> tempfile::TempDir {
     use rustix::fs::{CWD, FileType, Mode, chown, makedev, mknodat};
 
@@ -537,7 +537,7 @@ fn root_with_fake_gpio() -> tempfile::TempDir {
 }
 
 #[test]
-fn a_replica_can_use_an_allowed_device_as_an_ordinary_user() {
+fn replica_can_use_an_allowed_device_without_root() {
     with_docker(async |world| {
         let root = root_with_fake_gpio();
         world.config.root = root.path().to_owned();

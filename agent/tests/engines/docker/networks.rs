@@ -43,7 +43,7 @@ fn concurrent_starts_after_a_prune_share_one_network() {
 }
 
 #[test]
-fn a_duplicate_network_does_not_block_starts() {
+fn replicas_start_despite_a_duplicate_docker_network() {
     with_docker(async |world| {
         let first = networks(world).await.remove(0);
         let second = NetworkCreateRequest {
@@ -63,7 +63,7 @@ fn the_gateway_address_is_kept_when_the_network_is_recreated() {
     with_docker(async |world| {
         let first = networks(world).await.remove(0);
         prune(world).await;
-        // Uses a range that Docker does not assign automatically.
+        // Use an IP range that Docker does not assign automatically.
         let number = world
             .config
             .node

@@ -27,7 +27,8 @@ fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
-/// Starts the registry with `team/env:1`, a copy of `bramble/env`, and `team/foreign:1`, which cannot run here.
+/// Starts a registry with two images. `team/env:1` is a copy of `bramble/env`, and `team/foreign:1` is built for
+/// another CPU architecture.
 pub(crate) async fn start() -> SocketAddr {
     let builtins = Arc::new(Builtins::load(&crate::docker::world::builtin_dir()).unwrap());
     let mut archive = Vec::new();

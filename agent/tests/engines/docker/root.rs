@@ -14,7 +14,7 @@ use crate::docker::{
 const ENTRYPOINT: &str = "chmod 1777 /tmp && chown 1000:1000 /data && chmod 700 /data && \
     exec setpriv --reuid 1000 --regid 1000 --clear-groups --inh-caps=-all --bounding-set=-all fwatchdog";
 
-/// Returns these host programs and the libraries that they need.
+/// Returns the paths of the named programs on the host, and of the shared libraries that they need.
 fn programs(names: &[&str]) -> BTreeSet<String> {
     let find = |name: &&str| format!("/usr/bin/{name}");
     let programs: BTreeSet<String> = names.iter().map(find).collect();
@@ -27,7 +27,7 @@ fn programs(names: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn an_image_that_drops_root_privileges_runs_without_its_health_check() {
+fn image_can_start_as_root_and_switch_to_another_user() {
     with_docker(async |world| {
         let name = format!("bramble-test/root-{}:1", world.config.node.tail());
         let config = json!({

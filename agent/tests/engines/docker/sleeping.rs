@@ -23,7 +23,7 @@ fn a_frozen_replica_responds_again_after_thawing() {
         }
         assert_eq!(world.state(R1).await, State::Frozen { address });
         let call = tokio::spawn(invoke(address, b""));
-        // This takes longer than a running replica needs to respond.
+        // Inspecting the container serves as a delay. A replica that was not frozen would respond within that time.
         world.inspect(R1).await;
         assert!(!call.is_finished(), "the replica was not frozen");
         for _ in 0..2 {
@@ -35,7 +35,7 @@ fn a_frozen_replica_responds_again_after_thawing() {
 }
 
 #[test]
-fn a_new_agent_resumes_replicas_however_they_were_frozen() {
+fn restarted_agent_resumes_replicas_frozen_by_cgroup_or_docker_pause() {
     with_docker(async |world| {
         for replica in [R1, R2] {
             world
@@ -65,7 +65,7 @@ fn a_frozen_replica_stops_gracefully() {
             .await;
         world.ready(R1).await;
         world.run(Step::Freeze { replica: R1 }).await;
-        // Stopping also works if a different agent froze the replica.
+        // Stopping also works if the agent has restarted since it froze the replica.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
         let stop_step = Step::Stop { replica: R1, grace };
@@ -98,7 +98,7 @@ fn usage_is_measured_even_while_a_container_is_frozen() {
 }
 
 #[test]
-fn an_unloaded_replica_restarts_unchanged() {
+fn replica_stopped_while_idle_restarts_in_the_same_container() {
     with_docker(async |world| {
         let env = || start(R1, desired("env", "bramble/env:latest", ""));
         let unload = || Step::Unload { replica: R1 };
@@ -109,7 +109,7 @@ fn an_unloaded_replica_restarts_unchanged() {
         world.run(unload()).await;
         world.wait_for_state(R1, &State::Unloaded).await;
         world.run(unload()).await;
-        // A restarted agent does not mistake the unloaded replica for a crashed one.
+        // A restarted agent recognises that the replica was stopped while idle, and did not crash.
         world.restart_agent().await;
         assert_eq!(world.state(R1).await, State::Unloaded);
 
@@ -138,7 +138,7 @@ fn an_unloaded_replica_restarts_unchanged() {
 }
 
 #[test]
-fn an_unloaded_replica_is_recreated_only_if_its_runtime_is_outdated() {
+fn waking_replica_gets_a_new_container_only_if_its_runtime_is_outdated() {
     with_docker(async |world| {
         let (sources, packages) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         crate::source_code::write(sources.path(), "dice.openfaas-fn");

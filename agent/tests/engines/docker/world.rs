@@ -1,4 +1,4 @@
-//! A separate node on a real Docker, which is always cleaned up.
+//! Gives each test its own node on a real Docker daemon, and always cleans up afterwards.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -164,7 +164,7 @@ impl World {
         self.list().await[&replica].state.clone()
     }
 
-    /// Waits until Docker's listing, which lags slightly, shows the replica in this state.
+    /// Waits until Docker lists the replica in this state. Docker's container list can lag slightly behind.
     pub(crate) async fn wait_for_state(&self, replica: ReplicaId, state: &State) {
         wait::until_async(&format!("{state:?}"), async || {
             self.state(replica).await == *state

@@ -28,7 +28,7 @@ async fn until_exited(pids: &[String]) {
 }
 
 #[tokio::test]
-async fn children_exit_when_their_node_is_killed() {
+async fn replica_processes_exit_when_the_node_is_killed() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node(
         Command::new(example())
@@ -51,7 +51,7 @@ async fn children_exit_when_their_node_is_killed() {
         })
         .await;
     }
-    // One replica is handling a call, whose process must exit too.
+    // Keep one replica busy with a call, to check that the process handling the call exits too.
     let (_invocation, grandchildren) = keep_busy(replicas[0].1, &replicas[0].0).await;
 
     drop(node);
@@ -64,7 +64,7 @@ async fn children_exit_when_their_node_is_killed() {
 }
 
 #[tokio::test]
-async fn a_replica_without_a_grace_period_is_killed_with_its_children() {
+async fn stop_with_no_grace_period_also_kills_child_processes() {
     let world = World::new().await;
     let address = world
         .start(
@@ -83,7 +83,8 @@ async fn a_replica_without_a_grace_period_is_killed_with_its_children() {
     until_exited(&started).await;
 }
 
-/// Calls a function that sleeps. Returns the call, and the process that the replica `pid` has started for it.
+/// Calls a function that sleeps. Returns the open connection, and the id of the child process that the replica `pid`
+/// started to handle the call.
 async fn keep_busy(address: SocketAddr, pid: &str) -> (TcpStream, Vec<String>) {
     let mut invocation = TcpStream::connect(address).await.unwrap();
     invocation
@@ -114,7 +115,7 @@ fn children_of(pid: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn an_exit_is_reported_with_the_last_output() {
+async fn exited_replica_is_reported_with_its_last_output() {
     let world = World::new().await;
     world
         .try_start(R1, "bramble/env", r#","envVars":{"mode":"carrier-pigeon"}"#)
@@ -135,7 +136,7 @@ async fn an_exit_is_reported_with_the_last_output() {
 }
 
 #[tokio::test]
-async fn the_kernel_kills_a_replica_before_the_node() {
+async fn replicas_have_a_raised_oom_score() {
     let world = World::new().await;
     let fprocess = r#","envProcess":"cat /proc/self/oom_score_adj""#;
     let address = world.start(R1, "bramble/sh", fprocess).await;

@@ -136,7 +136,7 @@ impl World {
         assert_eq!(invoke(shell, b"a\nb\n").await, (200, b"a\nb\n".to_vec()));
     }
 
-    /// Returns whether replicas have a separate root directory.
+    /// Returns whether each replica has its own root directory, isolated from the host's files.
     fn isolates(&self) -> bool {
         !self.warnings[0].contains("see this machine's files")
     }
@@ -195,7 +195,7 @@ async fn a_built_in_function_runs_with_a_clean_environment() {
 }
 
 #[tokio::test]
-async fn a_replica_is_identified_by_its_store_url_while_it_runs() {
+async fn token_in_kv_url_identifies_a_running_replica() {
     let world = World::new().await;
     let mut tokens = Vec::new();
     for number in 1..=2 {
@@ -229,7 +229,7 @@ async fn a_replica_is_identified_by_its_store_url_while_it_runs() {
 }
 
 #[tokio::test]
-async fn a_body_of_5_mb_comes_back_intact_and_pipelines_work() {
+async fn built_in_shell_handles_large_bodies_and_pipelines() {
     let world = World::new().await;
     let address = world.start(R1, "bramble/sh", r#","envProcess":"cat""#).await;
     let body: Vec<u8> = (0..5_000_000_u32)
@@ -256,7 +256,7 @@ async fn a_body_of_5_mb_comes_back_intact_and_pipelines_work() {
 }
 
 #[tokio::test]
-async fn usage_includes_the_processes_of_invocations() {
+async fn replica_cpu_usage_includes_its_child_processes() {
     let world = World::new().await;
     let address = world
         .start(R1, "bramble/sh", r#","envProcess":"cat | rev""#)
@@ -273,7 +273,7 @@ async fn usage_includes_the_processes_of_invocations() {
 }
 
 #[tokio::test]
-async fn a_function_can_open_its_standard_streams_by_name() {
+async fn function_can_open_dev_stdout_and_dev_stderr() {
     let world = World::new().await;
     // Covers both direct streams and streams that the watchdog relays.
     for (number, relayed) in [(1, "true"), (2, "false")] {
@@ -302,7 +302,7 @@ async fn a_function_can_open_its_standard_streams_by_name() {
 }
 
 #[tokio::test]
-async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
+async fn replicas_are_isolated_from_the_host_if_the_kernel_allows_it() {
     let world = World::new().await;
     let isolated = world.isolates();
     println!("{}", world.warnings[0]);
@@ -348,7 +348,7 @@ async fn source_code_is_read_only_for_a_replica() {
 }
 
 #[tokio::test]
-async fn python_and_shell_functions_run_with_a_full_runtime() {
+async fn source_functions_get_the_python_standard_library_and_a_real_shell() {
     let world = World::new().await;
     world.assert_runs_source_code().await;
     // Other functions still get the built-in shell.
@@ -358,7 +358,7 @@ async fn python_and_shell_functions_run_with_a_full_runtime() {
 }
 
 #[tokio::test]
-async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
+async fn preinstalled_python_libraries_fit_in_the_default_memory_limit() {
     let world = World::new().await;
     let sources = world.directory.path().join("sources");
     source_code::write_with(&sources, "test.openfaas-fn", source_code::KIT);
@@ -454,7 +454,7 @@ async fn a_frozen_replica_responds_again_after_thawing() {
 }
 
 #[tokio::test]
-async fn an_unloaded_replica_can_be_restarted() {
+async fn replica_stopped_while_idle_can_be_restarted() {
     let world = World::new().await;
     world.start(R1, "bramble/env", "").await;
     world.run(Step::Freeze { replica: R1 }).await.unwrap();

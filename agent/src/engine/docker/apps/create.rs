@@ -30,7 +30,8 @@ use super::{
 };
 use crate::engine::EngineError;
 
-/// The capability for raw sockets. A service gets it only on request, and only once its network is confined.
+/// The capability for raw sockets. A service gets this capability only on request, and only after its network has been
+/// restricted.
 pub(crate) const NET_RAW: &str = "NET_RAW";
 
 /// The smallest memory reservation that Docker accepts.
@@ -52,7 +53,7 @@ pub(crate) struct NewContainer<'a> {
     pub(crate) fingerprint: &'a str,
     /// The container's host names on the app's network.
     pub(crate) aliases: Vec<String>,
-    /// Another container whose network namespace is shared.
+    /// The container whose network namespace this container joins, if any.
     pub(crate) network_of: Option<&'a str>,
     pub(crate) binds: Vec<Bind>,
     /// The volumes that are mounted writable.
@@ -153,7 +154,8 @@ pub(super) fn body(
     let mut body = ContainerCreateBody {
         image: Some(new.image.to_owned()),
         cmd: service.command.clone(),
-        // Docker takes an empty list to mean the image's entry point.
+        // Clear the entry point with one empty string, because Docker treats an empty list as "use the image's entry
+        // point".
         entrypoint: service.entrypoint.clone().map(|args| {
             if args.is_empty() {
                 vec![String::new()]
@@ -170,7 +172,8 @@ pub(super) fn body(
         ),
         user: service.user.clone(),
         working_dir: service.working_dir.clone(),
-        // Some servers name their data after the host, so the name must survive a move.
+        // Some servers store their data under their host name, so that name must not change when the app moves to
+        // another node.
         hostname: new.network_of.is_none().then(|| {
             service
                 .hostname
@@ -247,7 +250,7 @@ fn service_host_config(
                 (Some(name), Some(gateway)) => format!("{name}:{gateway}"),
                 _ => entry.clone(),
             });
-    // A service of the app that is named `gateway` takes precedence.
+    // If the app has its own service named `gateway`, that service takes precedence over the node's gateway.
     let is_free = |entry: &String| {
         new.order
             .model
@@ -258,7 +261,7 @@ fn service_host_config(
     let gateway_hosts = base.extra_hosts.clone().into_iter().flatten().filter(is_free);
     let uses_system = built_in(&service.image) == built_in(MOSQUITTO_IMAGE);
     let system = uses_system.then(system_mounts).into_iter().flatten();
-    // A Docker that runs in a container cannot exceed that container's limit.
+    // If Docker itself runs in a container, it cannot exceed that container's limit on open files.
     let own_limit = getrlimit(Resource::Nofile)
         .maximum
         .and_then(|limit| i64::try_from(limit).ok());
@@ -301,7 +304,7 @@ fn service_host_config(
                 .collect(),
         ),
         cap_drop: Some(withheld.iter().chain(&service.cap_drop).cloned().collect()),
-        // Docker's default differs between the Bramble image and other systems.
+        // Always set this option, because Docker's default differs between Bramble's SD card image and other systems.
         security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
         ulimits: Some(ulimits.iter().map(ulimit).collect()),

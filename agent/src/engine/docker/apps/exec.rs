@@ -22,7 +22,8 @@ use tokio::{io::AsyncWrite, time::sleep};
 use super::{super::DockerEngine, Bind, Tool};
 use crate::engine::EngineError;
 
-/// Docker always has a key sequence for detaching, and holds back its first key. The default is Ctrl+P, which shells need.
+/// An unlikely key sequence for detaching. Docker always watches for such a sequence, and delays its first key. The
+/// default starts with Ctrl+P, which shells need.
 const DETACH_KEYS: &str = "ctrl-^,ctrl-@,ctrl-^,ctrl-@";
 
 /// The number of polls for the exit code after the output has ended, and the interval between them.
@@ -73,7 +74,8 @@ impl DockerEngine {
         };
         let created = docker.create_exec(container, config).await;
         let id = created.map_err(|error| self.app_error(error))?.id;
-        // Without `tty` here, Docker frames even a terminal's output. The client library would misread some raw bytes.
+        // Leave `tty` unset here, so that Docker sends even terminal output in frames. The client library would misread
+        // some bytes in unframed output.
         let options = StartExecOptions {
             output_capacity: Some(64 << 10),
             ..StartExecOptions::default()
@@ -142,7 +144,8 @@ impl Process<'_> {
     pub(crate) async fn pid(&self) -> Option<i64> {
         loop {
             let found = self.inspect().await?;
-            // Docker reports the id some time after the process has started, and may deliver its output first.
+            // Poll for the process id, because Docker reports it with a delay, sometimes after the process's first
+            // output.
             if found.exit_code.is_some() || found.pid.is_some_and(|pid| pid > 0) {
                 return found.pid.filter(|pid| *pid > 1 && found.running == Some(true));
             }

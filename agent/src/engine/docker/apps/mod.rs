@@ -49,7 +49,7 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AppContainer {
     pub(crate) id: String,
-    /// The app copy that the container uses, or `None` if it belongs to another bramble.
+    /// The copy of the app's volumes that the container uses, or `None` if the container belongs to another bramble.
     pub(crate) copy: Option<Generation>,
     pub(crate) service: String,
     /// Identifies the settings that the container was created with.
@@ -103,7 +103,7 @@ impl DockerEngine {
         )
     }
 
-    /// Returns the labels for all Docker objects of an app copy.
+    /// Returns the labels for all Docker objects that belong to one copy of an app's volumes.
     fn copy_labels(&self, copy: Generation) -> HashMap<String, String> {
         let labels = [
             (labels::APP_NODE, self.config.node.to_string()),
@@ -239,7 +239,8 @@ impl DockerEngine {
         created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))
     }
 
-    /// Returns the name of a copy's network, which is also the prefix of its container names.
+    /// Returns the name of the Docker network for this app and volume copy. The app's container names start with the
+    /// same string.
     fn app_network(&self, app: &str, copy: &str) -> String {
         format!("bramble-app-{app}-{copy}-{}", self.config.node.tail())
     }
@@ -260,7 +261,7 @@ impl DockerEngine {
         ensured.map_err(|error| self.app_error(error))
     }
 
-    /// Starts a container that was created or has exited. If it has `NET_RAW`, its network is confined first.
+    /// Starts a new or exited container. If the container has `NET_RAW`, its network is restricted first.
     pub(crate) async fn start_service(&self, id: &str, image: &str) -> Result<(), EngineError> {
         let connection = self.connection()?;
         let found = connection.docker.inspect_container(id, None).await;
@@ -360,7 +361,8 @@ impl DockerEngine {
                 .as_ref()
                 .is_some_and(|op| op.eq_ignore_ascii_case("write"))
         });
-        // Stacked devices report the same bytes, and compressed swap is a device too.
+        // Take the largest count instead of the sum, because stacked block devices report the same writes, and
+        // compressed swap also counts as a device.
         let by_device: BTreeMap<_, _> = writes
             .map(|entry| ((entry.major, entry.minor), entry.value))
             .collect();

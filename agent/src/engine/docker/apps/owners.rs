@@ -24,7 +24,8 @@ const MAX_BYTES: usize = 256 << 10;
 type Owner = (u32, u32);
 
 impl DockerEngine {
-    /// Returns an owner other than root for each path: the service's `user`, the image's user, or the path's owner in the image.
+    /// Returns a non-root owner for each path, if there is one. The candidates are the service's `user`, the image's
+    /// user, or the path's owner in the image.
     pub(crate) async fn mount_owners(
         &self,
         copy: Generation,
@@ -72,7 +73,8 @@ async fn owners_in(docker: &Docker, id: &str, paths: &[&str]) -> Result<Vec<Opti
     Ok(owners)
 }
 
-/// Returns the owner and the start of the text at `path`. A missing path is treated as an empty file owned by root.
+/// Returns the owner of `path` in the container, and the start of its content. A missing path is treated as an empty
+/// file owned by root.
 async fn read(docker: &Docker, id: &str, path: &str) -> Result<(Owner, String), Error> {
     let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
     let mut chunks = pin!(docker.download_from_container(id, Some(options)));

@@ -29,7 +29,7 @@ const MAX_BYTES: usize = 256 << 10;
 /// The length to which a container's id is shortened.
 const ID_LENGTH: usize = 12;
 
-/// Removes the oldest lines until `text` fits.
+/// Removes the oldest lines until `text` fits in `MAX_BYTES`.
 fn trim(text: &mut String) {
     let excess = text.len().saturating_sub(MAX_BYTES);
     if excess > 0 {
@@ -39,7 +39,8 @@ fn trim(text: &mut String) {
 }
 
 impl DockerEngine {
-    /// Saves a container's output, if it belongs to a service. A failure must not keep the service from being replaced.
+    /// Saves the output of a service's container, and ignores other containers. A failure to save must not prevent the
+    /// container from being replaced.
     pub(super) async fn save_logs(&self, container: &str) -> Option<()> {
         let docker = self.connection().ok()?.docker;
         let found = docker.inspect_container(container, None).await.ok()?;
@@ -54,7 +55,7 @@ impl DockerEngine {
         }
         let (folder, short_id) = (self.config.app_logs_dir.clone(), id.get(..ID_LENGTH)?);
         let path = folder.join(name);
-        // After a power cut, the same container can be saved twice.
+        // Drop any lines already saved for this container, because a power cut can cause its logs to be saved twice.
         let before = fs::read_to_string(&path).unwrap_or_default();
         let mut text = String::from_iter(
             before
@@ -158,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_whole_lines_are_dropped_from_the_start() {
+    fn trimming_drops_the_oldest_whole_lines() {
         let line = "ä".repeat(MAX_BYTES / 4 - 1) + "\n";
         let mut text = format!("oldest\n{line}{line}");
         trim(&mut text);

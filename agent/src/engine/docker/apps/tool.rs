@@ -1,7 +1,7 @@
 //! Runs the node's own programs, such as `tar`, in a container.
 //!
 //! The files in volumes belong to many users, and the node lacks permission to read them or change their owners. A tool
-//! container has these permissions, but can access only one app copy and has no network.
+//! container has these permissions, but can access only one copy of an app's volumes and has no network.
 
 use std::path::Path;
 
@@ -33,17 +33,17 @@ const SYSTEM_DIRS: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 /// The capabilities for reading and recreating any file, except for device files.
 const CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"];
 
-/// A shell script to run on a copy.
+/// A shell script to run on a copy of an app's volumes.
 #[derive(Debug)]
 pub(crate) struct Tool<'a> {
     pub(crate) copy: Generation,
-    /// The tool's name, unique within the copy. Running a tool replaces an earlier one with the same name.
+    /// The tool's name, unique per volume copy. Running a tool replaces an earlier one with the same name.
     pub(crate) name: &'a str,
     pub(crate) script: &'a str,
     pub(crate) binds: Vec<Bind>,
 }
 
-/// Returns the read-only mounts that complete [`HOST_IMAGE`].
+/// Returns the read-only mounts that add the node's programs and libraries to [`HOST_IMAGE`].
 pub(super) fn system_mounts() -> Vec<Mount> {
     let present = SYSTEM_DIRS
         .into_iter()
@@ -53,7 +53,7 @@ pub(super) fn system_mounts() -> Vec<Mount> {
         .collect()
 }
 
-/// Fails unless this node has the program.
+/// Fails unless the program at `path` exists on this node.
 pub(super) fn require(path: &str) -> Result<(), EngineError> {
     let missing = || {
         EngineError::Refused(message!(
@@ -172,12 +172,12 @@ impl DockerEngine {
         format!("bramble-tool-{name}-{copy}-{}", self.config.node.tail())
     }
 
-    /// Kills one tool.
+    /// Kills one tool container.
     pub(crate) async fn remove_tool(&self, copy: Generation, name: &str) -> Result<(), EngineError> {
         self.remove_service(&self.tool_name(copy, name)).await
     }
 
-    /// Kills the tools of `copy`, or of all copies if it is `None`.
+    /// Kills the tool containers for the volume copy `copy`, or all tool containers if it is `None`.
     pub(crate) async fn remove_tools(&self, copy: Option<Generation>) -> Result<(), EngineError> {
         let docker = self.connection()?.docker;
         let mut filter = self.app_filter(copy);

@@ -49,7 +49,7 @@ use crate::{
 /// The time limit for a build. Some Python packages must be compiled, which is slow on a Pi.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
-/// The maximum size of a build order, including its build arguments.
+/// The maximum size of a serialised `BuildOrder`, including its build arguments.
 const MAX_ORDER_BYTES: usize = 1 << 20;
 
 /// The CPU weight of a build under contention. Each replica has a weight of 1024.
@@ -69,7 +69,8 @@ impl ImageBuilder for DockerImageBuilder {
 }
 
 impl DockerImageBuilder {
-    /// Creates a builder for the Docker behind `image_store`. `builtin_dir` contains the files of the built-in images.
+    /// Creates a builder that uses the same Docker daemon as `image_store`. `builtin_dir` contains the files of the
+    /// built-in images.
     pub(crate) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
             images: Images::new(builtin_dir, image_store, sources),
@@ -146,7 +147,7 @@ impl Images {
                 Err(error) => return Err(output.reason(error)),
             };
             for line in lines {
-                // The caller detects a closed channel.
+                // Ignore errors, because the caller notices if the channel is closed.
                 _ = events.send(BuildEvent::Log(line)).await;
             }
         }
@@ -164,8 +165,8 @@ impl Images {
         })
     }
 
-    /// Updates the last use of the images that a build used or created, and marks new ones as fetched. If this fails,
-    /// they only appear older, or remain until they are removed manually.
+    /// Updates the last-use time of the images that a build used or created, and marks new images as fetched. Failures
+    /// are harmless: an image then looks older than it is, or stays until it is removed manually.
     async fn mark_used(&self, docker: &Docker, output: &Output) {
         let all = self.image_store.image_index.list_all(docker).await;
         for image in all.unwrap_or_default() {
@@ -178,7 +179,7 @@ impl Images {
     }
 }
 
-/// Splits `request` into the build order and the build context that follows it.
+/// Splits `request` into the `BuildOrder` on its first line and the build context that follows.
 async fn split_request(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Message> {
     let mut line = Vec::new();
     while line.len() <= MAX_ORDER_BYTES {
@@ -215,7 +216,7 @@ fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
         .forcerm(true)
         .buildargs(&args)
         .cpushares(CPU_SHARES)
-        // The client library cannot express more than 2 GiB. Zero means no limit.
+        // Cap the memory limit at 2 GiB, because the client library takes an `i32`. Zero means no limit.
         .memory(i32::try_from(memory).unwrap_or(i32::MAX))
         .build()
 }
@@ -248,7 +249,7 @@ impl Output {
                 Some(_) => Vec::new(),
             };
         }
-        // Docker colours standard error red.
+        // Strip the escape codes that Docker adds to show standard error in red.
         let text = message.stream.as_deref().unwrap_or_default();
         self.partial_line += &text.replace("\u{1b}[91m", "").replace("\u{1b}[0m", "");
         let mut lines = Vec::new();
@@ -265,7 +266,7 @@ impl Output {
             if let Some(step) = line.strip_prefix("Step ") {
                 step.clone_into(&mut self.step);
             }
-            // The id may follow a program's output if that does not end in a newline.
+            // The image id can appear in the middle of a line, if a program's output did not end with a newline.
             if let Some((_, id)) = line.rsplit_once(" ---> ").filter(|(_, id)| is_id(id)) {
                 self.images.insert(id.to_owned());
             }
@@ -346,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_for_an_unavailable_base_image_includes_the_fix() {
+    fn unavailable_base_image_error_suggests_a_fix() {
         let failed = |step: &str, error: &str| {
             let mut output = Output::default();
             feed(&mut output, step);

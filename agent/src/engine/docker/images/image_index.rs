@@ -150,8 +150,8 @@ struct Content<'a> {
     labels: BTreeMap<&'a str, &'a str>,
 }
 
-/// Identifies an image by its layers and settings. Docker's ids depend on its kind of store: older ones use the
-/// settings' digest, newer ones the manifest's, so the same image has different ids on different nodes.
+/// Returns a hash of an image's layers and settings. Docker's own id for the same image can differ between nodes,
+/// because older image stores use the digest of the settings and newer stores use the digest of the manifest.
 pub(in super::super) fn content(image: &ImageInspect) -> String {
     let config = image.config.as_ref();
     let list = |field: Option<&'_ Option<Vec<String>>>| field.and_then(Clone::clone).unwrap_or_default();
@@ -200,9 +200,9 @@ fn repositories(image: &ImageInspect) -> Vec<String> {
 
 /// Returns an image's names and registry digests, such as `ghcr.io/x/y@sha256:…`.
 ///
-/// Docker's classic store assigns digests only to images that are in a registry. Containerd's store assigns them to all
-/// images, including locally built ones. With that store, digests among the tags identify images that were pulled by
-/// digest, and `repositories` identifies the other pulled images.
+/// Docker's classic store assigns digests only to images that are in a registry. Containerd's store also assigns them
+/// to locally built images. With that store, a digest therefore counts only if it is listed among the tags (the image
+/// was pulled by digest) or its repository is in `repositories` (the image was pulled by tag).
 fn names(image: &ImageSummary, repositories: &[String]) -> (BTreeSet<String>, BTreeSet<String>) {
     let short_name = |tag: &String| {
         let reference = tag.parse::<Reference>().ok().filter(|_| !marks::is_mark(tag));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_content_hash_does_not_depend_on_the_image_id() {
+    fn content_hash_does_not_depend_on_the_image_id() {
         let mut other_store = image("sha256:layer");
         other_store.id = Some("sha256:2".to_owned());
         other_store.variant = Some("v8".to_owned());
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_shortened_and_exclude_our_own_tags() {
+    fn image_names_are_shortened_and_exclude_internal_tags() {
         let tags = [
             "docker.io/library/figlet",
             "bramble.local/copied:0a-1",

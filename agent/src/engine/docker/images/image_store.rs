@@ -74,7 +74,7 @@ impl DockerImageStore {
         Ok(all.into_iter().find(|image| needed.matches(image)))
     }
 
-    /// Exports the image `id` as an archive without names.
+    /// Exports the image `id` as an archive that does not include the image's names.
     fn archive(docker: &Docker, id: &str) -> Bytestream {
         // The stream borrows from the connection, so both move into a separate task.
         let (docker, id) = (docker.clone(), id.to_owned());
@@ -93,7 +93,7 @@ impl DockerImageStore {
         }))
     }
 
-    /// Loads an archive into Docker; returns Docker's messages about it.
+    /// Loads an image archive into Docker, and returns Docker's output lines.
     pub(super) async fn load(&self, docker: &Docker, archive: Bytestream) -> Result<Vec<String>, Error> {
         let docker = docker.clone().with_timeout(TRANSFER_TIMEOUT);
         let mut loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
@@ -142,7 +142,7 @@ impl DockerImageStore {
         }
         if names.is_empty() {
             for id in ids {
-                // Removes the unnamed images that were just loaded, unless they already had another name.
+                // Remove the unnamed image that was just loaded, unless it already existed here under a name.
                 _ = untag(&docker, &id).await;
             }
             return Err(LoadError::Archive(message!(
@@ -154,8 +154,8 @@ impl DockerImageStore {
         Ok(Loaded { images })
     }
 
-    /// Protects the images that now have these `names`, which a user uploaded or built. They stay until they are
-    /// removed by name. `before` lists the images from before the upload or build.
+    /// Protects the uploaded or built images with these `names` from automatic removal. They stay until a user removes
+    /// them by name. `before` lists the images that existed before the upload or build.
     pub(super) async fn protect(
         &self,
         docker: &Docker,
@@ -175,7 +175,7 @@ impl DockerImageStore {
         Ok(images)
     }
 
-    /// Stops protecting images that lost their last name to a newer one.
+    /// Allows automatic removal of images whose names have all been taken over by newer images.
     async fn demote(&self, docker: &Docker, before: &[HeldImage], current: &BTreeMap<String, HeldImage>) {
         let old = before
             .iter()
@@ -218,11 +218,11 @@ impl DockerImageStore {
         for name in image.names.iter().chain(&image.digests) {
             untag(&docker, name).await.map_err(failed)?;
         }
-        // The marks are removed last, so that the image can still be found after a partial failure.
+        // Remove Bramble's internal tags last, so that the image can still be found after a partial failure.
         marks::remove(&docker, marks).await.map_err(failed)
     }
 
-    /// Lists all images, and the engine's ids of those that containers use.
+    /// Lists all images, together with the Docker ids of the images that containers are using.
     async fn read_inventory(&self) -> Result<Inventory, EngineError> {
         let docker = self.docker().await?;
         let failed = |error: Error| EngineError::Failed {
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_for_a_rejected_archive_includes_the_fix() {
+    fn rejected_archive_error_suggests_a_fix() {
         let failed = |message: &str| {
             load_failed(Error::DockerStreamError {
                 error: message.to_owned(),

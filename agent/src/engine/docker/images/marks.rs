@@ -1,7 +1,8 @@
-//! Tags the images that Bramble added with their origin and time of last use: `bramble.local/fetched:ID-SECONDS`.
-//! Nothing is stored outside Docker.
+//! Records the origin and last-use time of each image that Bramble added. They are stored in a Docker tag called a
+//! *mark*, such as `bramble.local/fetched:ID-SECONDS`. Nothing is stored outside Docker.
 //!
-//! The time is part of the tag because containerd's image store does not update a tag's time when it is set again.
+//! The time is part of the tag's text, because containerd's image store does not update a tag's timestamp when the tag
+//! is set again.
 
 use api::functions::images::ImageOrigin;
 use bollard::{
@@ -16,10 +17,10 @@ use super::super::client::status;
 /// Prefix of our tags. No registry has this name.
 const TAG_PREFIX: &str = "bramble.local";
 
-/// The precision of the last-use time, in seconds. Writing to the card on every start would wear it out.
+/// The precision of the last-use time, in seconds. Updating the time on every container start would wear out the card.
 const PRECISION_SECONDS: i64 = 3600;
 
-/// The content of one of our tags.
+/// The information stored in one of Bramble's internal image tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mark {
     /// The image's origin.
@@ -29,7 +30,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// Parses a tag. Returns `None` if it is a name that a user gave the image.
+    /// Parses one of Bramble's internal tags. Returns `None` for a normal image name.
     pub(super) fn read(tag: &str) -> Option<Self> {
         let (name, suffix) = tag.strip_prefix(TAG_PREFIX)?.strip_prefix('/')?.split_once(':')?;
         let origin = [ImageOrigin::Fetched, ImageOrigin::Copied, ImageOrigin::Pushed]
@@ -42,7 +43,7 @@ impl Mark {
         })
     }
 
-    /// Returns whether a new mark would be equivalent.
+    /// Returns whether this mark has the given origin and is recent enough not to need renewing.
     fn is_fresh(self, origin: ImageOrigin, now: i64) -> bool {
         self.origin == origin
             && self
@@ -59,7 +60,7 @@ fn origin_name(origin: ImageOrigin) -> &'static str {
     }
 }
 
-/// Returns whether a tag is one of our marks rather than a name.
+/// Returns whether `tag` is one of Bramble's internal tags rather than a normal image name.
 pub(super) fn is_mark(tag: &str) -> bool {
     tag.starts_with(TAG_PREFIX)
 }
@@ -133,7 +134,7 @@ mod tests {
     use bollard::models::ImageInspectMetadata;
 
     #[test]
-    fn a_mark_records_origin_and_last_use() {
+    fn origin_and_last_use_are_parsed_from_internal_tags() {
         let read = |tag| Mark::read(tag).map(|mark| (mark.origin, mark.last_used));
         assert_eq!(
             read("bramble.local/fetched:0a-1800000000"),
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn last_use_comes_from_marks_or_else_from_the_tag_time() {
+    fn last_use_falls_back_to_the_docker_tag_timestamp() {
         let image = |tags: &[&str]| ImageInspect {
             repo_tags: Some(tags.iter().map(|tag| (*tag).to_owned()).collect()),
             metadata: Some(ImageInspectMetadata {
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_renewed_after_an_hour_or_a_clock_error() {
+    fn mark_is_stale_if_an_hour_old_or_dated_in_the_future() {
         let fresh = |used, now| {
             let mark = Mark {
                 origin: ImageOrigin::Copied,

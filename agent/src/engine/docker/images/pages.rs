@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_entry_point_is_resolved_in_the_same_way_as_by_docker() {
+    fn entry_point_lookup_matches_docker() {
         assert_eq!(
             entry_point_paths(&image(&["/bin/a", "b"], &["c"], &[])),
             ["/bin/a"]

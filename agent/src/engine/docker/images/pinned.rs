@@ -67,7 +67,7 @@ impl Images {
             }
         };
         if let Some(origin) = held.brought {
-            // The mark records the time of last use. If this fails, the image only appears older.
+            // Record the time of last use. A failure only makes the image look older than it is.
             _ = mark(docker, &held.id, origin).await;
         }
         Ok(held.id)
@@ -206,7 +206,7 @@ impl Images {
                     .iter()
                     .filter(|held| !before.iter().any(|old| old.id == held.id));
                 for held in new {
-                    // This image arrived with the copy, but was not requested.
+                    // Remove this image, which the other node sent although it was not requested.
                     if mark(docker, &held.id, ImageOrigin::Copied).await.is_ok() {
                         _ = self.image_store.remove_image(&held.id).await;
                     }
@@ -284,8 +284,8 @@ impl Images {
     }
 }
 
-/// Returns whether a copy is the requested image. Different kinds of image store assign different ids. In that case,
-/// the source node must have matched the id, and the content must be the same on both nodes.
+/// Returns whether `copy` is the requested image. Its id may differ if the two nodes use different kinds of image
+/// store. Such a copy is accepted if the source node matched the requested id and both nodes have the same content.
 fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
     need.matches(copy) || (need.content.is_none() && copy.platform == need.platform)
 }

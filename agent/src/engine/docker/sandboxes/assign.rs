@@ -52,8 +52,8 @@ impl DockerEngine {
         Ok(true)
     }
 
-    /// Starts a replica in a new sandbox, which can be recycled later. Returns `false` if the replica never sleeps or
-    /// cannot use a sandbox.
+    /// Starts a replica in a new sandbox that can be recycled later. Returns `false` if the replica cannot use a
+    /// sandbox, or if its function is never put to sleep.
     pub(in crate::engine::docker) async fn start_in_new_sandbox(
         &self,
         connection: &Connection,
@@ -69,7 +69,8 @@ impl DockerEngine {
         let occupant = Occupant::new(assignment.labels.clone(), None);
         self.sandboxes.lock().assigned.insert(key.clone(), occupant);
         self.sandboxes.changed.notify_one();
-        // A sandbox that the replica has left may still have the replica's name.
+        // Name the container after the sandbox key, because the replica's previous sandbox may still have the replica's
+        // name.
         let (home, name) = (self.sandboxes.home.clone(), self.sandbox_name(&key));
         let assigned = spawn_blocking(move || folder::assign(&home, &key, &assignment));
         assigned
@@ -95,7 +96,8 @@ impl DockerEngine {
         }
     }
 
-    /// Takes a vacant sandbox, preferably a recycled one, and returns it with its open pipe. Completes the `labels`.
+    /// Takes a vacant sandbox, preferably a recycled one, and returns it with its open control pipe. Adds the sandbox's
+    /// details to `labels`.
     fn take(
         &self,
         kind: &SandboxKind,
@@ -119,7 +121,8 @@ impl DockerEngine {
         let Vacant { sandbox, used } = inventory.vacant.remove(index);
         let (function, container) = (function.clone(), sandbox.container.clone());
         inventory.record_assignment(used.is_some());
-        // Register the caller now, because the function may use the key-value store before the next listing.
+        // Register the function's address now, because the function may use the key-value store before the containers
+        // are next listed.
         if used.is_some() {
             let earlier = usage::of(&self.cgroups, &container).unwrap_or_default().cpu_time;
             labels.insert(EARLIER_CPU_TIME.to_owned(), earlier.as_micros().to_string());

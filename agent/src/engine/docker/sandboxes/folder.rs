@@ -35,9 +35,10 @@ const ENVIRONMENT: &str = "control/environment";
 /// The data that a sandbox needs to run as a replica.
 pub(super) struct Assignment {
     pub(super) labels: HashMap<String, String>,
-    /// The function's directory for [`SOURCE`] and, if it has any, for [`SECRETS`].
+    /// The function's directories to mirror into the sandbox: one for [`SOURCE`], and one for [`SECRETS`] if the
+    /// function has secrets.
     pub(super) origins: Vec<(&'static str, PathBuf)>,
-    /// Variables as `NAME=value`. The last duplicate wins.
+    /// Environment variables as `NAME=value`. If a name is repeated, the last value is used.
     pub(super) environment: Vec<String>,
 }
 
@@ -54,10 +55,11 @@ pub(super) fn create(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Opens one of the sandbox's pipes. Closing it, even in a crash, ends the watchdog's wait.
+/// Opens one of the sandbox's pipes for writing. The watchdog waits until the pipe is closed, which also happens if the
+/// agent crashes.
 ///
 /// # Errors
-/// Fails unless a process is waiting on it.
+/// Fails if no process is reading the pipe.
 pub(super) fn open_pipe(folder: &Path, pipe: &str) -> io::Result<File> {
     let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     Ok(rustix::fs::open(folder.join(pipe), flags, Mode::empty())?.into())
@@ -68,7 +70,8 @@ pub(super) fn is_unused(folder: &Path) -> bool {
     folder.exists() && !folder.join("used").exists()
 }
 
-/// Writes `assignment` to the sandbox `key`. The environment comes last, because the watchdog exits if it is missing.
+/// Writes `assignment` to the sandbox `key`. The environment file is written last. The watchdog exits if that file is
+/// missing, so it never runs an incomplete assignment.
 pub(super) fn assign(home: &Path, key: &str, assignment: &Assignment) -> io::Result<()> {
     let (_lock, folder) = (lock(home)?, home.join(key));
     File::create(folder.join("used"))?;
@@ -167,7 +170,7 @@ fn lock(home: &Path) -> io::Result<File> {
 /// atomically.
 fn mirror(from: &Path, to: &Path, scratch: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
-    // A version of the source code must be complete before the file `current` names it.
+    // Mirror folders before files, so that a source code version is complete before the file `current` points to it.
     entries.sort_by_key(|entry| !entry.file_type().is_ok_and(|kind| kind.is_dir()));
     for entry in entries {
         let (original, copy) = (entry.metadata()?, to.join(entry.file_name()));
@@ -195,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_reach_only_the_sandboxes_of_their_function() {
+    fn source_changes_are_mirrored_only_to_assigned_sandboxes() {
         let root = tempfile::tempdir().unwrap();
         let [home, dice] = ["sandboxes", "dice"].map(|name| root.path().join(name));
         let save = |version: &str| {

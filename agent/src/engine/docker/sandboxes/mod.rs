@@ -31,8 +31,8 @@ use super::{containers::label, labels};
 use crate::engine::{StartPolicy, Supply, sandbox_kind};
 pub(crate) use folder::write_through;
 
-/// This node's sandboxes. After a restart, the agent reads them from Docker and their folders, and removes used
-/// sandboxes that have no current function.
+/// This node's sandboxes. After a restart, the agent rebuilds this state from Docker and from the sandboxes' folders.
+/// It then removes any sandbox that has been used but is now vacant.
 #[derive(Debug)]
 pub(super) struct Sandboxes {
     home: PathBuf,
@@ -43,21 +43,22 @@ pub(super) struct Sandboxes {
 
 #[derive(Debug, Default)]
 struct Inventory {
-    /// The wanted pools, or `None` before the first orders.
+    /// The sandbox pools to maintain, or `None` until the leader's first orders arrive.
     pools: Option<Vec<Pool>>,
     /// See [`StartPolicy::retired`].
     retired: BTreeSet<ReplicaId>,
     has_jobs: bool,
     vacant: Vec<Vacant>,
-    /// The replicas that run in sandboxes, by key.
+    /// The replica in each assigned sandbox, by sandbox key.
     assigned: HashMap<String, Occupant>,
-    /// The sandboxes that are being created for a replica or recycled, which the pool must leave alone.
+    /// The sandboxes that are currently being created for a replica or being recycled. Pool maintenance must not remove
+    /// them.
     claimed: HashMap<String, Weak<()>>,
     last_assigned: Option<Instant>,
     last_busy: Option<Instant>,
     /// When a sandbox was last assigned or recycled.
     changed_at: Option<Instant>,
-    /// The keys in the last listing, each with whether it was running.
+    /// The key of each sandbox in Docker's latest container list, and whether that sandbox was running.
     listed: BTreeSet<(String, bool)>,
 }
 
@@ -73,18 +74,20 @@ struct Sandbox {
 #[derive(Debug)]
 struct Vacant {
     sandbox: Sandbox,
-    /// The namespace that last used the sandbox, and when it was recycled. `None` if it is unused.
+    /// The namespace that last used the sandbox, and when the sandbox was recycled. `None` if the sandbox has never
+    /// been used.
     used: Option<(String, Instant)>,
 }
 
 #[derive(Debug, Default)]
 struct Occupant {
     labels: HashMap<String, String>,
-    /// `None` if the sandbox has not been listed yet, or is outdated.
+    /// `None` if the sandbox has not appeared in Docker's container list yet, or has an outdated runtime.
     sandbox: Option<Sandbox>,
-    /// Whether its container is being stopped.
+    /// Whether the replica's container is being stopped.
     is_unloading: bool,
-    /// Cancelled when the replica leaves, to end its log streams before another function can write to them.
+    /// Cancelled when the replica leaves the sandbox. This ends the replica's log streams before the next function's
+    /// output can appear in them.
     vacated: CancellationToken,
 }
 
@@ -105,7 +108,7 @@ impl Occupant {
     }
 }
 
-/// Returns the [`crate::engine::Seen::run_id`] of a replica.
+/// Returns the [`crate::engine::ObservedReplica::run`] of a replica.
 pub(super) fn run_id(container: &str, tag: Option<&str>) -> String {
     tag.map_or_else(|| container.to_owned(), |tag| format!("{container} {tag}"))
 }
@@ -125,7 +128,8 @@ impl Inventory {
         pool.map_or(0, |pool| pool.size.into())
     }
 
-    /// Returns the vacant sandboxes of `kind` that `namespace` has used, or the unused ones for `None`.
+    /// Returns the indexes of the vacant sandboxes of `kind` that `namespace` has used. If `namespace` is `None`,
+    /// selects the sandboxes that have never been used.
     fn suitable(&self, kind: &SandboxKind, namespace: Option<&str>) -> impl Iterator<Item = usize> {
         (0..self.vacant.len()).filter(move |index| {
             let Vacant { sandbox, used } = &self.vacant[*index];
@@ -145,7 +149,7 @@ impl Inventory {
         }
     }
 
-    /// Protects a sandbox from the pool's clean-up until the result is dropped.
+    /// Prevents pool maintenance from removing a sandbox until the returned guard is dropped.
     fn claim(&mut self, key: &str) -> Arc<()> {
         let claim = Arc::new(());
         self.claimed.insert(key.to_owned(), Arc::downgrade(&claim));
@@ -160,7 +164,7 @@ impl Supply {
 }
 
 impl Sandboxes {
-    /// Adopts the assignments that an earlier agent left in `home`.
+    /// Loads the sandbox assignments that a previous agent process left in the directory `home`.
     pub(super) fn new(home: PathBuf) -> Self {
         let inventory = Inventory {
             assigned: folder::assigned(&home)
@@ -187,7 +191,7 @@ impl Sandboxes {
         }
     }
 
-    /// Records a complete listing, so that sandboxes that have exited or disappeared are cleaned up.
+    /// Records Docker's full container list, so that sandboxes that have exited or disappeared are cleaned up.
     pub(super) fn observe(&self, containers: &[ContainerSummary]) {
         let state = |container: &ContainerSummary| {
             Some((key(container)?.clone(), container.state == Some(Shown::RUNNING)))
@@ -202,7 +206,8 @@ impl Sandboxes {
         }
     }
 
-    /// Gives assigned sandboxes their replicas' labels, so that they look like any other container.
+    /// Adds each replica's labels to the sandbox that it runs in, so that the sandbox looks like a normal replica
+    /// container.
     pub(super) fn add_labels(&self, containers: &mut [ContainerSummary]) {
         let inventory = self.lock();
         for container in containers {
@@ -223,7 +228,8 @@ impl Sandboxes {
             .any(|occupant| occupant.is_replica(replica))
     }
 
-    /// Whether a sandbox has just been assigned or recycled, which is then the likely reason for a listing.
+    /// Whether a sandbox has just been assigned or recycled. If so, that is probably why the replicas are being listed,
+    /// and the cached container list can be used.
     pub(super) fn has_just_changed(&self) -> bool {
         self.lock()
             .changed_at
@@ -240,7 +246,8 @@ impl Sandboxes {
         self.supply(desired).is_available(true)
     }
 
-    /// Returns a token that is cancelled when the listed replica leaves `container`, or `None` if it already has.
+    /// Returns a token that is cancelled when the replica shown in `container` leaves its sandbox. Returns `None` if
+    /// the replica has already left.
     pub(super) fn vacated(&self, container: &ContainerSummary) -> Option<CancellationToken> {
         let Some(key) = key(container) else {
             return Some(CancellationToken::new());

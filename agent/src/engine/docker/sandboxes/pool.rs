@@ -32,16 +32,19 @@ use crate::engine::{
     packages_for_image,
 };
 
-/// The time after an assignment during which no sandbox is created, so that the new replica has the processor.
+/// How long to hold off creating sandboxes after one is assigned, so that the new replica has the CPU to itself.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// How long a recycled sandbox is kept for reuse if its kind has a pool, and if it does not.
+/// How long a recycled sandbox is kept for reuse. The first value applies if there is a pool for its kind, and the
+/// second otherwise.
 const LINGER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
 
-/// A node is busy for this long after it has reused a sandbox, or assigned two within this time.
+/// How long a node counts as busy after it reuses a sandbox, or after it assigns two sandboxes less than this time
+/// apart.
 const BUSY_FOR: Duration = Duration::from_secs(2);
 
-/// The delay before each new sandbox on a busy node. Creating a sandbox takes as much CPU time as ten starts.
+/// The delay before a busy node creates each new sandbox. Creating one takes as much CPU time as starting ten functions
+/// in existing sandboxes.
 const BUSY_PAUSE: Duration = Duration::from_secs(20);
 
 /// The interval between maintenance rounds while work is pending.
@@ -59,7 +62,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The path at which a sandbox sees [`folder::CONTROL`].
 const CONTROL: &str = "/run/sandbox";
 
-/// For each kind that has failed, the time of its next attempt and the delay before it.
+/// The time of the next attempt and the current retry delay, for each sandbox kind that has failed.
 #[derive(Default)]
 struct Backoff(BTreeMap<SandboxKind, (Instant, Duration)>);
 
@@ -95,7 +98,8 @@ impl Inventory {
     pub(super) fn record_assignment(&mut self, is_reused: bool) {
         let previous = self.last_assigned.replace(Instant::now());
         let is_frequent = previous.is_some_and(|at| at.elapsed() < BUSY_FOR);
-        // Without recycling, an empty pool would only move the work to the next start.
+        // A busy node delays new sandboxes. If nothing is recycled and the pool is empty, that would only make the next
+        // start create its own container, so the node does not count as busy.
         if is_reused || is_frequent && !self.vacant.is_empty() {
             self.last_busy = self.last_assigned;
         }
@@ -118,7 +122,7 @@ impl DockerEngine {
             let mut next = Duration::MAX;
             loop {
                 _ = timeout(next, self.sandboxes.changed.notified()).await;
-                // The reconciler reports when Docker is unavailable.
+                // Do not report errors here, because the reconciler already reports when Docker is unavailable.
                 next = self
                     .reconcile_pools(&mut backoff, &mut paused_at)
                     .await
@@ -157,8 +161,8 @@ impl DockerEngine {
         if self.is_starting() {
             sleep(HEAD_START).await;
         }
-        // Released claims are pruned before listing. A claim released during the listing must still apply, because its
-        // container may not be listed yet.
+        // Forget released sandbox claims before listing the containers, not after. A claim that is released in the
+        // meantime must still protect its sandbox, because the container may be missing from the list.
         self.sandboxes
             .lock()
             .claimed
@@ -215,7 +219,8 @@ impl DockerEngine {
                 .is_some_and(|at| at.elapsed() < HEAD_START)
     }
 
-    /// Updates the inventory from a listing, and returns the vacant sandboxes that are broken, outdated or surplus.
+    /// Updates the inventory from Docker's container list, and returns the vacant sandboxes that are broken, outdated
+    /// or surplus.
     async fn update_inventory<'a>(
         &self,
         containers: &'a [ContainerSummary],
@@ -276,7 +281,8 @@ impl DockerEngine {
         Ok(unwanted)
     }
 
-    /// Describes a sandbox that is running and has the current runtime. `runtimes` caches each image's label.
+    /// Returns the sandbox in `container`, if it is running and has the current runtime. `runtimes` caches each image's
+    /// runtime label.
     async fn usable(
         &self,
         container: &ContainerSummary,
@@ -302,8 +308,8 @@ impl DockerEngine {
         format!("bramble-sandbox-{key}-{}", self.config.node.tail())
     }
 
-    /// Names sandboxes after their first replica, for people who use `docker ps`. A rename writes to the card, so a
-    /// recycled sandbox is renamed only once more, to a generic name.
+    /// Renames each sandbox's container after its first replica, so that `docker ps` is readable. Renaming writes to
+    /// the card, so a recycled sandbox gets a generic name and then keeps it.
     async fn rename_used(&self, connection: &Connection, containers: &[ContainerSummary]) {
         for container in containers.iter().filter(|container| !is_unloaded(container)) {
             let Some(key) = key(container) else { continue };
@@ -318,7 +324,8 @@ impl DockerEngine {
             if name(container) != new_name {
                 let _change = self.listing.change();
                 let options = RenameContainerOptionsBuilder::default().name(&new_name).build();
-                // Using the old name makes this fail if the container has since been marked as asleep.
+                // Refer to the container by its old name, so that this fails if it has since been renamed with the
+                // `-asleep` suffix.
                 _ = connection.docker.rename_container(name(container), options).await;
             }
         }
@@ -360,7 +367,8 @@ impl DockerEngine {
             kind.cpu,
             &connection.capabilities,
         );
-        // Otherwise, closed connections would stay visible for a minute, and prevent recycling.
+        // Disable TIME_WAIT. Otherwise, closed connections would stay visible for a minute and prevent the sandbox from
+        // being recycled.
         let no_time_wait = ("net.ipv4.tcp_max_tw_buckets".to_owned(), "0".to_owned());
         body.host_config.get_or_insert_default().sysctls = Some([no_time_wait].into());
         body.hostname = Some(format!("sandbox-{key}"));
@@ -394,7 +402,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_is_per_kind_and_doubles_once_per_attempt() {
+    fn retry_delay_doubles_separately_for_each_sandbox_kind() {
         let (mut backoff, now) = (Backoff::default(), Instant::now());
         let python = SandboxKind::for_lessons();
         let shell = SandboxKind {

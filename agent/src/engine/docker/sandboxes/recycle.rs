@@ -41,7 +41,8 @@ impl Sandboxes {
         }
     }
 
-    /// Ends the assignment of a retired `replica`. Returns its function and its sandbox, with a claim on it.
+    /// Unassigns the sandbox of a `replica` that can no longer receive calls. Returns the replica's function, the
+    /// sandbox, and a guard that protects the sandbox from removal.
     fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Arc<()>)> {
         let mut inventory = self.lock();
         inventory.retired.get(&replica)?;
@@ -58,7 +59,8 @@ impl Sandboxes {
 }
 
 impl DockerEngine {
-    /// Stops `replica` and keeps its sandbox if that is safe. Returns `false` if it has to be stopped in the usual way.
+    /// Stops `replica`, and keeps its sandbox for reuse if that is safe. Returns `false` if the caller must stop the
+    /// replica in the usual way.
     pub(in crate::engine::docker) async fn recycle(
         &self,
         connection: &Connection,
