@@ -14,23 +14,23 @@ use crate::nodes::founding::Founding;
 pub struct ControllerConfig {
     /// The node that the controller runs on.
     pub id: NodeId,
-    /// Directory of the log and its snapshots.
+    /// The directory for the Raft log and snapshots.
     pub dir: PathBuf,
-    /// The settings for founding the bramble; `None` if another node founded it.
+    /// The settings for creating a new bramble, or `None` if another node created it.
     pub founding: Option<Founding>,
     /// The admin's password. If given, it is applied whenever this controller becomes the leader.
     pub admin_password: Option<String>,
     /// Client for long transfers from other nodes: images and logs.
     pub bulk: Client,
-    /// Directory of the queued calls' requests.
+    /// The directory that stores the HTTP requests of queued calls.
     pub queue_dir: PathBuf,
     /// Directory of the Python wheels.
     pub wheels_dir: PathBuf,
-    /// This node's gateway, which makes queued calls.
+    /// This node's gateway, through which queued calls are executed.
     pub gateway: Gateway,
-    /// A key that only this node can derive. It encrypts the key for secrets.
+    /// A key that only this node can derive. It protects the bramble-wide key that encrypts secrets.
     pub vault_key: Zeroizing<[u8; 32]>,
-    /// The built-in functions offered in the store.
+    /// The built-in functions offered in the function store.
     pub catalogue: Catalogue,
 }
 

@@ -27,14 +27,14 @@ use crate::{
     views::{metrics::write_metrics, show::link::check_show_code},
 };
 
-/// One controller. Clones share everything.
+/// A handle to this node's controller. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Controller {
     features: Arc<Features>,
     node_routes: Arc<[NodeRoute]>,
 }
 
-/// Starting, running and serving.
+/// Methods for starting the controller and serving requests.
 impl Controller {
     /// Opens the controller's storage and joins Raft. The controller does not stand for election until [`Controller::stand`] is called.
     ///
@@ -102,19 +102,20 @@ impl Controller {
     }
 }
 
-/// The replicated state and the leadership.
+/// Methods for reading the replicated state and the leadership.
 impl Controller {
     /// Returns the state that this controller has applied.
     pub fn state(&self) -> Arc<State> {
         self.bramble().state()
     }
 
-    /// Returns the name that the portal shows.
+    /// Returns the bramble's display name.
     pub fn name(&self) -> String {
         self.state().shown_name().to_owned()
     }
 
-    /// Returns whether a user has ever changed anything. An unmodified bramble can dissolve into another one without losing data.
+    /// Returns whether a user has ever changed anything. If not, this bramble can be dissolved, and its nodes can join
+    /// another bramble without losing data.
     pub fn is_modified_by_user(&self) -> bool {
         self.state().is_modified_by_user()
     }
@@ -131,7 +132,8 @@ impl Controller {
         self.bramble().raft.leadership()
     }
 
-    /// Returns whether this controller is temporarily a learner, because its previous log was damaged or discarded.
+    /// Returns whether this controller cannot vote yet, because its previous Raft log was damaged or discarded and the
+    /// new log has not caught up.
     pub fn is_behind(&self) -> bool {
         self.bramble().raft.is_behind()
     }
@@ -154,13 +156,14 @@ impl Controller {
     /// controller does not know yet.
     pub fn admits(&self, node: NodeId) -> Option<(Generation, bool)> {
         let state = self.state();
-        // The founder is a member even before the state lists it.
+        // Always count this node as a member, because the node that creates a bramble is not listed in the state at
+        // first.
         let is_member = node == self.bramble().id || state.node(node).is_some();
         state.is_founded().then(|| (state.routes_revision(), is_member))
     }
 
-    /// Returns whether `node` is a Raft member according to this controller's log, including entries that are not applied yet.
-    /// Otherwise a controller that is behind would reject the members that send it the missing entries.
+    /// Returns whether `node` is a Raft member according to this controller's log. Entries that are not applied yet
+    /// count too, so that a lagging controller does not reject the members that send it the missing entries.
     pub fn is_member(&self, node: NodeId) -> bool {
         self.bramble().raft.members().has(&node)
     }
@@ -187,7 +190,7 @@ impl Controller {
         joining::decide(bramble, vault, &nodes.waiting, request).await
     }
 
-    /// Removes a node that has disconnected from the waiting list.
+    /// Removes a disconnected node from the list of nodes waiting to be admitted.
     pub fn remove_waiting_node(&self, node: NodeId) {
         self.features.nodes.waiting.remove(node);
     }
@@ -197,22 +200,23 @@ impl Controller {
         self.features.nodes.rejected.record(self.bramble(), rejected_peer);
     }
 
-    /// Replaces the list of nearby brambles that need a user's decision. These have the same join key, and users have modified both
-    /// them and this bramble.
+    /// Replaces the list of nearby brambles that cannot be merged with this one automatically. They have the same join
+    /// key, but both sides contain user changes, so a user must decide what happens.
     pub fn set_nearby_brambles(&self, others: Vec<v1::Meeting>) {
         self.features.nodes.meetings.replace(others);
     }
 
-    /// Dissolves this bramble into `into`, unless a user has modified it.
+    /// Dissolves this bramble so that its nodes join the bramble `into`.
     ///
     /// # Errors
-    /// A message if a user has modified the bramble, or if no majority of the controllers confirms the change.
+    /// A message if a user has modified this bramble, or if no majority of the controllers confirms the change.
     pub async fn dissolve(&self, into: BrambleId) -> Result<(), String> {
         dissolve_if_unmodified(self.bramble(), into).await
     }
 
-    /// Lets this controller stand for election, unless the bramble was recovered without it. Returns only if the controller learns of
-    /// such a recovery while it is the leader, in which case it must stop.
+    /// Lets this controller stand for election, unless the bramble was recovered without it. This normally never
+    /// returns. It returns only if the controller learns of such a recovery while it is the leader, and the caller must
+    /// then stop the controller.
     pub async fn stand(&self) {
         self.features.nodes.recoverer.stand().await;
     }
@@ -222,13 +226,13 @@ impl Controller {
         self.features.nodes.recoverer.wait_for_request().await
     }
 
-    /// Returns whether the bramble was recovered without this controller, which makes its log useless.
+    /// Returns whether the bramble was recovered without this controller. If so, this controller's log is obsolete.
     pub fn is_left_behind(&self) -> bool {
         self.features.nodes.recoverer.is_left_behind()
     }
 }
 
-/// Signing in.
+/// Methods for authenticating users.
 impl Controller {
     /// Returns the handle that authenticates users.
     pub fn auth(&self) -> &Auth {

@@ -11,13 +11,13 @@ pub enum ControllerError {
     /// The log or a snapshot cannot be opened.
     #[error("failed to open the bramble's stored state")]
     Open(#[from] OpenError),
-    /// The founding controller cannot initialise the log.
+    /// The first controller of a new bramble cannot initialise the Raft log.
     #[error("failed to initialise the bramble's log")]
     Initialize(#[from] InitializeError),
-    /// The key for secrets cannot be created.
+    /// The key that encrypts secrets cannot be created.
     #[error("failed to create the bramble's key")]
     Vault(#[from] VaultError),
-    /// The first commands were not accepted.
+    /// The commands that set up a new bramble were not accepted.
     #[error("failed to found the bramble")]
     Found(#[from] ProposeError),
     /// The admin's password cannot be hashed.
@@ -26,13 +26,15 @@ pub enum ControllerError {
     /// The leader sent data that only a newer version can read.
     #[error("{0}")]
     Outdated(String),
-    /// The controller stopped, for example because its disk failed. Reopening it reads what is actually stored.
+    /// The controller stopped, for example because its disk failed. It must be reopened to reload the data that
+    /// actually reached the disk.
     #[error("{0}")]
     Stopped(String),
 }
 
 impl ControllerError {
-    /// Returns this error with its causes. The message has an id if a stored file is damaged or missing.
+    /// Returns a message that describes this error and its causes. The message is translatable only if the error is a
+    /// damaged or missing file.
     pub fn reason(&self) -> Message {
         match self {
             Self::Open(OpenError::Store {
@@ -53,7 +55,7 @@ impl ControllerError {
         matches!(self, Self::Open(OpenError::Store { source, .. }) if source.is_damage())
     }
 
-    /// Returns whether a newer version of Bramble would not have this error.
+    /// Returns whether this error was caused by data that only a newer version of Bramble can read.
     pub fn is_outdated(&self) -> bool {
         match self {
             Self::Outdated(_) => true,

@@ -1,6 +1,6 @@
-//! Assembles the features: gives each the handles it needs, and collects their routes and loops.
+//! Creates the controller's features with their dependencies, and collects their routes and background loops.
 //!
-//! This file changes only when a feature is added, or gains its first node route or loop.
+//! This file changes only when a feature is added, or gains its first node-to-node route or background loop.
 
 use axum::{Router, middleware::from_fn_with_state};
 use futures_util::FutureExt as _;
@@ -179,13 +179,14 @@ impl Features {
         routes.into_iter().flatten().collect()
     }
 
-    /// Runs all background loops until `stop` is cancelled or founding fails.
+    /// Runs all background loops until `stop` is cancelled, or until setting up a new bramble fails.
     pub(crate) async fn run(&self, stop: &CancellationToken) -> Result<(), ControllerError> {
         let setup = Setup {
             founding: self.config.founding.as_ref(),
             admin_password: self.config.admin_password.as_deref(),
         };
-        // Queued calls finish after `stop`, and may still write to the key-value store.
+        // Queued calls that are in progress keep running after `stop` is cancelled, and may still write to the
+        // key-value store. This token signals that they have finished.
         let queue_stopped = CancellationToken::new();
         tokio::try_join!(
             Box::pin(founding::run(&self.bramble, &self.vault, &setup, stop)),
@@ -208,7 +209,8 @@ impl Features {
     }
 }
 
-/// Boxes a loop that cannot fail. Unboxed, the loops together would overflow a thread's stack.
+/// Boxes a background loop and wraps its result in `Ok`. Without boxing, the combined futures would overflow a thread's
+/// stack.
 fn infallible<'a>(task: impl Future<Output = ()> + Send + 'a) -> BoxFuture<'a, Result<(), ControllerError>> {
     Box::pin(task.map(Ok))
 }

@@ -16,8 +16,8 @@ use crate::{
     queue::Queue,
 };
 
-/// The path prefix of these requests on the node-to-node port. `call` or `publish` follows, and then the calling
-/// function: `/v1/helpers/publish/env.openfaas-fn?topic=garden`.
+/// The path prefix of `bramble.call` and `bramble.publish` requests on the node-to-node port. It is followed by `call`
+/// or `publish` and the calling function's name: `/v1/helpers/publish/env.openfaas-fn?topic=garden`.
 pub const HELPERS_PREFIX: &str = "/v1/helpers/";
 
 /// Returns the feature's routes on the node-to-node port.

@@ -116,7 +116,7 @@ pub fn key(passphrase: &str, salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     result.map(|()| key).map_err(|_| HashError)
 }
 
-/// Derives the key of an age file from `passphrase`. Uses 2^`cost` KiB of memory.
+/// Derives a key from `passphrase` for a file in the `age` encryption format. Uses 2^`cost` KiB of memory.
 ///
 /// # Errors
 /// [`HashError`] if the cost is invalid.
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_never_contains_the_password_and_has_a_fresh_salt() {
+    fn hashing_a_password_twice_gives_different_valid_hashes() {
         let (one, two) = (hash("s3cret").unwrap(), hash("s3cret").unwrap());
         assert!(one.starts_with("$argon2id$") && !one.contains("s3cret"));
         assert_ne!(one, two);

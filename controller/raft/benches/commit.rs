@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use raft_support::{CountingDisk, Increment, dir_size, start_single_on};
 
-/// Pads each command to about the size of one that places a replica.
+/// Pads each command to about the size of a real replica placement command.
 const PADDING_BYTES: usize = 150;
 const COMMITS: u64 = 2000;
 

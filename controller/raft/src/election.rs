@@ -1,11 +1,13 @@
-//! Stops slow cards from prolonging or wasting an election.
+//! Prevents slow SD cards from delaying an election or making it time out.
 //!
-//! By default, openraft writes a candidate's vote before it asks the voters, who then write theirs. It drops responses that take
-//! longer than the shortest election timeout, and both writes use up the time until the next election, so one stalled sync costs
-//! a whole round. This module asks the voters *while* the candidate writes. Raft continues once they have responded, and its own
-//! request is then granted without a disk write.
+//! By default, openraft writes a candidate's vote to disk before it contacts the voters, who then write their own
+//! votes. Both writes count towards the election timeout, and openraft drops responses that take longer than the
+//! shortest election timeout. One stalled disk sync therefore wastes a whole election round.
 //!
-//! Only the timing changes. Raft never sees the early responses, and never counts a vote before it is durable.
+//! This module sends early vote requests *while* the candidate writes. Once the voters have responded, openraft sends
+//! its normal requests, which the voters can grant without another disk write.
+//!
+//! Only the timing changes. openraft never sees the early responses, and never counts a vote before it is durable.
 
 use std::{
     collections::BTreeSet,
@@ -39,7 +41,8 @@ use super::{
     types::{Machine, Types},
 };
 
-/// How long a candidate waits for a voter's card. Both the sync in progress and the sync of the vote may stall.
+/// How long a candidate waits for a voter to store its vote. This allows for two stalled disk syncs: one that is
+/// already in progress, and one for the vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member's election state.
@@ -48,10 +51,10 @@ pub(crate) struct Elections<M: Machine> {
     peers: Arc<dyn Peers>,
     /// How long the winner of an election may take to announce itself, once the votes are durable.
     grace: Duration,
-    /// Provides the set of voters. It is set once Raft is running.
+    /// Raft's metrics, from which the current voters are read. Initialised once Raft is running.
     metrics: OnceLock<WatchReceiverOf<Types<M>, RaftMetrics<Types<M>>>>,
     enabled: AtomicBool,
-    /// The highest vote received from a candidate or leader.
+    /// The highest vote, ordered by term and then node id, that has arrived from a candidate or leader.
     rival: watch::Sender<Option<LeaderIdOf<Types<M>>>>,
     /// When this member last finished voting for a candidate.
     voted_at: Mutex<Option<Instant>>,
@@ -70,7 +73,7 @@ impl<M: Machine> Elections<M> {
         }
     }
 
-    /// Starts reading the voters from `raft`.
+    /// Subscribes to the metrics of `raft`, which list the current voters.
     pub(crate) fn attach(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
         self.metrics.get_or_init(|| raft.metrics());
     }
@@ -86,7 +89,8 @@ impl<M: Machine> Elections<M> {
         self.enabled.load(Ordering::Relaxed)
     }
 
-    /// Records the vote in a call before Raft receives it, so that two candidates do not wait for each other.
+    /// Records the vote carried by an incoming RPC before Raft handles that RPC, so that two candidates do not wait for
+    /// each other.
     pub(crate) fn observe_vote(&self, vote: &VoteOf<Types<M>>) {
         self.rival.send_if_modified(|rival| {
             let is_higher = *rival < Some(vote.leader_id);
@@ -97,8 +101,8 @@ impl<M: Machine> Elections<M> {
         });
     }
 
-    /// If this member has just voted, waits for that election to finish so that it does not help to start another.
-    /// Returns whether it waited.
+    /// If this member has just voted, gives the winner time to announce itself, so that this member does not support a
+    /// second election too early. Returns whether it waited.
     pub(crate) async fn wait_for_current(&self) -> bool {
         let voted_at = *self.voted_at.lock();
         let Some(remaining) = voted_at.and_then(|voted_at| self.grace.checked_sub(voted_at.elapsed())) else {
@@ -116,8 +120,8 @@ impl<M: Machine> Elections<M> {
         })
     }
 
-    /// Sends early vote requests if this member is the candidate in `vote`. Returns once a majority has stored the
-    /// vote, or once that seems unlikely.
+    /// If this member is the candidate in `vote`, requests votes without waiting for its own disk write. Returns once a
+    /// majority has stored the vote, or once a majority seems unlikely.
     async fn request_votes_early(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
         if vote.leader_id.node_id != self.id {
             return;
@@ -160,7 +164,8 @@ impl<M: Machine> Elections<M> {
     }
 }
 
-/// Wraps the log for Raft, so that the voters write their votes while the candidate writes its own.
+/// A wrapper around the Raft log that requests the other members' votes while this candidate is still writing its own
+/// vote.
 pub(crate) struct VotingLog<M: Machine> {
     pub(crate) log: LogStore<Types<M>>,
     pub(crate) elections: Arc<Elections<M>>,

@@ -35,7 +35,7 @@ pub use recovery::recover_as_sole_voter;
 pub use succession::{StoreCondition, create_successor, has_other_voters};
 pub use types::{ApplyResult, Enveloped, Machine, Member, MemberId, Types};
 
-/// The bramble's own replicated state.
+/// The Raft handle for the bramble's replicated `cluster::State`.
 pub type Raft = RaftHandle<cluster::State>;
 
 impl Machine for cluster::State {

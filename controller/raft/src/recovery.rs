@@ -1,9 +1,9 @@
-//! Creates a new store from one controller's copy after permanent loss of quorum.
+//! Creates a new store from one surviving controller's data after permanent loss of quorum.
 //!
-//! The new store has one voter, and the old store's state with all its entries applied. Its terms belong to a later *era*, which
-//! is the upper half of a term. Members ignore members of an earlier era ([`RaftHandle::handle`](super::RaftHandle::handle)). The
-//! lost controllers can therefore return at any time, and even elect a leader among themselves, without affecting the recovered
-//! bramble.
+//! The new store has one voter, and holds the old state with all log entries applied. Each recovery starts a new *era*,
+//! which is stored in the upper 32 bits of the Raft term. Members ignore members of an earlier era
+//! ([`RaftHandle::handle`](super::RaftHandle::handle)). The lost controllers can therefore return at any time, and even
+//! elect a leader among themselves, without affecting the recovered bramble.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,7 +20,8 @@ use super::{
     types::{Machine, Types},
 };
 
-/// The number of bits in a term that count elections. The remaining bits are its era.
+/// The number of low bits in a Raft term that count elections. The high bits hold the era, which increases with each
+/// recovery.
 const ELECTION_BITS: u32 = 32;
 
 /// Returns the era that a term belongs to.
@@ -29,10 +30,10 @@ pub(super) fn era(term: u64) -> u64 {
 }
 
 /// Creates a store on the empty `new_disk` from the store on `old_disk`, with `node` as the only controller. `change`
-/// makes the final change to the state and returns the era, which must be later than any previous one.
+/// modifies the recovered state and returns the new era, which must be later than any previous era.
 ///
-/// Entries are applied even if the old store does not mark them as committed, because some were committed with this
-/// controller's help.
+/// Entries are applied even if the old store does not mark them as committed, because the leader may have committed
+/// them after this controller acknowledged them.
 ///
 /// # Errors
 /// [`StoreError`] if the old store is damaged, or either disk reports an error.

@@ -1,13 +1,13 @@
-//! Starts a new log for a controller that has lost its old one, without breaking its promises to the other members.
+//! Safely starts a new log for a controller that has lost its old one.
 //!
-//! Raft relies on members keeping their votes and the entries they acknowledged. A controller that restarted with an empty log,
-//! after a period as an ordinary node or after card damage, could lose entries that were committed with its help. A new log
-//! therefore starts with its predecessor's vote and last log id. Until it reaches that entry, the node is a learner that neither
-//! votes nor stands for election. To the others, it behaves as if it still had the old log.
+//! Raft relies on members keeping their votes and the entries they acknowledged. A node loses its log if its SD card is
+//! damaged, or if it stops being a controller for a while. If it then voted with an empty log, committed entries could
+//! be lost. A new log therefore starts with the old log's vote and last entry id. Until the new log reaches that entry,
+//! the node neither votes nor stands for election. To the other members, it behaves as if it still had the old log.
 //!
-//! A damaged log may not reveal all its promises. In that case the new log votes for a term that cannot have been reached. The
-//! others then elect a new leader, which has every committed entry, and the node stops being a learner when it receives an entry
-//! from that leader.
+//! If the old log is damaged, its last vote and entry may be unreadable. The new log then starts with a vote in a term
+//! higher than any that can have been reached. This makes the other members elect a new leader, which has every
+//! committed entry. The node may vote again once it receives an entry from that leader.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,13 +24,14 @@ use super::{
     types::{Machine, Types},
 };
 
-/// More terms than could have elapsed in the lost part of a log.
+/// The amount added to the last readable term of a damaged log. It exceeds the number of terms that the lost part of
+/// the log could span.
 const TERM_JUMP: u64 = 1 << 20;
 
 /// The condition of a controller's store that is to be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreCondition {
-    /// The store is intact, and the node stops being a controller for a while.
+    /// The store is intact, but is replaced because the node stops being a controller for a while.
     Intact,
     /// The store has lost data that was once durable.
     Damaged,
@@ -72,8 +73,8 @@ pub fn create_successor<M: Machine>(
     Wal::<Types<M>>::create(new_disk, metadata).map(drop)
 }
 
-/// Returns whether the readable part of the damaged `disk` lists any voter besides `node`. Such a voter also has the
-/// data.
+/// Returns whether the readable part of the damaged `disk` lists any voter besides `node`. If so, that voter has
+/// another copy of the data.
 pub fn has_other_voters<M: Machine>(node: NodeId, disk: &dyn Disk) -> bool {
     let salvaged = SalvagedStore::<M>::read(disk);
     salvaged.voters.iter().any(|voter| *voter != node)
@@ -83,7 +84,7 @@ pub fn has_other_voters<M: Machine>(node: NodeId, disk: &dyn Disk) -> bool {
 struct SalvagedStore<M: Machine> {
     /// The latest term found.
     term: u64,
-    /// The latest set of voters, and the entry that contains it.
+    /// The latest set of voters, and the id of the log entry that defined it.
     voters: BTreeSet<NodeId>,
     membership_id: Option<LogIdOf<Types<M>>>,
 }

@@ -35,13 +35,13 @@ pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
     fn apply(&mut self, command: Self::Command) -> Self::Outcome;
 }
 
-/// Raft's data about a member, apart from its id. It is empty, because members are found by id and addresses may
-/// change. It is a struct so that a field with a default can be added.
+/// The extra data that Raft stores for each member. There is none, because members are looked up by id and their
+/// addresses may change. An empty struct allows fields with defaults to be added later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {}
 
-/// A value stored inside another, with a separate version envelope. This lets the command format change without changing the
-/// log's version. Use it only for replicated values, which are read strictly.
+/// A nested value that is serialised with its own format version. This lets the command format change without changing
+/// the log's version. Use it only for replicated values, because it is decoded strictly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enveloped<T>(pub T);
 
@@ -67,10 +67,10 @@ impl<T: Versioned> Serialize for Enveloped<T> {
 impl<'de, T: Versioned> Deserialize<'de> for Enveloped<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         const { assert!(T::EXACT, "controllers would understand it differently") };
-        // Raw, so that the version is checked before the body is decoded.
+        // Keep the body as raw JSON, so that the version is checked before the body is decoded.
         let envelope = Envelope::<&serde_json::value::RawValue>::deserialize(deserializer)?;
         let body = decode_body(envelope.v, envelope.body);
-        // The caller's error keeps only the text.
+        // Include the cause in the message, because a serde error keeps only text.
         body.map(Self).map_err(|error| {
             let cause = error.source().map(|cause| format!(" ({cause})"));
             serde::de::Error::custom(format_args!("{error}{}", cause.unwrap_or_default()))
@@ -89,8 +89,8 @@ impl<T: Versioned> fmt::Display for Enveloped<T> {
 #[serde(transparent)]
 pub struct ApplyResult<O>(pub Option<O>);
 
-/// openraft's types for the machine `M`. `N` is the id of a member; anything other than [`NodeId`] is for openraft's
-/// own test suite, which needs integers.
+/// openraft's type configuration for the state machine `M`. `N` is the member id type. It is always [`NodeId`], except
+/// in openraft's own test suite, which needs integers.
 pub struct Types<M, N = NodeId>(PhantomData<fn() -> (M, N)>);
 
 /// A member id that Raft can use.
@@ -119,7 +119,8 @@ impl<M: Machine, N: MemberId> RaftTypeConfig for Types<M, N> {
     type ErrorSource = impls::BoxedErrorSource;
 }
 
-// `derive` would require the same of `M` and `N`, which are only named, never stored.
+// These traits are implemented by hand, because `derive` would require `M` and `N` to implement them too, although
+// neither is stored.
 impl<M, N> Clone for Types<M, N> {
     fn clone(&self) -> Self {
         *self

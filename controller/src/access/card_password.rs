@@ -17,8 +17,8 @@ use crate::{
     leader::Bramble,
 };
 
-/// The path on the node-to-node port. The body is the password. The response is 201 if the password was set, 200 if it has been
-/// used before, and 400 with the reason if it is invalid.
+/// The URL path for resetting the admin password, on the node-to-node port. The request body is the password. The
+/// response is 201 if the password was set, 200 if it has been used before, and 400 with the reason if it is invalid.
 pub const CARD_PASSWORD_PATH: &str = "/v1/admin-password";
 
 /// Sets the admin password from a node's card, unless that password has been used before.
@@ -38,14 +38,15 @@ pub(super) async fn receive(
             outdated
         )));
     }
-    // The admin is created last when a bramble is founded.
+    // Wait until the certificate authority exists, because creating the admin must be the last step in setting up a
+    // bramble.
     let Some(authority) = state.authority() else {
         return Err(ApiError::unavailable(message!(
             "access.still-founding",
             "the bramble is still being set up"
         )));
     };
-    // Equal passwords have equal hashes within a bramble, so that a password that has been used is recognised.
+    // Use one fixed salt per bramble, so that a previously used password can be recognised by its hash.
     let salt = Sha256::digest(&authority.certificate);
     drop(state);
     let from = request.from;

@@ -1,5 +1,6 @@
-//! Rate-limits attempts to enter a first-visit code or a lesson code. There is a low limit per address, so that one pupil who
-//! guesses cannot lock others out, and a limit for all addresses together. Time is passed in.
+//! Rate-limits attempts to enter a first-visit code or a lesson code. Each IP address has a low limit, so that one
+//! pupil who guesses codes cannot lock others out. A higher limit applies to all addresses together. The caller
+//! supplies the current time.
 
 use std::{
     net::{IpAddr, Ipv6Addr},
@@ -21,11 +22,11 @@ const MAX_ATTEMPTS: usize = 5;
 /// or twice. At one attempt per second, guessing one of 2^14 codes takes hours.
 const MAX_LESSON_ATTEMPTS: usize = 50;
 
-/// The maximum attempts from all addresses within [`WINDOW`], which also bounds memory use. At ten a second, finding
-/// one of 2^40 codes takes about two thousand years.
+/// The maximum number of attempts from all addresses within [`WINDOW`]. This limit also bounds memory use. At ten
+/// attempts per second, guessing one of 2^40 codes takes about two thousand years.
 const MAX_TOTAL_ATTEMPTS: usize = 500;
 
-/// The origin of a request.
+/// The sender of a request, identified by IP address.
 #[derive(Clone, Copy, Debug)]
 pub struct Visitor(IpAddr);
 
@@ -57,7 +58,7 @@ impl Visitor {
     }
 }
 
-/// Limits attempts. Clones share the count.
+/// Rate-limits attempts to enter a code. Clones share the recorded attempts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CodeRateLimiter(Arc<Mutex<Vec<(Instant, Visitor)>>>);
 
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn five_attempts_are_allowed_and_further_ones_must_wait() {
+    fn each_address_gets_five_attempts_per_time_window() {
         let (limiter, started) = (CodeRateLimiter::default(), Instant::now());
         let allowed_at = |seconds: u64| {
             (0..20)
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_class_behind_one_address_can_mistype_its_code_but_guessing_is_limited() {
+    fn lesson_code_limit_tolerates_typos_but_blocks_guessing() {
         let (limiter, now) = (CodeRateLimiter::default(), Instant::now());
         let class = at("192.168.1.9");
         let enter = |is_correct| limiter.allow_lesson_attempt(class, now, is_correct);
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn total_attempts_and_memory_are_limited_across_all_addresses() {
+    fn attempts_from_all_addresses_share_a_total_limit() {
         let (limiter, now) = (CodeRateLimiter::default(), Instant::now());
         let allowed = (0..10_000_u32).filter(|number| {
             let address = IpAddr::from((0x0a00_0000 + number).to_be_bytes());

@@ -1,4 +1,4 @@
-//! Generates and compares the random codes for the first visit and the projector's read-only link.
+//! Generates and compares random codes: the first-visit code, and the code in the projector's read-only link.
 
 use subtle::ConstantTimeEq as _;
 
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_random_and_ignore_case_spaces_and_hyphens() {
+    fn codes_are_random_and_compared_without_case_or_separators() {
         let code = random_code().unwrap();
         assert_eq!(code.len(), 9);
         assert_ne!(code, random_code().unwrap());

@@ -36,7 +36,7 @@ async fn first_visit(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Sets the admin password if the first visit is still open and the code is correct.
+/// Sets the admin password if no user exists yet and the first-visit code is correct.
 pub(crate) async fn set_admin_password(
     bramble: &Bramble,
     limiter: &CodeRateLimiter,

@@ -45,8 +45,8 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// Returns the settings of the namespace `name`. They omit its pupil, whose drafts would otherwise be copied into the
-/// log with every change.
+/// Returns the settings of the namespace `name`, with the `pupil` field cleared. Otherwise the pupil's drafts would be
+/// copied into the Raft log every time the settings are saved.
 ///
 /// # Errors
 /// 404 if the namespace does not exist.

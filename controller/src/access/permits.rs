@@ -1,10 +1,11 @@
-//! Limits the use of a resource in the leader's memory, per owner and in total.
+//! Limits the use of a resource, per owner and in total. Usage is counted in the leader's memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-/// Like a semaphore, but each owner (a namespace or a user) can hold only a share of it. Clones share the count.
+/// A semaphore that also limits how many permits each owner (a namespace or a user) can hold. Clones share the same
+/// counts.
 #[derive(Clone, Debug)]
 pub(crate) struct Permits {
     total: usize,
@@ -42,7 +43,7 @@ impl Permits {
 }
 
 impl Permit {
-    /// Releases everything above `amount`.
+    /// Reduces this permit to `amount`, and releases the rest.
     pub(crate) fn shrink_to(&mut self, amount: usize) {
         let released = self.amount.saturating_sub(amount);
         self.amount -= released;

@@ -24,7 +24,7 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// Returns whether `user` may view and revoke items that belong to `owner`.
+/// Returns whether `user` may view and revoke the sessions and tokens of `owner`.
 pub(crate) fn may_see(state: &cluster::State, user: &str, owner: &str) -> bool {
     let found = state.users().get(user);
     user == owner || found.is_some_and(|user| user.role.may(Permission::ChangeUsers))

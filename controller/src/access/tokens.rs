@@ -28,7 +28,8 @@ const MAX_NAME: usize = 63;
 /// The maximum lifetime of a token, in days.
 const MAX_DAYS: u32 = 3650;
 
-/// The maximum number of functions that a token can be limited to. Every gateway holds the list.
+/// The maximum number of functions that a restricted token can list. The list must be short, because every gateway
+/// keeps a copy.
 const MAX_FUNCTIONS: usize = 16;
 
 pub(super) fn routes() -> Vec<Route<Access>> {
@@ -65,7 +66,7 @@ async fn list(
     Json(tokens.collect())
 }
 
-/// Creates a token. Its value appears only in this response.
+/// Creates a token. Its secret value is returned in this response, and never shown again.
 async fn create(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -172,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expiry_requires_a_set_clock_and_a_valid_number_of_days() {
+    fn token_expiry_is_rejected_for_invalid_days_or_an_unset_clock() {
         let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
         assert_eq!(
             expiry_after(now, 30).unwrap().to_rfc3339(),

@@ -155,7 +155,8 @@ async fn create(
     Ok(StatusCode::CREATED)
 }
 
-/// Rejects namespaces for roles other than deployer, where they would silently have no effect.
+/// Rejects a list of allowed namespaces unless the role is deployer. For other roles, the list would silently have no
+/// effect.
 fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result<(), ApiError> {
     match namespaces {
         Some(_) if role != Role::Deployer => Err(ApiError::bad_request(message!(
@@ -216,7 +217,7 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Checks the password that `user` wants to change.
+/// Verifies the current password of `user` before a password change.
 async fn check_old_password(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> Result<(), ApiError> {
     let checked = auth.check_password(user.to_owned(), old.to_owned());
     match checked.await {
@@ -280,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_are_parsed_as_they_are_displayed() {
+    fn role_names_round_trip_through_parsing() {
         for known in ROLES {
             assert_eq!(role(&known.to_string()).unwrap(), known);
         }

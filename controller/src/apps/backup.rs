@@ -1,4 +1,4 @@
-//! Reads apps for a backup, and restores them. The volumes stream between the backup and the app's node.
+//! Exports apps to a backup, and restores them. Volume data is streamed directly from or to the app's node.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ use crate::{functions::refresh_images, http::ApiError};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedApp {
     pub(crate) name: String,
-    /// The version that the other fields were read from.
+    /// The app's version at the time when the other fields were read.
     #[serde(skip)]
     pub(crate) version: u64,
     pub(crate) definition: Definition,
@@ -43,10 +43,10 @@ pub(crate) struct SavedApp {
     pub(crate) bytes: u64,
     /// Whether the volumes were on a USB disk.
     pub(crate) on_disk: bool,
-    /// The exact images that wrote the app's data. Backups from 0.7 lack them.
+    /// The exact image versions that the app was running. Backups from 0.7 lack this field.
     #[serde(default, skip_serializing_if = "Images::is_empty")]
     pub(crate) images: Images,
-    /// The app's permanent exclusions, and the volumes whose content this backup omits.
+    /// The volumes that are always excluded from backups, and those whose content this backup omits.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub(crate) exclusions: Exclusions,
 }
@@ -88,7 +88,7 @@ impl Apps {
         apps.map(|(name, _)| name.to_owned()).collect()
     }
 
-    /// Marks a volume as excluded from the backup of `saved`. It must not have been excluded already.
+    /// Excludes `volume` from this backup of the app `saved`. Call this at most once per volume.
     pub(crate) fn exclude(&self, saved: &mut SavedApp, volume: &str) -> Result<(), ApiError> {
         let bytes = self.inspect(&saved.name, |nodes, app| {
             check_exclusion(nodes, &saved.name, app, &saved.definition.model, volume)
@@ -105,7 +105,7 @@ impl Apps {
         check_source(self.bramble.memory().nodes(&state), find(&state, name)?).map_err(ApiError::conflict)
     }
 
-    /// Checks that the app still has this version, because a later one may have converted its data.
+    /// Checks that the app is still at `version`, because a newer version may have migrated the data in its volumes.
     pub(crate) fn check_version(&self, name: &str, version: u64) -> Result<(), ApiError> {
         if find(&self.bramble.state(), name)?.version == version {
             return Ok(());
@@ -116,7 +116,8 @@ impl Apps {
         )))
     }
 
-    /// Streams the app's volumes as a tar archive, and pauses the app meanwhile. An incomplete archive ends with an error.
+    /// Streams the app's volumes as a tar archive. The app is paused during the export. If the export is incomplete,
+    /// the stream ends with an error.
     pub(crate) async fn export(&self, name: &str, excluded: &[&str]) -> Result<Body, ApiError> {
         let home = find(&self.bramble.state(), name)?.home.clone();
         let mut request = Request::get(format!("{COPY_PREFIX}{}", home.generation));
@@ -142,7 +143,7 @@ impl Apps {
         formatted.map(|disk| Some(disk.id.clone())).collect()
     }
 
-    /// Removes the saved images that this bramble cannot get, and returns a warning for each.
+    /// Removes from `app` the pinned images that this bramble cannot obtain, and returns a warning for each.
     pub(crate) async fn drop_unavailable_images(&self, app: &mut SavedApp) -> Vec<Message> {
         if let Some(image) = app.images.keys().next() {
             refresh_images(&self.bramble, &self.bulk, image).await;
@@ -162,7 +163,8 @@ impl Apps {
         lost.map(warning).collect()
     }
 
-    /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
+    /// Deploys the app to a node and restores its volume data from the `volumes` stream. The app starts only if that
+    /// stream ends without an error.
     pub(crate) async fn restore(
         &self,
         user: &str,

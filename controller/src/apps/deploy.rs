@@ -34,10 +34,10 @@ use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, put, read_json},
 };
 
-/// The size limit for a request. It leaves room for base64 and JSON's escapes.
+/// The size limit for a request. It allows for the overhead of base64 and JSON escaping.
 const MAX_BODY_BYTES: usize = 4 * MAX_PROJECT_BYTES;
 
-/// The names that functions already use for the gateway and for themselves.
+/// Names that an app cannot have, because functions already use them as host names for the gateway or for themselves.
 const RESERVED_NAMES: [&str; 3] = ["gateway", "localhost", "openfaas"];
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
@@ -66,7 +66,7 @@ async fn check(Query(Named { name }): Query<Named>, body: Bytes) -> Result<Json<
     Ok(Json(reading.check))
 }
 
-/// Reads a project on another thread, because a large one takes a while on a Pi.
+/// Parses a Compose project on a blocking thread, because a large project takes a while on a Pi.
 async fn read(name: Option<String>, project: Project) -> Result<(compose::Reading, Project), ApiError> {
     let reading = tokio::task::spawn_blocking(move || (compose::read(name.as_deref(), &project), project));
     reading
@@ -74,7 +74,7 @@ async fn read(name: Option<String>, project: Project) -> Result<(compose::Readin
         .map_err(|error| ApiError::unavailable(error.to_string()))
 }
 
-/// Returns the findings that prevent a deployment, one per line.
+/// Returns an error that lists the problems preventing a deployment, one per line.
 fn refusal(check: v1::AppCheck) -> ApiError {
     let findings = check
         .findings
@@ -165,14 +165,14 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
 pub(super) struct Deployment<'a> {
     pub(super) name: &'a str,
     pub(super) definition: Definition,
-    /// The images that must not be looked up again.
+    /// Images that are already resolved, and must not be looked up again.
     pub(super) images: Images,
     /// The namespaces that may connect to the app. `None` leaves them unchanged.
     pub(super) namespaces: Option<BTreeSet<String>>,
     pub(super) place: v1::AppPlace,
-    /// The app's ports in a backup. Automatically assigned ports are reused if they are free.
+    /// When restoring a backup, the ports that the app had. Automatically assigned ports are reused if they are free.
     pub(super) ports: ports::Published,
-    /// The size of the volumes that will follow from a backup.
+    /// When restoring a backup, the size of the volume data that is about to be uploaded.
     pub(super) restored_bytes: Option<u64>,
     pub(super) stopped: bool,
 }
@@ -185,7 +185,8 @@ impl Apps {
         deployment: Deployment<'_>,
     ) -> Result<Vec<Message>, ApiError> {
         let (bramble, name) = (&self.bramble, deployment.name);
-        // A controller on trial may still roll back to a version that cannot read apps.
+        // A newly updated controller that is still in its trial period may roll back to a version that cannot read
+        // apps.
         if !bramble.state().apps().have_existed() && !bramble.all_controllers_have(Release::V0_7) {
             return Err(ApiError::unavailable(message!(
                 "apps.update-first",
@@ -212,7 +213,7 @@ impl Apps {
         let definition = self.seal(name, &deployment.definition)?;
         let action = {
             let state = bramble.state();
-            // Another app may have taken a chosen port while the images were looked up.
+            // Assign the ports again, because another app may have taken one while the images were looked up.
             let (outline, _) = with_ports(&state);
             let old = state.apps().get(name);
             let memory = bramble.memory();
@@ -276,8 +277,8 @@ impl Apps {
     }
 }
 
-/// Marks ports for automatic assignment if they clash with the public port or a node port, and returns a note for each.
-/// The Compose reader has already done this for Bramble's fixed ports.
+/// Marks an app's ports for automatic assignment if they clash with the port for public functions or a node-to-node
+/// port. Returns a note for each such port. The Compose reader has already done the same for Bramble's fixed ports.
 fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
     let node_ports = state.nodes().values().map(|node| node.facts.address.port());
     let configured: BTreeSet<_> = node_ports.chain(state.gateway().public_port).collect();
@@ -299,7 +300,8 @@ fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Ve
     notes
 }
 
-/// Checks that the app can run where its volumes are, and that the user did not ask for another place.
+/// Checks that the app can run on the node that holds its volumes, and that the user did not request a different node
+/// or disk.
 fn keep_place(
     nodes: Nodes<'_>,
     needs: Needs<'_>,
@@ -327,7 +329,8 @@ fn keep_place(
     Ok(home)
 }
 
-/// Returns the place that the user asked for, or else the best one other than the node `except`.
+/// Returns the node and disk that the user requested. If there is no request, chooses the best location that is not on
+/// the node `except`.
 pub(super) fn choose(
     nodes: Nodes<'_>,
     needs: Needs<'_>,

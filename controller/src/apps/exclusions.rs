@@ -32,7 +32,8 @@ async fn exclude(
         let model = apps.open(nodes.state, &name, app)?.model;
         check_exclusion(nodes, &name, app, &model, &volume).map_err(ApiError::conflict)
     })?;
-    // A controller on trial may still roll back to a version that cannot read exclusions.
+    // A newly updated controller that is still in its trial period may roll back to a version that cannot read backup
+    // exclusions.
     if !apps.bramble.all_controllers_have(Release::V0_8) {
         return Err(ApiError::unavailable(message!(
             "backup.exclusions-need-update",

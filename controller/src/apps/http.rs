@@ -26,7 +26,7 @@ use crate::{
     nodes::node_by_name,
 };
 
-/// The allowed time between standby copies, in minutes: up to a week.
+/// The valid intervals between refreshes of an app's standby copy, in minutes. The maximum is one week.
 const STANDBY_MINUTES: RangeInclusive<u32> = 1..=10_080;
 
 type User = Extension<SignedIn>;
@@ -71,7 +71,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Calls `read` with the leader's view of the nodes and the app `name`.
+    /// Calls `read` with the leader's view of the nodes, and with the app called `name`.
     pub(super) fn inspect<T>(
         &self,
         name: &str,
@@ -117,7 +117,7 @@ async fn project(State(apps): State<Apps>, Path(name): Path<String>) -> Result<J
 /// The query for removing an app.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Removal {
-    /// Also deletes its volumes.
+    /// Also deletes the app's volumes.
     #[serde(default)]
     volumes: bool,
 }
@@ -128,7 +128,8 @@ async fn remove(
     Path(name): Path<String>,
     Query(Removal { volumes }): Query<Removal>,
 ) -> StatusResult {
-    // The next app with this name would start on the kept volumes without a warning.
+    // Refuse to keep volumes that were restored empty, because the next app with this name would start with them and
+    // give no warning.
     let is_emptied = |app: &App| app.content == Content::Ready && !app.exclusions.emptied.is_empty();
     if !volumes && apps.bramble.state().apps().get(&name).is_some_and(is_emptied) {
         return Err(ApiError::conflict(message!(
@@ -148,7 +149,7 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
 /// The query for starting an app.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Starting {
-    /// Confirms starting an app whose volumes were restored empty. Without it, the response is 428.
+    /// Confirms starting an app whose volumes were restored empty. Without this confirmation, the response is 428.
     #[serde(default)]
     confirmed: bool,
 }
@@ -234,10 +235,11 @@ async fn set_standby(
             if is_there || place == v1::AppPlace::default() {
                 return Ok(standby.place.clone());
             }
-            // Changing the location discards the current standby copy, so the original must still be available.
+            // Moving the standby copy discards the existing one, so the app's live volumes must still be available.
             plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         }
-        // Needs space for two copies, because the old copy stays until the next one is complete.
+        // The standby node needs twice the volumes' size, because it keeps the old standby copy until the new one is
+        // complete.
         let mut needs = nodes.needs(app);
         needs.bytes = needs.bytes.saturating_mul(2);
         match choose(nodes, needs, &place, Some(app.home.node))? {

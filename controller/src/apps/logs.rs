@@ -37,11 +37,11 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 /// Selects lines of an app's output.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Selection {
-    /// Only this service.
+    /// Returns only this service's output.
     service: Option<String>,
     /// The number of recent lines of each service. The default is 200.
     tail: Option<u32>,
-    /// Continues with new lines.
+    /// Keeps the response open and streams new lines.
     #[serde(default)]
     follow: bool,
 }

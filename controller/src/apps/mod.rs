@@ -1,4 +1,5 @@
-//! Apps: the management API, the nodes' orders, and the loop that advances moves. `cluster::apps` makes the decisions.
+//! Serves the management API for apps, tells nodes which apps to run, and moves apps between nodes. `cluster::apps`
+//! makes the decisions.
 
 mod access;
 mod backup;
@@ -37,7 +38,7 @@ pub(crate) use backup::SavedApp;
 /// The size limit for a node's error message.
 const MAX_ERROR_BYTES: usize = 16 << 10;
 
-/// The handles for apps.
+/// The shared dependencies of the routes and background tasks for apps.
 #[derive(Clone, Debug)]
 pub(crate) struct Apps {
     bramble: Bramble,
@@ -144,8 +145,8 @@ impl Apps {
     }
 }
 
-/// Returns the context that binds an encrypted definition to its app. It cannot collide with a secret's name, which
-/// never contains a space.
+/// Returns the encryption context that ties an encrypted app definition to the app `name`. The context contains a
+/// space, so it can never equal a secret's name.
 fn purpose(name: &str) -> String {
     format!("app {name}")
 }
@@ -177,7 +178,7 @@ impl LeaderTask for Planner<'_> {
         for action in actions {
             bramble.propose_and_log(action.into()).await;
         }
-        // Polls faster during a move or update, because the app is unavailable until it finishes.
+        // Poll faster while an app is being moved or updated, because it is unavailable during that time.
         is_busy.then_some(Duration::from_millis(100))
     }
 

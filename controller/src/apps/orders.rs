@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Apps;
 use crate::{http::NodeRequest, leader::VaultError};
 
-/// Stores a node's report, and responds when it has new orders or after [`MAX_WAIT`].
+/// Stores a node's app report. Responds as soon as the leader has new orders for that node, or after [`MAX_WAIT`].
 pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
     let (bramble, from) = (&apps.bramble, request.from);
     let report: Report =
@@ -41,12 +41,12 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
             break;
         }
     }
-    // A deposed leader could tell a node to run an app that has since moved.
+    // Confirm leadership first, because a deposed leader could tell a node to run an app that has since moved.
     if !bramble.raft.is_latest().await {
         return Err(unavailable);
     }
     let state = bramble.state();
-    // An app may continue elsewhere while its node is marked as down, so that node must not get a new lease.
+    // Do not renew the lease of a node that is marked as down, because its apps may be started on another node.
     if state.node(from).is_none_or(|node| node.phase == NodePhase::Down) {
         return Err(unavailable);
     }

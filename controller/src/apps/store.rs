@@ -47,7 +47,7 @@ fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
                 Resolution::QueryRegistry { fallback: None, .. }
             )
     };
-    // Uses placeholder image facts, so that the check needs no registry.
+    // Use placeholder image metadata, so that checking whether the app can run does not contact a registry.
     let facts = Arc::new(ImageFacts {
         source: ImageSource::Registry,
         variants: entry

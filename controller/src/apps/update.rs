@@ -51,7 +51,8 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
     ]
 }
 
-/// Returns the strictest policy of the services that use `image`. A newly built image is always used.
+/// Returns the strictest pull policy among the services that use `image`. If a service builds the image, returns
+/// `Always`, so that the latest build is used.
 pub(super) fn pull_policy(model: &Model, image: &str) -> PullPolicy {
     let services = || model.services.values().filter(|service| service.image == image);
     if services().any(|service| service.build.is_some()) {
@@ -92,7 +93,8 @@ impl Apps {
         }
     }
 
-    /// Checks that every node involved supports app updates. A controller on trial may still roll back to 0.7.
+    /// Checks that every node involved supports app updates. A controller whose own update is still on trial does not
+    /// count, because it may roll back to 0.7.
     fn check_versions(&self, app: &App) -> Result<(), Message> {
         if !self.bramble.all_controllers_have(Release::V0_8) {
             return Err(message!(
@@ -103,8 +105,8 @@ impl Apps {
         plan::check_version(&self.bramble.state(), app)
     }
 
-    /// Turns a deployment into an update if it changes an image, or if an update is in progress. Adds messages for the
-    /// user to `notes`.
+    /// Converts a deployment to an app update if the deployment changes an image, or if an update is already in
+    /// progress. Adds messages for the user to `notes`.
     pub(super) fn as_update(&self, deployment: &AppAction, notes: &mut Vec<Message>) -> Option<AppAction> {
         let AppAction::PutApp {
             name,
@@ -196,7 +198,8 @@ impl Apps {
         self.bramble.change(user, action).await.map(drop)
     }
 
-    /// Looks up the app's images again, and returns its edition with the results.
+    /// Checks for newer versions of the app's images. Returns the app's configuration with the images that were found,
+    /// and a report for the user.
     async fn look_for_updates(
         &self,
         name: &str,
@@ -209,12 +212,12 @@ impl Apps {
         }
         let (mut found, mut problems) = (Images::new(), Vec::new());
         for image in names {
-            // The `missing` policy applies only to deployments, so an update check ignores it.
+            // An update check honours only the `never` pull policy, because `missing` applies only to deployments.
             let policy = Some(pull_policy(&model, image)).filter(|policy| *policy == PullPolicy::Never);
             let asks_registry =
                 policy.is_none() && matches!(self.meaning(image), Resolution::QueryRegistry { .. });
             match self.find_image(image, policy.unwrap_or_default()).await {
-                // The lookup has fallen back on an image that a node pulled earlier.
+                // The registry lookup failed, so the result is an image that a node pulled earlier.
                 Ok(facts) if asks_registry && facts.source != ImageSource::Registry => problems.push(message!(
                     "apps.registry-unavailable",
                     "the registry did not provide {image}; check the Internet connection, and try again later",

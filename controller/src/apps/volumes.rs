@@ -24,7 +24,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Asks for confirmation if deploying `model` would leave volumes behind.
+    /// Fails with 428, which asks for confirmation, if deploying `model` would leave existing volumes unused.
     pub(super) fn check_volumes_stay(&self, name: &str, model: &Model) -> Result<(), ApiError> {
         let (state, memory) = (self.bramble.state(), self.bramble.memory());
         let old = state.apps().get(name);
@@ -82,7 +82,8 @@ async fn delete_unused(
     apps.call_node(home.node, Request::delete(path), Body::empty())
         .await
         .map(drop)?;
-    // This action records any event, and every release with apps can read it.
+    // Despite its name, `BackupAction::note` can record any event. It is used because every release that supports apps
+    // can read it.
     let event = message!(
         "apps.volume-deleted",
         "The unused volume {volume} of app {name} was deleted.",

@@ -27,10 +27,11 @@ use super::{
 };
 use crate::leader::{VaultError, cipher_key};
 
-/// The cost of scrypt for new files, which takes 64 MiB. Stored keys for USB backups depend on it.
+/// The scrypt cost for new files. At this cost, scrypt uses 64 MiB. Changing it would invalidate the stored keys for
+/// USB backups.
 pub(super) const COST: u8 = 16;
 
-/// The highest cost that is accepted. It takes 256 MiB, and is what the `age` program uses.
+/// The highest scrypt cost that is accepted when reading a file. The `age` program uses this cost, which needs 256 MiB.
 const MAX_COST: u8 = 18;
 
 /// The size of a chunk's content, and of its authentication tag.
@@ -72,7 +73,8 @@ pub(super) struct Sealer {
 }
 
 impl Sealer {
-    /// Starts a file, and also returns its first bytes. `key` must have been derived with [`COST`].
+    /// Starts encrypting a file. Returns the encryptor and the file's header bytes. `key` must have been derived with
+    /// [`COST`].
     pub(super) fn begin(key: &PassphraseKey) -> Result<(Self, Vec<u8>), VaultError> {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| VaultError::Random)?;
@@ -96,7 +98,7 @@ impl Sealer {
         let mut sealed =
             Vec::with_capacity((self.chunk.len() + content.len()) / CHUNK_BYTES * (CHUNK_BYTES + TAG_BYTES));
         while !content.is_empty() {
-            // A full chunk waits for more content, because it may be the last.
+            // Encrypt a full chunk only when more content arrives, because the last chunk must be marked as such.
             if self.chunk.len() == CHUNK_BYTES {
                 seal(&self.key, nonce(self.number, false), &self.chunk, &mut sealed);
                 self.number += 1;
@@ -129,7 +131,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Reads the head from the first bytes of a file, and advances `file` to the first chunk.
+    /// Parses the header and nonce at the start of `file`, and advances `file` to the first chunk.
     pub(super) fn read(file: &mut &[u8]) -> Result<Self, BadBackup> {
         fn field<const N: usize>(text: &[u8]) -> Result<[u8; N], BadBackup> {
             let bytes = BASE64.decode(text).ok().and_then(|bytes| bytes.try_into().ok());
@@ -165,7 +167,7 @@ impl Head {
         Ok(head)
     }
 
-    /// Unlocks the chunks with the key for this head's salt and cost.
+    /// Returns a decryptor for the file's chunks. `key` must have been derived with this header's salt and cost.
     pub(super) fn open(self, key: &PassphraseKey) -> Result<Chunks, BadBackup> {
         let mut wrapped = Zeroizing::new(self.wrapped);
         let file_key = cipher_key(&key.key).open_in_place(nonce(0, false), Aad::empty(), &mut *wrapped);

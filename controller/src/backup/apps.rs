@@ -21,21 +21,21 @@ use super::{
 };
 use crate::{apps::SavedApp, http::ApiError};
 
-/// The first file of an archive, and the stream of records that follows it.
+/// The names of the archive's first two items: the manifest, and then the state records.
 const MANIFEST: &str = "manifest.json";
 pub(super) const RECORDS: &str = "records.jsonl";
 
-/// How long an app stays paused for a receiver that accepts no data.
+/// The backup fails if the client accepts no data for this long, so that an app does not stay paused indefinitely.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The interval and maximum number of availability checks while an app's node sends nothing. A node first finishes any
-/// standby copy, which can take a long time.
+/// How often, and at most how many times, to check that an app's node is still up while waiting for its data. The wait
+/// can be long, because the node first finishes any standby copy that is in progress.
 const AVAILABILITY_CHECKS: (Duration, u32) = (Duration::from_secs(5), 720);
 
 /// The apps in a backup.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Manifest {
-    /// The apps with their volumes, in the order of the archive.
+    /// The apps whose volumes are included, in the order in which they appear in the archive.
     pub(super) apps: Vec<String>,
     /// The apps whose volumes were unavailable.
     pub(super) skipped: Vec<String>,
@@ -50,7 +50,8 @@ impl Versioned for Manifest {
     const NEWEST: u32 = 2;
     const EXACT: bool = true;
 
-    /// Makes 0.7 refuse a backup with exclusions, because it would start apps on empty volumes.
+    /// Uses format version 2 if any volumes are excluded, so that Bramble 0.7 refuses the backup. That release would
+    /// start the apps with empty volumes.
     fn version(&self) -> u32 {
         if self.excluded.is_empty() { 1 } else { 2 }
     }
@@ -83,9 +84,10 @@ pub(super) struct Selection {
     problems: Vec<Message>,
     /// The volumes to leave out, as `APP/VOLUME`.
     pub(super) excluded: Vec<String>,
-    /// The footer for a receiver that expects one. Only then can the backup continue after an app fails.
+    /// The footer that lists missing apps, if the client expects one. Without a footer, one failed app aborts the whole
+    /// backup.
     pub(super) footer: Option<Footer>,
-    /// How long the receiver has to decline the backup before any app is paused.
+    /// How long to wait before pausing any app, so that the client can cancel the download first.
     pub(super) grace: Duration,
 }
 
@@ -95,7 +97,7 @@ impl Selection {
         self.apps.is_empty()
     }
 
-    /// Returns the first file of the archive.
+    /// Returns the tar entry for `manifest.json`, the archive's first file.
     pub(super) fn manifest(&self, at: Timestamp) -> zeroize::Zeroizing<Vec<u8>> {
         let names = self.apps.iter().map(|app| app.name.clone());
         let manifest = Manifest {
@@ -136,7 +138,7 @@ pub(super) struct Omissions<'a> {
     pub(super) unavailable_apps: bool,
     /// Volumes, as `APP/VOLUME`.
     pub(super) volumes: &'a [String],
-    /// Whether to ignore the permanent exclusions.
+    /// Whether to omit only `volumes`, and include the volumes that are normally excluded from every backup.
     pub(super) only_these_volumes: bool,
 }
 
@@ -147,7 +149,8 @@ enum Failure {
 }
 
 impl Backups {
-    /// Selects the apps for a backup. Fails if the volumes of any cannot be read, unless those are to be skipped.
+    /// Selects the apps for a backup. Fails if an app's volumes cannot be read, unless `omissions` allows skipping
+    /// unavailable apps.
     pub(super) fn select_apps(&self, omissions: &Omissions<'_>) -> Result<Selection, ApiError> {
         let mut apps = self.apps.saved()?;
         let mut excluded = BTreeSet::new();
@@ -209,7 +212,7 @@ impl Backups {
             let (name, version, app) = (app.name.clone(), app.version, AppFile(app));
             out.write(&archive::file(&app_path(&name), &encode(&app), 0o600, at))
                 .await?;
-            // These copies are only for people to read. A restore uses `app.json`.
+            // The Compose file and project files are included only for people to read. A restore uses `app.json`.
             let project = app.0.definition.project;
             let path = format!("apps/{name}/compose.yaml");
             out.write(&archive::file(&path, project.compose.as_bytes(), 0o600, at))
@@ -286,7 +289,8 @@ impl Backups {
             .await?;
         let mut volumes = volumes.map_err(app_failed)?.into_data_stream();
         let mut next = self.while_available(app, volumes.next()).await?;
-        // Once the node is sending, no other version can touch the volumes.
+        // Check the app's version now, because no other version can modify the volumes once the node has started
+        // sending them.
         self.apps.check_version(app, version).map_err(app_failed)?;
         loop {
             let (bytes, is_last) = match next {

@@ -1,7 +1,7 @@
-//! The tar archive inside a backup with apps (docs/operating/backup.md lists its files).
+//! Reads and writes the tar archive of a backup that includes apps. docs/operating/backup.md lists its files.
 //!
-//! A tar header states a file's size, so a stream of unknown length is stored in numbered parts. A stream is complete
-//! once the next header or the end of the archive has been verified.
+//! A tar header must state the file's size, so a stream of unknown length is split into numbered files, called parts. A
+//! reader knows that a stream is complete once it has verified the next header or the end of the archive.
 
 use std::{collections::VecDeque, path::Path};
 
@@ -19,7 +19,7 @@ use super::{
 /// The size of a header, and the unit to which files are padded.
 const BLOCK_BYTES: usize = 512;
 
-/// The size of a part.
+/// The size of each numbered file that a stream is split into.
 const PART_BYTES: usize = 1 << 20;
 
 /// The maximum size of a file that is read into memory.
@@ -28,7 +28,7 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The end of an archive.
 pub(super) const END: [u8; 2 * BLOCK_BYTES] = [0; 2 * BLOCK_BYTES];
 
-/// Returns the bytes that add a file to an archive, or nothing if tar does not allow its path.
+/// Encodes a file as a tar entry. The result is empty if `path` is not valid in a tar archive.
 pub(super) fn file(path: &str, content: &[u8], mode: u32, at: Timestamp) -> Zeroizing<Vec<u8>> {
     let mut header = Header::new_gnu();
     header.set_size(content.len() as u64);
@@ -48,8 +48,8 @@ fn part_path(stream: &str, number: u64) -> String {
     format!("{stream}.{number:06}")
 }
 
-/// Returns the path of the file that ends an abandoned stream. Version 0.7 treats it as an out-of-order part, so it
-/// also rejects the stream.
+/// Returns the path of the marker file that flags `stream` as incomplete. Version 0.7 does not know this marker, but
+/// still rejects the stream, because the marker looks like an out-of-order part.
 fn abandoned_path(stream: &str) -> String {
     format!("{stream}-incomplete")
 }
@@ -82,7 +82,7 @@ impl Parts {
         }
     }
 
-    /// Returns the buffered content as a part.
+    /// Empties the buffer, and returns its content as the stream's next numbered tar entry.
     pub(super) fn flush(&mut self) -> Zeroizing<Vec<u8>> {
         let part = file(&part_path(&self.stream, self.number), &self.part, 0o600, self.at);
         self.number += 1;
@@ -155,13 +155,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns the next bytes of the stream that was started, or `None` if it is complete.
+    /// Returns the next bytes of the stream selected by [`Self::start`], or `None` at the end of that stream.
     pub(super) async fn next(&mut self, stream: &str) -> Result<Option<Bytes>, BadBackup> {
         while let Some(path) = self.path.as_ref().filter(|path| path.starts_with(stream)) {
             if *path == abandoned_path(stream) {
                 return Err(BadBackup::Abandoned);
             }
-            // The archive may have been repacked in a different order.
+            // Check that the parts are in order, because someone may have unpacked and repacked the archive.
             if *path != part_path(stream, self.part) {
                 return Err(BadBackup::Damaged);
             }

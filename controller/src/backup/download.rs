@@ -1,5 +1,5 @@
-//! Issues tickets that let a browser save a backup straight to disk, because a download cannot send a passphrase or
-//! credentials.
+//! Issues single-use tickets that let a browser download a backup straight to disk. They are needed because a plain
+//! download link cannot send a passphrase or credentials.
 
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
@@ -47,7 +47,7 @@ impl Tickets {
         Ok(ticket)
     }
 
-    /// Uses up a ticket.
+    /// Returns the request for `ticket`, and invalidates the ticket.
     pub(super) fn redeem(&self, ticket: &str) -> Option<BackupRequest> {
         self.0.lock().remove(ticket)
     }

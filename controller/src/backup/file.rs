@@ -40,7 +40,8 @@ const TAG_BYTES: usize = 16;
 /// The bit in the length field that marks the last chunk.
 const LAST_CHUNK_FLAG: u32 = 1 << 31;
 
-/// The prefix of [`Header::content`] if the content is an [archive](super::archive) instead of lines.
+/// [`Header::content`] starts with this prefix if the backup contains a tar [archive](super::archive) instead of JSON
+/// lines.
 pub(super) const ARCHIVE_MARK: &str = "apps-";
 
 /// A key derived from a passphrase.
@@ -51,7 +52,7 @@ pub(super) struct PassphraseKey {
 }
 
 impl PassphraseKey {
-    /// Derives a subkey for one purpose in the file `id`.
+    /// Derives a subkey that is specific to `purpose` and to the backup file with this `id`.
     pub(super) fn derive(&self, purpose: &str, id: &str) -> Zeroizing<[u8; 32]> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&*self.key).expect("HMAC takes keys of any length");
         mac.update(purpose.as_bytes());
@@ -85,7 +86,7 @@ pub(super) struct Sealer {
 }
 
 impl Sealer {
-    /// Starts a file, and also returns its first bytes.
+    /// Starts encrypting a file. Returns the encryptor and the file's header bytes.
     pub(super) fn begin(
         key: &PassphraseKey,
         name: String,
@@ -116,7 +117,7 @@ impl Sealer {
     /// Adds content, and returns the bytes to append to the file.
     pub(super) fn add(&mut self, content: &[u8]) -> Vec<u8> {
         self.rest.extend_from_slice(content);
-        // Always leave some content for the last chunk.
+        // Keep at least one byte buffered, so that `finish` has content for the last chunk.
         let whole = self.rest.len().saturating_sub(1) / CHUNK_BYTES * CHUNK_BYTES;
         let rest = Zeroizing::new(self.rest.split_off(whole));
         let whole = std::mem::replace(&mut self.rest, rest);
@@ -159,7 +160,7 @@ pub(crate) enum BadBackup {
     NewerVersion,
     CostTooHigh,
     Interrupted,
-    /// An app failed while its volumes were being saved.
+    /// An app's volumes are incomplete, because saving them failed when the backup was created.
     Abandoned,
     NoRoom {
         needed_mb: u64,
@@ -276,7 +277,7 @@ impl Head {
         salt.ok_or(BadBackup::Damaged)
     }
 
-    /// Opens the content of `file`, which follows the header.
+    /// Checks `key`, and returns a reader that decrypts `file`. `file` must be positioned just after the header.
     pub(super) fn open<R: Read>(self, key: &PassphraseKey, file: R) -> Result<Content<R>, BadBackup> {
         if key.proof(&self.header.id) != self.header.proof {
             return Err(BadBackup::WrongPassphrase);
@@ -293,7 +294,7 @@ impl Head {
     }
 }
 
-/// Decrypts the content of a file. Its I/O errors wrap a [`BadBackup`].
+/// A reader that decrypts a backup's content. The I/O errors that it returns wrap a [`BadBackup`].
 pub(super) struct Content<R> {
     file: R,
     key: LessSafeKey,
@@ -382,7 +383,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn content_of_any_length_round_trips_and_never_appears_in_plain_text() {
+    fn encrypted_content_of_any_length_round_trips() {
         let key = key("otter paper violet engine");
         for length in [
             0,
@@ -401,7 +402,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_wrong_passphrase_is_distinguished_from_a_truncated_or_modified_file() {
+    fn wrong_passphrase_and_damaged_file_give_different_errors() {
         let correct_key = key("otter paper violet engine");
         let file = sealed(&correct_key, &[b'x'; 300]);
         let wrong = opened(&key("otter paper violet engines"), &file);

@@ -30,7 +30,7 @@ pub fn seal_backup(content: &[u8]) -> Vec<u8> {
     [head, sealer.add(content), sealer.finish()].concat()
 }
 
-/// Returns a backup's content as this version would encode it, and its items. Returns `None` if the file is rejected.
+/// Parses a backup, and returns its re-encoded records and its state items. Returns `None` if the file is rejected.
 pub fn read_backup(mut file: &[u8]) -> Option<(String, Vec<Item>)> {
     let head = Head::read(&mut file).ok()?;
     head.salt().ok()?;
@@ -67,7 +67,7 @@ async fn open_age(file: &[u8], chunk: usize) -> Result<(Upload, age::Chunks), Ba
     Ok((upload, chunks))
 }
 
-/// Returns the content that the reader releases from an age file, and whether it accepts the whole file.
+/// Decrypts an age file. Returns the plaintext produced before any error, and whether the whole file was valid.
 pub fn decrypt_age(file: &[u8], chunk_size: usize) -> (Vec<u8>, bool) {
     let mut content = Vec::new();
     let read = async {

@@ -44,7 +44,7 @@ use crate::{
     leader::{Bramble, Vault, VaultError},
 };
 
-/// The minimum passphrase length, in characters. It is the same as for the join key, which can also be guessed offline.
+/// The minimum passphrase length, in characters. It equals the join key's minimum, because both can be guessed offline.
 const MIN_PASSPHRASE_LENGTH: usize = api::settings::file::MIN_JOIN_KEY_CHARS;
 
 pub(super) fn routes() -> Vec<Route<Backups>> {
@@ -117,7 +117,8 @@ fn new_salt(passphrase: &str) -> Result<[u8; 16], ApiError> {
     Ok(salt)
 }
 
-/// Derives a key for age if `age_cost` is given, or otherwise for Bramble's native format.
+/// Derives a key from `passphrase`. The key is for the `age` encryption format if `age_cost` is given, and otherwise
+/// for Bramble's native format.
 async fn key(
     auth: &Auth,
     headers: &HeaderMap,
@@ -227,7 +228,8 @@ async fn deliver(
         text = Message::join(" ", [text, without]);
     }
     let note = BackupAction::note(text, None, false);
-    // Without a leader the backup cannot be recorded, but that is when it is needed most.
+    // Record the event in the background and ignore failures. Recording needs a leader, but a backup is needed most
+    // when there is none.
     tokio::spawn(async move { _ = backups.bramble.change(&user, note).await });
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
@@ -245,7 +247,8 @@ async fn deliver(
 /// The query of `/api/v1/restore`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Confirmation {
-    /// Confirms restoring into a bramble that is in use. Without it, the response is 428 and describes what would be added.
+    /// Confirms restoring into a bramble that is in use. Without this confirmation, the response is 428 and describes
+    /// what would be added.
     #[serde(default)]
     confirmed: bool,
 }
@@ -273,7 +276,8 @@ async fn restore(
     body: Body,
 ) -> Result<Json<v1::Restored>, V1Error> {
     let passphrase = passphrase(&headers)?;
-    // Keeps running if the client disconnects, because queued calls are only restored together with their functions.
+    // Finish the restore even if the client disconnects. Queued calls are restored only together with their functions,
+    // so stopping half-way could leave them out.
     let restored = tokio::spawn(async move {
         let mut upload = Upload::new(body);
         let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
@@ -299,7 +303,7 @@ async fn restore(
     Ok(Json(restored?))
 }
 
-/// Adds one app from the backup.
+/// Restores a single app from the uploaded backup.
 async fn restore_one_app(
     State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -324,7 +328,7 @@ async fn restore_one_app(
     Ok(Json(restored?))
 }
 
-/// Opens a backup with apps. For any other file, returns `None` and consumes nothing.
+/// Opens the upload if it is a backup that includes apps. Otherwise returns `None` without consuming any of the upload.
 async fn open_archive<'a>(
     auth: &Auth,
     headers: &HeaderMap,

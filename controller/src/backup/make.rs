@@ -35,7 +35,7 @@ use crate::{
 /// The number of chunks buffered for the receiver.
 pub(super) const BUFFERED_CHUNKS: usize = 4;
 
-/// The key for a new backup, which also selects its encryption.
+/// The key for a new backup. Its variant determines the encryption format.
 pub(super) enum Key {
     /// A key for [Bramble's native format](super::file).
     Native(PassphraseKey),
@@ -52,7 +52,7 @@ enum AnySealer {
 pub(super) struct Output {
     sealer: AnySealer,
     sender: mpsc::Sender<Bytes>,
-    /// The records, while they are being written to an archive.
+    /// Splits the state records into tar entries. Set only while records are being written to an archive.
     records: Option<Parts>,
 }
 
@@ -88,7 +88,7 @@ impl Output {
         if let Some(footer) = footer {
             send(&self.sender, footer.padded()).await?;
         }
-        // Marks the end of the backup.
+        // An empty chunk marks the end of the backup.
         self.sender.send(Bytes::new()).await.ok()
     }
 }
@@ -100,7 +100,8 @@ impl Backups {
         format!("{}-{}", state.name(), self.bramble.clock.local(&state).date())
     }
 
-    /// Like [`Self::name`], but with the time. A browser cannot tell which files exist, and may replace one.
+    /// Like [`Self::name`], but includes the time of day, so that a browser download does not overwrite an earlier
+    /// backup from the same day.
     pub(super) fn unique_name(&self) -> String {
         let state = self.bramble.state();
         let now = self.bramble.clock.local(&state);
@@ -118,7 +119,8 @@ impl Backups {
             Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
             Key::Native(key) => {
                 let content = if has_apps {
-                    // Uses a random value instead of a fingerprint, because volumes can change at any time.
+                    // Identify the content by a random value instead of a hash, because app volumes can change at any
+                    // time.
                     format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..))
                 } else {
                     fingerprint(&items).await
@@ -137,7 +139,7 @@ impl Backups {
         let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = located_calls(&state);
-        // An `Arc` that is held while a command is applied costs a copy of the state.
+        // Release the state, because applying a command has to copy it while this `Arc` is held.
         drop(state);
 
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
@@ -180,7 +182,7 @@ impl Backups {
         Ok((name, Body::from_stream(chunk_stream(receiver))))
     }
 
-    /// Converts an item to its form in the file.
+    /// Converts a state item to a backup record, decrypting any secret values.
     fn record(&self, state: &State, item: Item, has_apps: bool) -> Result<Record, VaultError> {
         Ok(match item {
             Item::Secret { name, .. } => {
@@ -192,7 +194,8 @@ impl Backups {
                 let key = self.vault.open_for(state, stick::KEY_PURPOSE, &sticks.key)?;
                 let mut key = SecretBytes(key.to_vec());
                 if !has_apps {
-                    // Earlier versions can restore this backup, and do not expect a key for age.
+                    // Omit the `age` key, because earlier versions must be able to restore a backup without apps, and
+                    // do not expect that key.
                     key.0.truncate(stick::KEY_BYTES);
                 }
                 Record::Sticks {
@@ -224,7 +227,7 @@ async fn fingerprint(items: &[Item]) -> String {
     let mut hasher = Sha256::new();
     for item in items {
         hasher.update(serde_json::to_vec(item).expect("our own types have string keys"));
-        // For a large bramble, this takes a second on a small Pi.
+        // Let other tasks run, because hashing a large bramble's items takes a second on a small Pi.
         yield_now().await;
     }
     hex(&hasher.finalize()[..8])
@@ -245,8 +248,8 @@ async fn send(sender: &mpsc::Sender<Bytes>, chunk: Vec<u8>) -> Option<()> {
     }
 }
 
-/// Streams chunks until an empty one arrives. If none does, the response is aborted, so that a partial backup cannot be
-/// mistaken for a complete one.
+/// Streams chunks until an empty chunk marks the end. If the channel closes before that, the response is aborted, so
+/// that a partial backup cannot be mistaken for a complete one.
 pub(super) fn chunk_stream(receiver: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::unfold(Some(receiver), |receiver| async move {
         let mut receiver: mpsc::Receiver<Bytes> = receiver?;

@@ -96,14 +96,14 @@ impl Backups {
     }
 }
 
-/// One line of the content. Values are in plain text, because the whole file is encrypted and the restoring bramble has
-/// a different key.
+/// One JSON line of a backup. Secret values are not encrypted individually, because the whole file is encrypted and the
+/// bramble that restores it has a different key for secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Record {
-    /// The first line.
+    /// The backup's metadata, which is always the first line.
     About(About),
-    /// A part of the state that is neither a secret nor a key.
+    /// A part of the replicated state that contains no secret or encryption key.
     Item(Item),
     /// A secret.
     Secret { name: SecretName, value: SecretBytes },
@@ -111,16 +111,16 @@ enum Record {
     Sticks { salt: String, key: SecretBytes },
     /// The HTTPS certificate that a user uploaded.
     Certificate(KeyedChain),
-    /// The receiver of notifications.
+    /// The URL that notifications are sent to, and their format.
     Receiver {
         format: api::problems::NotificationFormat,
         url: SecretBytes,
     },
-    /// The heartbeat address.
+    /// The URL that the bramble sends heartbeats to.
     Heartbeat(SecretBytes),
     /// The addresses of the package indexes, one per line.
     PackageIndex(SecretBytes),
-    /// A chunk of a wheel or data file. An empty chunk ends the file.
+    /// A chunk of a Python wheel or data file. An empty chunk marks the end of the file.
     WheelPiece(Value),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },

@@ -1,4 +1,4 @@
-//! Restores a single app, possibly under another name and beside the original.
+//! Restores a single app from a backup. If it is given a new name, it can run alongside the original app.
 
 use api::{Message, encoding::versioned::decode, message, v1};
 use cluster::{BackupAction, apps::backup::release_taken_ports};
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{apps::SavedApp, http::ApiError};
 
-/// The size limit for the first record.
+/// The size limit for the backup's first record, which holds its metadata.
 const MAX_ABOUT_BYTES: usize = 1 << 20;
 
 /// The query of `/api/v1/restore/apps/{name}`.
@@ -23,16 +23,16 @@ pub(super) struct Destination {
     /// The name to give the restored app. It defaults to its name in the backup.
     #[serde(rename = "as")]
     name: Option<String>,
-    /// The node to put it on. If omitted, Bramble chooses.
+    /// The node to restore the app to. If omitted, Bramble chooses one.
     node: Option<String>,
-    /// The id of the USB disk for its volumes.
+    /// The id of the USB disk for the app's volumes.
     disk: Option<String>,
-    /// Leaves it stopped.
+    /// Leaves the restored app stopped.
     #[serde(default)]
     stopped: bool,
 }
 
-/// Returns the error for a backup that has `apps`, but not the app `name`.
+/// Returns the error for a backup that does not contain the app `name`. `apps` lists the apps that it does contain.
 pub(super) fn not_in_backup(name: &str, apps: &[String]) -> ApiError {
     ApiError::not_found(if apps.is_empty() {
         message!(
@@ -68,11 +68,13 @@ async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
     }
 }
 
-/// Turns `app` into a copy that does not interfere with the original, and returns a warning for each change.
+/// Renames `app`, and adjusts its settings so that it does not interfere with the original app. Returns a warning for
+/// each adjustment.
 fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
     name.clone_into(&mut app.name);
     let mut warnings = Vec::new();
-    // Granting access would also restart every function in these namespaces.
+    // Do not give the original app's namespaces access to the renamed app, because that would restart every function in
+    // them.
     if !std::mem::take(&mut app.namespaces).is_empty() {
         warnings.push(message!(
             "backup.copy-not-linked",
@@ -97,7 +99,7 @@ fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
 }
 
 impl Backups {
-    /// Checks that no existing app or kept volumes use `name`.
+    /// Checks that `name` belongs neither to an existing app nor to the retained volumes of a removed app.
     fn check_free(&self, name: &str) -> Result<(), ApiError> {
         if !self.apps.should_restore(name) {
             return Err(ApiError::conflict(message!(
@@ -185,7 +187,7 @@ impl Backups {
             bramble = restored.bramble.as_str(),
             time = restored.made.as_str()
         );
-        // The app has been restored even if this event is lost.
+        // Ignore a failure to record the event, because the app has already been restored.
         _ = self
             .bramble
             .change(user, BackupAction::note(event, None, false))

@@ -41,8 +41,9 @@ use crate::{
     settings::https::{GIVEN_PURPOSE, seal_chain},
 };
 
-/// The maximum file size, which allows for a full queue, a full state and all wheels and data files in base64. Each
-/// closed class can have filled the pools before it was closed.
+/// The maximum size of a backup file. It allows for a full queue, a full state, and all Python wheels and data files in
+/// base64. The storage limits for those files are counted again for each class, because a class may have reached them
+/// before it was closed.
 const MAX_BYTES: u64 = (512 << 20)
     + (2 + cluster::lessons::MAX_LESSONS as u64) * 3 / 2
         * (cluster::packages::limits::STORAGE_POOL + cluster::functions::data::POOL);
@@ -50,20 +51,20 @@ const MAX_BYTES: u64 = (512 << 20)
 /// The size that is assumed for a file of unknown length.
 const ASSUMED_BYTES: u64 = 512 << 20;
 
-/// The maximum line length. A line can hold a function with all its source code and keys, or the request of a queued
-/// call.
+/// The maximum length of a line in a backup. One line can hold a function with all its source code and key-value data,
+/// or a queued call's request.
 const MAX_LINE: u64 = 16 << 20;
 
-/// The maximum size of the items in one command. A larger item is sent in a separate command.
+/// The maximum total size of the items restored by one Raft command. An item larger than this gets its own command.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
-/// The number of chunks buffered while waiting for the card.
+/// The number of uploaded chunks that are buffered while waiting for writes to the SD card.
 const BUFFERED_CHUNKS: usize = 4;
 
 /// The number of queued calls that are stored concurrently. Each can be up to a megabyte.
 const CONCURRENT_CALLS: usize = 16;
 
-/// The maximum number of unchanged items that the confirmation lists by name.
+/// The maximum number of existing items that the confirmation prompt names as staying unchanged.
 const MAX_LISTED_ITEMS: usize = 12;
 
 /// An iterator over a backup's records, each with its length in bytes.
@@ -105,7 +106,7 @@ pub(super) fn records<'a>(
     Ok(Records(BufReader::new(head.open(key, file)?)))
 }
 
-/// A validated backup, without the requests of its queued calls and the files of its wheels.
+/// A validated backup in memory. The bulky parts, namely queued calls' requests and Python wheels, stay in the file.
 struct Backup {
     about: About,
     records: Vec<(usize, Record)>,
@@ -136,7 +137,7 @@ fn read_backup(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     Ok(backup)
 }
 
-/// Splits the items into commands, preserving their order.
+/// Splits the items into batches of one Raft command each, preserving their order.
 fn batches(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
     let (mut parts, mut remaining) = (Vec::<Vec<Item>>::new(), 0);
     for (length, item) in items {
@@ -154,7 +155,8 @@ fn batches(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
     parts
 }
 
-/// Returns a predicate that matches calls that belong to one of `functions` and were not queued by an earlier attempt.
+/// Returns a predicate for the queued calls that still need restoring. A call matches if it belongs to one of
+/// `functions` and an earlier restore attempt has not already queued it.
 fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&QueuedCall) -> bool + use<> {
     let identity = |call: &QueuedCall| (call.function.clone(), call.id.clone(), call.failed.clone());
     let queued: BTreeSet<_> = state.queue().calls().map(|(_, call, _)| identity(call)).collect();
@@ -193,8 +195,9 @@ fn free_bytes(folder: &Path) -> io::Result<u64> {
     Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
-/// Checks that `free` bytes are enough to restore a file of `length` bytes, or of an assumed size if that is unknown. A
-/// backup needs twice its size, because its queued calls and wheels are stored again.
+/// Checks that `free` bytes are enough to restore a backup of `length` bytes, or of [`ASSUMED_BYTES`] if the length is
+/// unknown. Restoring needs twice the backup's size: once for the uploaded file, and once for the queued calls and
+/// wheels extracted from it.
 fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
     if free < needed {
@@ -232,7 +235,8 @@ fn too_large() -> ApiError {
 }
 
 impl Backups {
-    /// Stores an archive's records on the card as a backup without apps, encrypted with a temporary key.
+    /// Copies an archive's state records to a temporary file, in the format of a backup without apps. Returns the file
+    /// and the random key that encrypts it.
     pub(super) async fn receive_records(
         &self,
         reader: &mut Reader<'_>,
@@ -263,8 +267,8 @@ impl Backups {
         Ok((file.into_std().await, key))
     }
 
-    /// Stores a backup on the card while it is restored. It may be larger than a small Pi's spare memory, and it is
-    /// encrypted.
+    /// Saves an uploaded backup to a temporary file on the SD card, because it may not fit in a small Pi's memory. The
+    /// file stays encrypted.
     pub(super) async fn receive_backup(&self, length: Option<u64>, mut body: Body) -> Result<File, ApiError> {
         let (sender, mut receiver) = mpsc::channel::<Bytes>(BUFFERED_CHUNKS);
         let folder = self.dir.clone();
@@ -283,14 +287,15 @@ impl Backups {
             let chunk = frame.into_data().unwrap_or_default();
             let prefix = &chunk[..chunk.len().min(MAGIC.len())];
             if length == 0 && !MAGIC.as_bytes().starts_with(prefix) {
-                // A video chosen by mistake would otherwise fill the card.
+                // Reject other files early. A large file uploaded by mistake, such as a video, would otherwise fill the
+                // SD card.
                 return Err(BadBackup::NotABackup.into());
             }
             length += chunk.len() as u64;
             if length > MAX_BYTES {
                 return Err(too_large());
             }
-            // The writer has failed, and reports its error below.
+            // A failed send means that the writer task has failed. Its error is returned below.
             if sender.send(chunk).await.is_err() {
                 break;
             }
@@ -302,8 +307,8 @@ impl Backups {
         Ok(stored?)
     }
 
-    /// Restores the backup in `file` for `user`. A bramble that is in use is changed only if `confirmed` is set. `apps`
-    /// describes what the caller restores afterwards.
+    /// Restores the backup in `file` on behalf of `user`. A bramble that is in use is changed only if `confirmed` is
+    /// set. `apps` describes the apps that the caller will restore afterwards.
     pub(super) async fn restore(
         &self,
         user: &str,
@@ -324,7 +329,8 @@ impl Backups {
         }
         backup::check_owners(&state, items.iter().map(|(_, item)| item)).map_err(ApiError::conflict)?;
         let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
-        // If only calls are missing, they are left over from an interrupted restore that was already confirmed.
+        // No confirmation is needed if only queued calls are missing, because they are left over from an interrupted
+        // restore that was already confirmed.
         let is_fresh = backup::is_fresh(&state) && self.apps.saved()?.is_empty();
         let needs_confirmation = changes.added.len() + apps.added.len() > 0 && !is_fresh;
         let revision = backup.about.revision;
@@ -339,7 +345,7 @@ impl Backups {
                 count = calls
             ));
         }
-        // The activity list must not claim that apps were restored before they are.
+        // Leave apps out of the activity list's event, because they have not been restored yet.
         let added_without_apps = changes.added.clone();
         changes.added.extend(apps.added);
         changes.kept.extend(apps.kept);
@@ -353,7 +359,7 @@ impl Backups {
         let actions: Vec<_> = actions
             .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
             .collect();
-        // A dry run finds any refusal before anything changes.
+        // Apply the actions to a copy of the state first, so that nothing changes if any of them is refused.
         let mut trial = State::clone(&state);
         drop(state);
         for action in &actions {
@@ -386,7 +392,8 @@ impl Backups {
             self.requeue_calls(file, key, is_missing).await?;
         }
         if adds_functions {
-            // After this command, a retry skips the queued calls of these functions.
+            // An empty `Restore` command marks the restore as finished, so that restoring again does not queue the same
+            // calls twice.
             let items = Vec::new();
             self.bramble
                 .change(user, BackupAction::Restore { revision, items })
@@ -441,7 +448,7 @@ impl Backups {
         }))
     }
 
-    /// Queues the calls in `file` that are missing.
+    /// Queues each call in the backup `file` for which `is_missing` returns `true`.
     async fn requeue_calls(
         &self,
         file: Arc<File>,

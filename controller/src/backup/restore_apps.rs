@@ -32,7 +32,7 @@ fn app_count_message(apps: usize) -> Option<Message> {
 }
 
 impl Backups {
-    /// Restores the records of an archive, and then each app that is missing.
+    /// Restores an archive's state records, and then each of its apps that this bramble does not have.
     pub(super) async fn restore_archive(
         &self,
         user: &str,
@@ -86,15 +86,16 @@ impl Backups {
         }
         reader.finish().await?;
         if done < wanted.len() {
-            // The last item is the number of apps listed in the manifest.
+            // The last entry of `added` counts the apps that were expected. Replace it with the number that were
+            // actually restored.
             restored.added.pop();
             restored.added.extend(app_count_message(done));
         }
         Ok(restored)
     }
 
-    /// Checks that the controllers can store the app's exclusions. If they cannot, and there are only permanent
-    /// exclusions, drops them and returns a warning.
+    /// Checks that all controllers support backup exclusions, if the app has any. If they do not, fails if this backup
+    /// omits any of the app's volumes. Otherwise clears the exclusions for future backups and returns a warning.
     fn check_exclusions(&self, app: &mut SavedApp) -> Result<Option<Message>, ApiError> {
         if app.exclusions.is_empty() || self.bramble.all_controllers_have(Release::V0_8) {
             return Ok(None);
@@ -113,7 +114,8 @@ impl Backups {
         )))
     }
 
-    /// Creates `app` with the volumes that the archive has for the app `source`, and adds any warnings to `restored`.
+    /// Creates `app`, and fills its volumes with the data archived under the app name `source`. Adds any warnings to
+    /// `restored`.
     pub(super) async fn restore_app(
         &self,
         user: &str,
@@ -136,7 +138,8 @@ impl Backups {
                     return Ok(());
                 }
             }
-            // Without this end marker, the body fails and the app does not start.
+            // An empty chunk marks the end of the volumes. Without it, the upload to the node fails and the app does
+            // not start.
             _ = sender.send(Bytes::new()).await;
             Ok::<_, BadBackup>(())
         };
@@ -144,9 +147,11 @@ impl Backups {
             .apps
             .restore(user, app, place, Body::from_stream(chunk_stream(receiver)));
         let (feed_result, outcome) = tokio::join!(feed, restore);
-        // Restoring this backup again would not complete the app.
+        // The backup's volume data is incomplete, so a retry cannot succeed. Remove the half-restored app if that is
+        // safe.
         if matches!(feed_result, Err(BadBackup::Abandoned)) && self.apps.restoring().contains(&name) {
-            // Without the waiting app, the next deployment would silently start on new volumes.
+            // Keep the half-restored app if it has taken the place of retained volumes. Otherwise the next deployment
+            // would silently start with empty volumes.
             if displaces_volumes {
                 let warning = message!(
                     "backup.app-left-waiting",
@@ -162,7 +167,7 @@ impl Backups {
         feed_result?;
         outcome.map_err(Failure::App)?;
         if let Some(warning) = exclusions.warning(&name) {
-            // The app has been restored even if this event is lost.
+            // Ignore a failure to record the event, because the app has already been restored.
             _ = self
                 .bramble
                 .change(user, BackupAction::note(warning.clone(), None, false))

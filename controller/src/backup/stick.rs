@@ -23,15 +23,16 @@ use crate::{
     problems::record_backup_result,
 };
 
-/// The purpose that the encrypted key for these backups is bound to.
+/// The encryption context under which the USB backup key is stored in the state.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 
-/// The length of the stored key. A key for age follows it if the bramble had apps when the passphrase was set. Earlier
-/// versions would reject that, but they cannot control a bramble with apps.
+/// The length of the stored key for Bramble's native format. If the bramble had apps when the passphrase was set, a key
+/// for the `age` format is appended. Earlier versions would reject the longer value, but they cannot be controllers of
+/// a bramble with apps.
 pub(super) const KEY_BYTES: usize = 32;
 
-/// The time that a node gets to mount its stick or to decline a backup. A 0.6 node asks every hour, and reads only the
-/// header.
+/// How long a node has to mount its USB stick or cancel the download before any app is paused. Nodes on version 0.6
+/// request a backup every hour, and may read only its header.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
@@ -70,8 +71,8 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Returns the current backup. Unavailable apps are skipped only if the node retains their last good backups, which 0.7
-/// nodes do not.
+/// Returns the current backup. Unavailable apps are skipped only if the requesting node keeps each app's last good
+/// backup. Nodes on version 0.7 do not.
 async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
@@ -87,7 +88,7 @@ async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Respons
     };
     let missing_apps = backups.apps.restoring();
     let can_retry = || unavailable == Some(Unavailable::Retry) && missing_apps.is_empty() && select().is_ok();
-    // Apps are not paused for a stick that has today's backup.
+    // If the USB stick already has today's backup, do not create another, because that would pause the apps.
     if sent(header::IF_NONE_MATCH, &backups.name()) && !can_retry() {
         return Ok(StatusCode::NOT_MODIFIED.into_response());
     }
@@ -104,7 +105,7 @@ async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Respons
     Ok((has_apps.then_some([(header::ETAG, name)]), echoed_header, file).into_response())
 }
 
-/// Returns the USB backup keys for Bramble's own format and for age, or `None` if USB backups are disabled.
+/// Returns the USB backup keys for Bramble's native format and the `age` format, or `None` if USB backups are disabled.
 fn keys(vault: &Vault, state: &State) -> Result<Option<(PassphraseKey, Option<PassphraseKey>)>, VaultError> {
     let Some(sticks) = state.sticks() else {
         return Ok(None);
@@ -157,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_report_when_a_stick_can_be_removed_and_why_a_backup_failed() {
+    fn usb_backup_event_describes_the_outcome() {
         let mut report = StickReport {
             name: "class-4b-2026-11-21".to_owned(),
             saved: true,

@@ -40,7 +40,8 @@ impl Upload {
         Ok(self.buffer.split_to(length))
     }
 
-    /// Discards the rest. Browsers report a network error instead of a response that arrives during an upload.
+    /// Reads and discards the rest of the upload. If a response arrives before the upload has finished, browsers show a
+    /// network error instead of that response.
     pub(super) async fn discard(mut self) {
         while let Some(Ok(_)) = self.body.next().await {}
     }

@@ -1,4 +1,4 @@
-//! Writes wheels and data files to a backup and reads them back, in chunks that fit a small Pi's memory.
+//! Writes Python wheels and data files to a backup and reads them back, in chunks that fit a small Pi's memory.
 
 use std::{fs::File, sync::Arc};
 
@@ -24,7 +24,7 @@ impl FileChunks {
         Self(file)
     }
 
-    /// Returns the next record. The last one is empty.
+    /// Returns the file's next chunk as a record. An empty chunk marks the end of the file.
     pub(super) async fn next(&mut self) -> Option<Record> {
         let mut chunk = Vec::new();
         let read = self.0.as_mut()?.take(CHUNK_BYTES).read_to_end(&mut chunk).await;
@@ -37,7 +37,7 @@ impl FileChunks {
 }
 
 impl Backups {
-    /// Stores the wheels and data files from `file`, which has already been validated. Each is named after its hash.
+    /// Extracts the Python wheels and data files from the validated backup `file`, and stores each under its hash.
     pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
         let (sender, mut receiver) = mpsc::channel(2);
         spawn_blocking(move || {

@@ -19,10 +19,10 @@ use transport::{Body, Client};
 
 use crate::leader::{Bramble, send_to_node};
 
-/// The time limit for reading a clock. It also limits the error that a slow network can cause.
+/// The time limit for reading a node's clock. It also bounds how inaccurate network delay can make the reading.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A time of day, and the moment on the monotonic clock at which it was correct.
+/// A wall-clock time, paired with the monotonic instant at which that time was correct.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reference {
     pub(super) time: Timestamp,
@@ -30,7 +30,7 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    /// Returns the time of day at `moment`.
+    /// Returns the wall-clock time at `moment`.
     pub(super) fn time_at(self, moment: Instant) -> Timestamp {
         let later = self.time.after(moment.saturating_duration_since(self.at));
         let earlier_ms = self.at.saturating_duration_since(moment).as_millis();
@@ -54,7 +54,7 @@ pub(super) struct Observation {
 }
 
 impl Observation {
-    /// Returns the node's time if it came from `source`.
+    /// Returns the node's time if its clock was set by `source`.
     pub(super) fn time_from(&self, source: ClockSource) -> Option<Reference> {
         let reading = self.reading.ok().filter(|reading| reading.source == source)?;
         Some(Reference {

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json};
 
-/// The maximum difference between the requested time and that of a node with a time server.
+/// How far the requested time may differ from the clock of a node that is synchronised with a time server.
 const MAX_DIFFERENCE: Duration = Duration::from_secs(5 * 60);
 
 pub(super) fn routes() -> Vec<Route<ClockClient>> {

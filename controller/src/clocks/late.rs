@@ -1,4 +1,4 @@
-//! Passes the time on to nodes that lack it, such as a Pi that started after the clocks were set.
+//! Sets the clocks of nodes that do not know the time, such as a Pi that started after the other clocks were set.
 
 use std::time::Duration;
 
@@ -8,17 +8,18 @@ use cluster::{NodeAction, nodes::NodePhase};
 use super::{exchange::ClockClient, messages};
 use crate::leader::LeaderTask;
 
-/// The number of seconds that a node is given after booting to reach a time server.
+/// How many seconds a node has after booting to reach a time server, before the leader sets its clock.
 const HEAD_START_S: u64 = 30;
 
-/// The delay between attempts. Some clocks can never be set, for example on nodes with an older card image.
+/// The delay between attempts to set the nodes' clocks. Attempts can fail indefinitely, for example on nodes with an
+/// older SD card image.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The leader task that sets the clocks of nodes that started without the time.
 pub(super) struct LateNodes<'a>(pub(super) &'a ClockClient);
 
 impl LateNodes<'_> {
-    /// Whether the latest reports show one node with the time and another without it.
+    /// Returns whether the latest reports show both a node whose clock is set and a node whose clock is not.
     fn is_needed(&self) -> bool {
         let state = self.0.bramble.state();
         let memory = self.0.bramble.memory();
@@ -43,7 +44,8 @@ impl LeaderTask for LateNodes<'_> {
             return None;
         }
         let nodes = self.0.read_all().await;
-        // A hardware clock is not a source, because nothing has confirmed its time.
+        // Never copy the time from a node that has only a hardware clock, because nothing has confirmed that its time
+        // is correct.
         let source = [ClockSource::TimeServer, ClockSource::Admin]
             .into_iter()
             .find_map(|source| {

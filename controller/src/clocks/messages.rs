@@ -1,4 +1,4 @@
-//! Describes clocks, and the results of setting them, for users.
+//! User-facing messages about the nodes' clocks and attempts to set them.
 
 use api::{
     Message, Timestamp,
@@ -89,7 +89,7 @@ pub(super) fn outcome(node: &str, outcome: ClockOutcome) -> Message {
     }
 }
 
-/// Returns the event for an admin's request, or `None` if no clock was set.
+/// Returns the activity list message for clocks that an admin set, or `None` if no clock was set.
 pub(super) fn set_by_admin(outcomes: &[(String, ClockOutcome)], time: Timestamp) -> Option<Message> {
     let (count, nodes) = set_nodes(outcomes)?;
     Some(message!(
@@ -104,7 +104,8 @@ pub(super) fn set_by_admin(outcomes: &[(String, ClockOutcome)], time: Timestamp)
     ))
 }
 
-/// Returns the event for clocks that were set from the node `source`, or `None` if there are none.
+/// Returns the activity list message for clocks that were set to match the node `source`, or `None` if no clock was
+/// set.
 pub(super) fn set_from_node(outcomes: &[(String, ClockOutcome)], source: &str) -> Option<Message> {
     let (count, nodes) = set_nodes(outcomes)?;
     Some(message!(

@@ -1,7 +1,8 @@
 //! Sets the nodes' clocks on networks without a time server.
 //!
-//! An admin's device supplies the time. The leader passes it on to every node, and later to nodes that start without
-//! it. Nothing is replicated except the event, because a stored time would be out of date after a power cut.
+//! An admin's device supplies the time. The leader sends it to every node, and later to any node that starts with an
+//! unset clock. Only an event for the activity list is replicated. The time itself is not stored, because it would be
+//! out of date after a power cut.
 
 mod exchange;
 mod http;
@@ -35,7 +36,8 @@ impl Clocks {
         bind(&self.0, [http::routes()])
     }
 
-    /// Passes the time on to nodes that lack it while this controller is the leader, until `stop` is cancelled.
+    /// While this controller is the leader, sets the clocks of nodes that do not know the time. Runs until `stop` is
+    /// cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let task = run_while_leading(&self.0.bramble, stop, LateNodes(&self.0));
         stop.run_until_cancelled(task).await;

@@ -28,7 +28,7 @@ use crate::{
     nodes::find_node,
 };
 
-/// The time limit for a node's response. It exceeds the sum of the node's own limits.
+/// The time limit for a node's self-test response. It exceeds the combined time limits of the individual checks.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(420);
 
 /// The size limit for a report.
@@ -85,7 +85,8 @@ async fn confirm_light(
 ) -> Result<Json<Report>, V1Error> {
     let confirmation: LightAnswer = read_json(&body)?;
     let (node, report) = doctor.send(&name, Order::Light(confirmation)).await?;
-    // The result recorded after the test only changes if the light did not blink.
+    // The result was already recorded after the test. Record it again only if the user reports that the light did not
+    // blink.
     if !confirmation.blinked {
         doctor.record(node, &report).await;
     }
@@ -93,7 +94,7 @@ async fn confirm_light(
 }
 
 impl Doctor {
-    /// Sends `order` to the node called `name`.
+    /// Sends a self-test request to the node called `name`, and returns the node's id and report.
     async fn send(&self, name: &str, order: Order) -> Result<(NodeId, Report), ApiError> {
         let id = find_node(&self.bramble, name)?;
         let not_responding = || {
@@ -130,7 +131,7 @@ impl Doctor {
         Ok((id, report))
     }
 
-    /// Adds the result to the activity list, if every controller can store the event.
+    /// Adds the result to the activity list, if every controller's version supports that kind of event.
     async fn record(&self, node: NodeId, report: &Report) {
         let event = Action::Backup(BackupAction::note(report.summary(), Some(node), false));
         if controllers_without(&self.bramble.state(), &event).is_empty() {
@@ -177,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_explains_that_a_node_is_too_old_or_busy() {
+    fn self_test_errors_from_a_node_are_mapped_to_api_errors() {
         for (status, body, expected, text) in [
             (404, "", 409, "pi-7f2a runs Bramble 0.6.0, which has no self-test"),
             (409, "already running", 409, "already running"),

@@ -150,7 +150,7 @@ fn session_headers(token: &SessionToken) -> HeaderMap {
 }
 
 #[tokio::test]
-async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
+async fn routes_enforce_the_expected_roles_for_every_credential_type() {
     let folder = tempfile::tempdir().unwrap();
     let features = open_as_leader(folder.path()).await;
     let mut credentials = Vec::new();
@@ -199,7 +199,7 @@ async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
             let expected = if roles.split(' ').any(|listed| listed == role.to_string()) {
                 REACHED
             } else if name == "GET /system/functions" {
-                // Clients use this route to test a password.
+                // Every role gets 200 here, because OpenFaaS clients use this route to test a password.
                 StatusCode::OK
             } else {
                 StatusCode::FORBIDDEN
@@ -211,7 +211,7 @@ async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
 }
 
 #[tokio::test]
-async fn credentials_are_checked_for_user_expiry_and_origin() {
+async fn mismatched_expired_or_cross_origin_credentials_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let features = open_as_leader(folder.path()).await;
     let identify = async |method: Method, headers: &HeaderMap| {
@@ -329,7 +329,7 @@ async fn the_golden_file_lists_every_route_with_its_permission() {
 }
 
 #[tokio::test]
-async fn without_a_leader_users_can_only_read_sign_in_and_recover() {
+async fn all_writes_except_sign_in_and_recovery_need_a_leader() {
     let folder = tempfile::tempdir().unwrap();
     let paths = LeaderlessPaths::from_routes(&open(folder.path()).await.routes());
     for (method, path, needs) in [

@@ -1,4 +1,4 @@
-//! Compresses the earlier versions of closed classes' source code, a few functions at a time.
+//! Compresses old versions of pupils' source code once their class is closed, a few functions at a time.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use cluster::{functions::source::earlier::next_compression, state::versions::Rel
 
 use crate::leader::{Bramble, LeaderTask};
 
-/// The pause between commands while there is work left.
+/// The pause between compression commands while more source code remains to be compressed.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Proposes one command in each pass.
+/// The leader's task that compresses old source code. Each pass proposes one command.
 #[derive(Debug)]
 pub(super) struct Compression<'a>(pub(super) &'a Bramble);
 

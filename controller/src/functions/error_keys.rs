@@ -1,6 +1,8 @@
-//! Issues and checks the keys with which owners receive the errors of private functions (`gateway::private_errors`).
+//! Issues and checks error keys. An error key lets the owner of a private function see that function's errors
+//! (`gateway::private_errors`).
 //!
-//! A key is an empty value, encrypted for one namespace, so nothing has to be stored.
+//! A key is made by encrypting an empty value with the namespace as context. It is checked by decrypting it, so nothing
+//! has to be stored.
 
 use api::FunctionName;
 use axum::{
@@ -21,7 +23,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The key for a namespace's errors.
+/// The key that reveals the errors of a namespace's private functions.
 #[derive(Debug, Serialize, JsonSchema)]
 struct ErrorKey {
     /// The value for the `X-Bramble-Error-Key` header of a call. It is null unless you may change the namespace's functions.
@@ -37,8 +39,8 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Returns the purpose that a key is encrypted for. It includes the class, so that the key does not work for a later
-/// pupil with the same name in another class.
+/// Returns the encryption context for a namespace's error key. The context includes the pupil's class, so that the key
+/// does not work for a later pupil with the same name in another class.
 fn purpose(state: &cluster::State, namespace: &str) -> String {
     let class = state.pupil(namespace).map_or("", |pupil| &pupil.lesson);
     format!("the errors of {namespace} in class {class}")

@@ -1,4 +1,4 @@
-//! Shows functions with their status, placement, history and next runs.
+//! Lists functions with their status, placement, history and next scheduled calls.
 
 use api::{FunctionName, queue::schedule::TriggerPreview, v1};
 use axum::{
@@ -56,7 +56,8 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
 /// The query of `/api/v1/functions`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct ListQuery {
-    /// The code of a class, to list only its pupils' functions. Only admins can use it.
+    /// A class's join code. If given, only the functions of that class's pupils are listed. Only admins can use this
+    /// filter.
     lesson: Option<String>,
 }
 
@@ -67,7 +68,8 @@ async fn list(
 ) -> Result<Json<Vec<v1::FunctionSummary>>, V1Error> {
     let state = bramble.displayed_state();
     if let Some(code) = &lesson {
-        // Other users could guess codes here without a rate limit.
+        // Only admins may filter by class, because other users could use this route to guess join codes without a rate
+        // limit.
         allows(&state, &user, Teach, None)?;
         if !state.lessons().contains_key(code) {
             return Err(Refusal::NoSuchLesson.into());
@@ -126,7 +128,7 @@ async fn preview(
     Ok(Json(found.ok_or_else(|| no_such_function(&name, &namespace))?))
 }
 
-/// Returns the clock that schedules follow.
+/// Returns the current time and time zone for evaluating schedules.
 fn clock<'a>(bramble: &Bramble, zone: &'a str) -> triggers::Clock<'a> {
     let memory = bramble.memory();
     let vitals = memory.reports.vitals(bramble.id);

@@ -131,7 +131,8 @@ impl Functions {
         routes
     }
 
-    /// Resolves image names and compresses old source code while this controller is the leader, until `stop` is cancelled.
+    /// While this controller is the leader, resolves image names and compresses old source code. Runs until `stop` is
+    /// cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
             images::resolver::run(&self.bramble, &self.vault, stop),

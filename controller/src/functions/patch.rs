@@ -47,7 +47,8 @@ async fn change(
         let function = bramble.state().function(&full_name).cloned();
         function.ok_or_else(|| no_such_function(&name, &namespace))
     };
-    // Validation can be slow, so it runs without the lock, and is repeated if another change is saved first.
+    // Validation can be slow, so it runs without the `deploying` lock. It is repeated if the function changes in the
+    // meantime.
     loop {
         let base = current()?.spec;
         let mut spec = validate(&functions, &patch.apply(&base), &namespace).await?;
@@ -70,8 +71,8 @@ async fn change(
     }
 }
 
-/// A deployment resets the number of replicas to the minimum, if there is one. This restores a number that was set
-/// manually, unless the patch changed the minimum or the maximum.
+/// Restores a manually set replica count after a patch, because redeploying resets the count to the function's minimum,
+/// if it has one. Does nothing if the patch changed the minimum or maximum.
 async fn restore_replicas(bramble: &Bramble, user: &str, before: &Function, spec: &FunctionSpec) {
     let bounds = |spec: &FunctionSpec| (spec.scale_min(), spec.scale_max());
     let was_reset = spec.scale_min().is_some_and(|min| before.wanted > min);

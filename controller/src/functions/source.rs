@@ -19,7 +19,7 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
-    // A node that has rolled back would run the code without its data files.
+    // A node that has rolled back to a version before 0.8 would run the code without the function's data files.
     let node = state.nodes().get(&from);
     let is_old = node.is_some_and(|node| Release::of(&node.facts.version) < Release::V0_8);
     let Some(found) = granted(&state, from, &query.function) else {

@@ -1,4 +1,4 @@
-//! Serves the function store and its icons. Like other OpenFaaS stores, it is public.
+//! Serves the function store and its icons. Like other OpenFaaS stores, the store needs no sign-in.
 
 use std::sync::Arc;
 

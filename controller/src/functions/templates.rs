@@ -24,13 +24,13 @@ use super::Functions;
 use crate::http::{Allow, Route, Tag, base_url, get, post};
 use repository::Repository;
 
-/// Built on the first request, and unchanged until the program exits.
+/// The template repository. It is built on the first request, and is unchanged until the program exits.
 static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::from_templates);
 
 /// The maximum size of a client's request for objects, after decompression.
 const MAX_REQUEST_BYTES: u64 = 64 << 10;
 
-/// The maximum number of object bytes in one protocol line.
+/// The maximum number of bytes of pack data in one line of the git protocol.
 const MAX_CHUNK_BYTES: usize = 65_515;
 
 /// Git's flush packet, which ends a group of lines.
@@ -186,7 +186,7 @@ fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     response
 }
 
-/// Describes the query of git's first request for OpenAPI.
+/// The query parameters of a git client's first request. Used only for the OpenAPI document.
 #[derive(JsonSchema)]
 #[expect(dead_code, reason = "only its schema is used")]
 struct RefsQuery {
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_2_clone_gets_the_refs_and_all_objects() {
+    fn protocol_v2_clone_gets_the_refs_and_all_objects() {
         let offer = advertisement("c0ffee", true);
         assert_eq!(offer, b"000eversion 2\n000cls-refs\n0012fetch=shallow\n0000");
         // These requests match those of git 2.47.
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_clone_gets_an_empty_shallow_list_in_both_rounds() {
+    fn protocol_v1_clone_gets_an_empty_list_of_shallow_commits() {
         let offer = String::from_utf8(advertisement("c0ffee", false)).unwrap();
         assert!(
             offer.starts_with("001e# service=git-upload-pack\n0000"),

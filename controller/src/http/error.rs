@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_plain_text_error_carries_its_id_in_a_header() {
+    async fn plain_text_error_sends_the_message_id_in_a_header() {
         let response = missing().into_response();
         let id: Value = serde_json::from_slice(response.headers()[HEADER].as_bytes()).unwrap();
         assert_eq!(id, json!({"id": "example.missing", "args": {"name": "figlet"}}));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_json_error_carries_its_id_beside_the_text() {
+    async fn json_error_contains_the_message_id_and_the_text() {
         let body = body(V1Error::from(missing()).into_response()).await;
         let id = json!({"id": "example.missing", "args": {"name": "figlet"}});
         assert_eq!(

@@ -1,7 +1,7 @@
 //! Authenticates requests and checks the route's permission before its handler runs.
 //!
-//! A route with the path parameters `{namespace}` and `{name}` is about one function, so the guard also checks that the
-//! user may see inside it. Other routes must apply `cluster::access::visibility` themselves.
+//! A route with the path parameters `{namespace}` and `{name}` refers to one function, so the guard also checks that
+//! the user may view that function's details. Other routes must apply `cluster::access::visibility` themselves.
 
 use api::{FunctionName, ToMessage};
 use axum::{
@@ -24,7 +24,7 @@ pub const SESSION_COOKIE: &str = "bramble_session";
 /// The header with the key that a session is bound to.
 pub(crate) const SESSION_KEY: HeaderName = HeaderName::from_static("x-bramble-session-key");
 
-/// Adds a session key that did not arrive as a header, such as one from a form.
+/// Adds the session key header, for a key that arrived in another way, such as in a form field.
 pub fn add_session_key(headers: &mut HeaderMap, key: &str) {
     if let Ok(key) = HeaderValue::from_str(key) {
         headers.entry(SESSION_KEY).or_insert(key);
@@ -46,7 +46,7 @@ pub(crate) enum Allow {
     AnyUser,
     /// Users whose role has the permission.
     Needs(Permission),
-    /// Like `Needs`, but other users get an empty list instead of an error.
+    /// Like `Needs`, but users without the permission get an empty list instead of an error.
     OrEmpty(Permission),
     /// Like `Needs`, but also lets through any request with this signature header. The handler must verify the signature.
     OrSigned(Permission, &'static str),
@@ -89,7 +89,7 @@ pub(crate) trait Authenticator: Clone + Send + Sync + 'static {
     /// Returns the user's role, or `None` if the user does not exist.
     fn role(&self, user: &str) -> Option<Role>;
 
-    /// Returns whether the user may see inside `function`.
+    /// Returns whether the user may view the details of `function`.
     fn may_view(&self, user: &str, function: &FunctionName) -> bool;
 }
 

@@ -33,7 +33,7 @@ pub(crate) use route::{Route, bind, delete, get, patch, post, provides, put};
 pub(crate) use streams::StreamClient;
 pub(crate) use text::PlainText;
 
-/// Adds the routes that belong to no feature, including the OpenAPI document that describes them all.
+/// Adds the routes that belong to no feature, including `/openapi.json`, which describes all routes.
 pub(crate) fn with_common_routes(mut routes: Vec<Route>) -> Vec<Route> {
     let portal = || async { Redirect::temporary("/ui/") };
     routes.extend([
@@ -45,7 +45,7 @@ pub(crate) fn with_common_routes(mut routes: Vec<Route>) -> Vec<Route> {
     routes
 }
 
-/// Builds a router that serves `portal`, and each route behind its guard.
+/// Builds a router that serves `portal` and `routes`, and checks each route's permission.
 pub(crate) fn router(routes: Vec<Route>, auth: &impl Authenticator, portal: Router) -> Router {
     let api = routes
         .into_iter()

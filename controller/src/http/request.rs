@@ -17,7 +17,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError>
     })
 }
 
-/// Parses a body as JSON whatever its content type, because clients do not agree on one.
+/// Parses a body as JSON and ignores its content type, because OpenFaaS clients send different content types.
 pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     any_case::from_slice(body).map_err(|error| {
         ApiError::bad_request(message!(
@@ -31,8 +31,8 @@ pub(crate) fn read_openfaas_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, 
 /// The base URL for a request without a `Host` header.
 const DEFAULT_BASE_URL: &str = "http://bramble.local";
 
-/// Returns the URL at which the sender of these headers reached this bramble. The node that received the request has
-/// validated them.
+/// Returns the URL that the client used to reach this bramble, according to `headers`. The node that received the
+/// request has already validated the headers.
 pub(crate) fn base_url(headers: &HeaderMap) -> String {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let Some(host) = text("host") else {

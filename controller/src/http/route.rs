@@ -1,7 +1,7 @@
 //! A route of the management API: method, path, permission, handler and description.
 //!
-//! Each file with handlers lists their routes in a `routes` function, and its feature [`bind`]s them to its state. The tests
-//! compare all routes with `tests/golden/routes.txt`.
+//! Each file with handlers lists its routes in a `routes` function. The feature then attaches its state to those routes
+//! with [`bind`]. The tests compare all routes with `tests/golden/routes.txt`.
 
 use axum::{
     Router,
@@ -18,8 +18,8 @@ use super::{
     openapi::{Describe, Described},
 };
 
-/// The default limit for request bodies, in bytes. A deployment with its environment is much smaller. The largest source code uses
-/// three quarters of the limit if the client escapes every non-ASCII character.
+/// The default limit for request bodies, in bytes. A deploy request is much smaller, even with environment variables.
+/// Source code of the maximum size uses three quarters of the limit if the client escapes every non-ASCII character.
 const MAX_BODY_BYTES: usize = 1 << 20;
 
 /// Everything about a route except its handler.
@@ -42,7 +42,7 @@ pub(crate) struct Endpoint {
     pub(super) details: Describe,
 }
 
-/// A route whose handler extracts its handles from the state `S`. After [`bind`], it needs no state.
+/// A route whose handler needs a state of type `S`. [`bind`] supplies that state and returns a `Route<()>`.
 #[derive(Debug)]
 pub(crate) struct Route<S = ()> {
     pub(crate) endpoint: Endpoint,
@@ -50,7 +50,7 @@ pub(crate) struct Route<S = ()> {
     handler: Box<MethodRouter<S>>,
 }
 
-/// Defines the constructor for routes with one method.
+/// Defines a function, such as `get`, that creates routes for one HTTP method.
 macro_rules! constructor {
     ($name:ident, $method:ident) => {
         #[doc = concat!("Creates a ", stringify!($method), " route.")]
@@ -109,7 +109,7 @@ impl<S> Route<S> {
 }
 
 impl Route {
-    /// Adds the route to `router`, behind its body limit and its guard.
+    /// Adds the route to `router`, with middleware that limits the body size and checks the permission.
     pub(super) fn add_to<A: Authenticator>(self, router: Router, auth: &A) -> Router {
         let limited = self.handler.layer(DefaultBodyLimit::max(self.endpoint.max_body));
         let guarded = match self.endpoint.allow {

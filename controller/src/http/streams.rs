@@ -14,7 +14,7 @@ use transport::frames;
 
 use super::ApiError;
 
-/// A client that is waiting for a stream. Without an upgrade, it can only receive.
+/// A client that is waiting for a stream. Without an HTTP upgrade, the client can receive output but cannot send input.
 #[derive(Debug)]
 pub(crate) struct StreamClient(Option<OnUpgrade>);
 
@@ -36,7 +36,8 @@ impl StreamClient {
         Ok(Self(upgrade))
     }
 
-    /// Returns the response that connects the client to `process`, until either disconnects or `cancelled` completes.
+    /// Returns the response that connects the client to `process`. The connection lasts until one side disconnects or
+    /// `cancelled` completes.
     pub(crate) async fn connect(
         self,
         process: OnUpgrade,

@@ -25,7 +25,7 @@ use crate::{
     protection::{Protection, Sender, refusal},
 };
 
-/// The size limit for a report, which may carry a whole timeline.
+/// The size limit for a job report, which may contain the job's whole timeline.
 const MAX_BYTES: usize = 4 << 20;
 
 /// Returns the feature's routes on the node-to-node port.

@@ -38,7 +38,7 @@ pub(crate) fn routes(bramble: &Bramble) -> Vec<Route> {
 
 #[derive(Deserialize, JsonSchema)]
 struct Timeline {
-    /// The number of spans to skip.
+    /// The number of spans to skip at the start of the job's timeline.
     #[serde(default)]
     from: usize,
 }

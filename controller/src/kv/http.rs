@@ -28,7 +28,8 @@ use crate::{
 
 const ALL_KEYS: &str = "/api/v1/functions/{namespace}/{name}/kv";
 const KEY_IN_PATH: &str = "/api/v1/functions/{namespace}/{name}/kv/{*key}";
-/// Browsers remove `.` and `..` from a path even if they are percent-encoded, so these keys must go in the query.
+/// The route that takes the key in the query string. Browsers remove `.` and `..` segments from a path even if they are
+/// percent-encoded, so keys with such segments need this route.
 const KEY_IN_QUERY: &str = "/api/v1/functions/{namespace}/{name}/kv-value";
 
 const BINARY: &str = "application/octet-stream";
@@ -95,7 +96,7 @@ struct KeyQuery {
 
 #[derive(Deserialize, JsonSchema)]
 struct SummaryQuery {
-    /// Lists only the entries whose key or value contains this text, in any case.
+    /// Lists only the entries whose key or value contains this text, ignoring case.
     #[serde(default)]
     search: String,
     /// The number of matches to skip.
@@ -105,7 +106,7 @@ struct SummaryQuery {
     limit: Option<usize>,
 }
 
-/// Returns the function and the key that a request to [`KEY_IN_PATH`] or [`KEY_IN_QUERY`] names.
+/// Reads the function name and the key from a request to [`KEY_IN_PATH`] or [`KEY_IN_QUERY`].
 async fn function_and_key(
     bramble: &Bramble,
     request: &mut Parts,
@@ -223,7 +224,7 @@ async fn write(
         Some(function.namespace()),
     )?;
     let value = body.map_err(|rejection| body_error(rejection.status()))?;
-    // Conditions are checked against this controller's state, so that must be up to date.
+    // The write's preconditions are checked against this controller's state, so the state must be up to date.
     if !store.bramble.raft.is_latest().await {
         return Err(KvError::NotLeading.into());
     }
@@ -278,7 +279,7 @@ async fn remove(
     if !exists {
         return Err(no_such_key(&name, &key).into());
     }
-    // Every controller supports this action, or no values could have been stored.
+    // No version check is needed, because values can only have been stored if every controller supports this action.
     let key = Some(key);
     bramble.change(&user, KvAction::DeleteKeys { name, key }).await?;
     Ok(StatusCode::NO_CONTENT)

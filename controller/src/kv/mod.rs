@@ -37,8 +37,8 @@ pub(crate) use node::{check_caller, query_param};
 /// follow: `/v1/kv/env.openfaas-fn/visits`.
 pub const KV_PREFIX: &str = "/v1/kv/";
 
-/// The header that marks every response to a function. A controller with an earlier version omits it, and responds to
-/// everything with 404.
+/// The header that marks every key-value response. An older controller without the key-value store omits the header,
+/// and responds to all these requests with 404.
 pub const KV_RESPONSE_HEADER: &str = "x-bramble-kv";
 
 /// The capacity of the write queue. Further writes wait for a free slot.
@@ -47,11 +47,12 @@ const QUEUE_CAPACITY: usize = 256;
 /// The total size of values at which a batch stops accepting more writes.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// The average time between commands. Each command costs at least one sync of every controller's card.
+/// The average time between the Raft commands that commit writes. Each command costs at least one sync of every
+/// controller's card.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How far commands may run ahead of the average rate, so that a function that writes a few keys in a row does not
-/// wait.
+/// How far a burst of commands may get ahead of the rate set by `INTERVAL`. This lets a function write a few keys in a
+/// row without waiting.
 const MAX_BURST: Duration = Duration::from_secs(5);
 
 /// The maximum number of attempts to commit a batch that conflicts with concurrent changes.
@@ -105,7 +106,7 @@ impl ToMessage for KvError {
     }
 }
 
-/// The result of a write. For an addition, it contains the new total.
+/// The result of a write. If the write added to a counter, the result contains the new total.
 type WriteResult = Result<Option<i64>, KvError>;
 
 #[derive(Debug)]
@@ -119,8 +120,8 @@ struct PendingWrite {
 pub(crate) struct KeyValueStore {
     bramble: Bramble,
     sender: mpsc::Sender<PendingWrite>,
-    /// Held here until the controller runs. It is dropped when the controller stops, which also ends any wait for a
-    /// result.
+    /// The receiver of the write queue, kept here until `run` takes it. Stopping the controller drops the receiver, so
+    /// writers stop waiting for their results.
     receiver: Arc<Mutex<Option<mpsc::Receiver<PendingWrite>>>>,
 }
 
@@ -209,7 +210,8 @@ impl KeyValueStore {
 
 async fn commit_batches(store: &KeyValueStore, mut receiver: mpsc::Receiver<PendingWrite>) {
     let mut allowances = Allowances::default();
-    // When the commands so far would have finished if each were followed by an interval.
+    // For rate limiting: the time at which all commands so far would have finished if each were followed by a pause of
+    // `INTERVAL`.
     let mut busy_until = Instant::now();
     while let Some(first) = receiver.recv().await {
         let mut bytes = size(&first.write);

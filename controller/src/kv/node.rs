@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn only_supported_conditions_are_accepted() {
+    fn only_supported_precondition_headers_are_accepted() {
         let read = |headers: &[(&'static str, &'static str)]| {
             let headers = headers.iter().map(|(name, value)| {
                 let name = http::HeaderName::from_static(name);

@@ -36,13 +36,13 @@ pub(crate) struct Bramble {
     pub(crate) closing: CancellationToken,
     /// Wakes the reconciler when an invocation is waiting for a replica.
     pub(crate) wake: Arc<Notify>,
-    /// Wakes the held sync requests while calls are waiting for replicas to start.
+    /// Wakes the agents' long-polling sync requests when calls are waiting for replicas to start.
     pub(super) urgent: watch::Sender<()>,
     pub(super) pending_phases: PendingPhases,
     pub(super) claims: PendingClaims,
     pub(super) drafts: DraftBuffer,
     pub(super) progress: ProgressBuffer,
-    /// Each change by a user holds this for reading until it has been applied.
+    /// Every change that a user requests holds a read lock on this until the change has been applied.
     pub(super) user_changes: Arc<tokio::sync::RwLock<()>>,
     state: watch::Receiver<Arc<State>>,
     leadership: watch::Receiver<Leadership>,
@@ -72,13 +72,14 @@ impl Bramble {
         }
     }
 
-    /// Returns the state that this controller has applied. Drop it before proposing, because applying a command copies
-    /// a state that is still in use.
+    /// Returns the state that this controller has applied. Drop the `Arc` before proposing a command, or applying the
+    /// command will have to copy the state.
     pub(crate) fn state(&self) -> Arc<State> {
         self.state.borrow().clone()
     }
 
-    /// Returns the state to show to users. Without a leader, silent nodes cannot be marked as down, so this shows them as down.
+    /// Returns the state to show to users. Without a leader, unresponsive nodes cannot be marked as down in the
+    /// replicated state, so they are marked as down in the returned copy.
     pub(crate) fn displayed_state(&self) -> Arc<State> {
         let state = self.state();
         if self.standstill.is_active() {
@@ -115,7 +116,7 @@ impl Bramble {
         others.map(peer).collect()
     }
 
-    /// Locks the leader's memory. Hold the guard briefly, and never across an `await`.
+    /// Locks the leader's in-memory data. Hold the guard briefly, and never across an `await`.
     pub(crate) fn memory(&self) -> MutexGuard<'_, LeaderMemory> {
         self.memory.lock()
     }
@@ -128,16 +129,17 @@ impl Bramble {
         } else if self.raft.has_majority() {
             self.memory().liveness.silence(node, now).min(probed)
         } else {
-            // Without a majority, liveness checks are stuck behind a commit. That must not be mistaken for a pause of
-            // the whole process.
+            // Without a majority, liveness checks stop while the leader waits for a commit. Use the plain time since
+            // the last report, so that this gap is not mistaken for a pause of the whole process.
             self.memory().liveness.since_report(node, now).min(probed)
         }
     }
 
-    /// Returns the nodes that are up in `state` but silent. A follower can only detect this for the previous leader.
+    /// Returns the nodes that are up in `state` but have stopped responding. A follower can only detect that the
+    /// previous leader has stopped responding.
     pub(crate) fn silent_nodes(&self, state: &State) -> BTreeSet<NodeId> {
         let (is_leader, now) = (self.is_leader(), self.clock.now());
-        // A new leader gives every node a fresh timeout, but knows how long its predecessor has been silent.
+        // A new leader restarts every node's timeout, but already knows how long the previous leader has been silent.
         let previous_leader = self.standstill.last_leader();
         let previous_leader =
             previous_leader.filter(|(node, _)| is_leader && self.memory().reports.vitals(*node).is_none());
@@ -152,15 +154,16 @@ impl Bramble {
         }
     }
 
-    /// Resets the leader's memory after an election.
+    /// Resets the leader's in-memory data after an election.
     pub(crate) fn reset_memory(&self) {
         self.memory().renew(&self.state.borrow(), self.clock.now());
         *self.pending_drafts() = PendingDrafts::default();
         *self.unsaved_progress() = UnsavedProgress::default();
     }
 
-    /// Proposes one of the bramble's own decisions and logs the outcome. Returns early during a standstill. A refusal is not an
-    /// error, because it only means that the state has changed and the next pass decides again.
+    /// Proposes an action on the bramble's own behalf and logs the outcome. Returns early after loss of quorum. A
+    /// refusal is not an error, because it only means that the state has changed, and the caller's next pass decides
+    /// again.
     pub(crate) async fn propose_and_log(&self, action: Action) {
         let decision = autoscale::decision(&self.state.borrow(), &action);
         let command = self.command(action);

@@ -1,4 +1,4 @@
-//! Proposes the changes that users request, after checking permissions, shares and the controllers' versions.
+//! Proposes the changes that users request, after checking permissions, resource shares and the controllers' versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +43,8 @@ impl Bramble {
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let action = match action {
-            // Earlier versions apply the plain action with their own total limits, and a controller on trial may roll
-            // back to one.
+            // Propose the action without the `Admitted` wrapper while any controller runs a version before 0.7, or may
+            // still roll back to one. Those versions enforce their own overall limits.
             Action::Leader(LeaderAction::Admitted { action, .. })
                 if !self.all_controllers_have(Release::V0_7) =>
             {
@@ -75,8 +75,8 @@ impl Bramble {
         let before = removes_functions.then_some(before);
         let command = Command::by_user(name, self.clock.wall(), action);
         let (bramble, copy) = (self.clone(), command.clone());
-        // Run in a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls
-        // behind.
+        // Propose in a separate task that continues if the client disconnects. Otherwise the reservation would be
+        // released early, and the queued calls of removed functions would not be deleted.
         let proposed = tokio::spawn(async move {
             let in_progress = bramble.user_changes.read().await;
             let proposed = bramble.raft.propose(command).await;

@@ -9,12 +9,12 @@ use cluster::{
 };
 use parking_lot::Mutex;
 
-/// The claims of changes that were admitted but are not applied yet. Without them, concurrent changes could exceed a share together.
-/// Clones share the claims.
+/// The resources claimed by changes that were admitted but are not applied yet. Counting these claims stops concurrent
+/// changes from jointly exceeding a namespace's share. Clones use the same claims.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingClaims(Arc<Mutex<BTreeMap<u64, Vec<Claim>>>>);
 
-/// Keeps the claims of one change pending until it is dropped.
+/// A guard that reserves the resources claimed by one change. Dropping the guard releases them.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     pending: PendingClaims,
@@ -22,9 +22,10 @@ pub(crate) struct Reservation {
 }
 
 impl PendingClaims {
-    /// Checks `action` against the shares, and returns the action to propose.
+    /// Checks `action` against the namespaces' resource shares, and returns the action to propose.
     ///
-    /// `state` is read under the lock, so every earlier change is either in the state or still pending.
+    /// `state` is read while the pending claims are locked, so every earlier change is either in the state or still
+    /// pending.
     pub(crate) fn admit(
         &self,
         state: impl FnOnce() -> Arc<State>,

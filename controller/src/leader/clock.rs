@@ -36,14 +36,15 @@ impl Clock {
         }
     }
 
-    /// Returns the name of the bramble's time zone. It defaults to this controller's unless a user has set one.
+    /// Returns the name of the bramble's time zone, or of this controller's time zone if no user has set one.
     pub(crate) fn zone(&self, state: &State) -> String {
         state.time_zone().map_or_else(|| self.own_zone(), str::to_owned)
     }
 
     /// Returns the name of this controller's time zone, or UTC if it has none.
     pub(crate) fn own_zone(&self) -> String {
-        // jiff follows only one symlink, but the read-only root file system of a card uses two.
+        // jiff follows only one symlink to find the time zone's name, but on a card's read-only root file system,
+        // `/etc/localtime` is a chain of two symlinks.
         let linked = || {
             let path = std::env::var_os("TZ").unwrap_or_else(|| "/etc/localtime".into());
             let file = std::fs::canonicalize(path).ok()?;

@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Bramble, LeaderTask, run_while_leading};
 
-/// The time for a keystroke to arrive. An editor waits up to 1.6 s before sending it (web/static/drafts/sync.js).
+/// The time allowed for a pupil's last keystroke to reach the leader. The editor waits up to 1.6 s before sending a
+/// change (web/static/drafts/sync.js).
 const EDITOR_DELAY: Duration = Duration::from_secs(3);
 
 /// The drafts that this controller has accepted. Clones share them.

@@ -41,7 +41,7 @@ async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Er
     }
 }
 
-/// Handles a Raft call, and records the time if the call came from the leader.
+/// Handles a Raft call. If the leader sent it, also records the time of this contact.
 pub(super) async fn raft_call(bramble: Bramble, request: NodeRequest) -> Result<Response, StatusCode> {
     let (from, call) = (request.from, request.rest.clone());
     let body = request.bytes(raft::network::MAX_CALL_BYTES).await?;

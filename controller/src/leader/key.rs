@@ -30,7 +30,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size limit for a response that contains the key.
 const MAX_RESPONSE_BYTES: usize = 4096;
 
-/// Sends the key for secrets to another controller.
+/// Sends another controller the key that encrypts secrets.
 pub(super) async fn serve(
     (bramble, vault): (Bramble, Vault),
     NodeRequest { from, .. }: NodeRequest,
@@ -45,8 +45,8 @@ pub(super) async fn serve(
     }
 }
 
-/// Fetches the key whenever this controller lacks it, until `stop` is cancelled. The controller cannot become a voter
-/// without it.
+/// Fetches the encryption key whenever this controller lacks it, until `stop` is cancelled. The controller cannot
+/// become a voter without the key.
 pub(crate) async fn fetch_if_missing(
     bramble: &Bramble,
     vault: &Vault,
@@ -80,8 +80,8 @@ pub(crate) async fn fetch_if_missing(
     }
 }
 
-/// Returns the controllers to ask for the key if `me` lacks it. The leader comes first, followed by the others that
-/// have it, because a controller without the key may itself be the leader.
+/// Returns the controllers to ask for the encryption key if `me` lacks it, leader first. All controllers that have the
+/// key are listed, because the leader itself may lack the key.
 fn holders(keyring: &Keyring, me: NodeId, leader: Option<NodeId>) -> Vec<NodeId> {
     if keyring.serves(me) {
         return Vec::new();
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_key_is_requested_from_all_holders_leader_first() {
+    fn missing_key_is_requested_from_the_leader_then_other_controllers() {
         let id = NodeId::from_number;
         let mut keyring = Keyring::default();
         assert_eq!(

@@ -1,9 +1,9 @@
-//! The core that every other feature builds on: the replicated state, the leadership and the leader's memory.
+//! The core that every other feature builds on: the replicated state, the leadership and the leader's in-memory data.
 //!
 //! - [`bramble`], [`change`]: the [`Bramble`] handle, which reads the state and proposes changes
-//! - [`reconciler`]: the loop that plans replicas; [`periodic`]: the driver for other features' leader loops
+//! - [`reconciler`]: the loop that plans replicas; [`periodic`]: runs other features' periodic work on the leader
 //! - [`drafts`], [`progress`]: collect pupils' drafts and results, and write them in batches
-//! - [`sync_server`]: receives agents' reports and returns their orders
+//! - [`sync_server`]: receives agents' reports and responds with the leader's orders
 //! - [`vault`], [`key`]: encryption of secrets, and distribution of the key
 
 mod bramble;
@@ -38,7 +38,7 @@ pub(crate) use uploads::{send_to_node, upload};
 pub use vault::VaultError;
 pub(crate) use vault::{Vault, cipher_key};
 
-/// The handles that the leader's core routes and loops use.
+/// The shared state of this module's routes and background loops.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     bramble: Bramble,
@@ -71,7 +71,8 @@ impl Leader {
         ]
     }
 
-    /// Runs the reconciler, writes drafts and results, and fetches the encryption key if necessary, until `stop` is cancelled.
+    /// Runs the reconciler, saves pupils' drafts and results, and fetches the encryption key if necessary, until `stop`
+    /// is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
             Box::pin(reconciler::run(&self.bramble, stop)),

@@ -12,10 +12,11 @@ pub(crate) trait LeaderTask {
     /// The usual interval between passes.
     const INTERVAL: Duration;
 
-    /// Runs one pass. Returns the pause before the next one if it differs from [`Self::INTERVAL`].
+    /// Runs one pass. Returns the delay before the next pass, or `None` to use [`Self::INTERVAL`].
     fn pass(&mut self) -> impl Future<Output = Option<Duration>> + Send;
 
-    /// Discards state that is only valid during one leadership. Called instead of `pass` while this controller is not the leader.
+    /// Discards state that is only valid during one term as leader. Called instead of `pass` while this controller is
+    /// not the leader.
     fn reset(&mut self) {}
 }
 

@@ -17,8 +17,8 @@ use super::Bramble;
 /// The interval between passes while the state does not change. These passes detect silent nodes.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The maximum number of consecutive plans without a pause. Each should bring the state closer to the desired one, but
-/// a planner that never converges must not fill the log.
+/// The maximum number of consecutive plans without a pause. Each plan should bring the actual state closer to the
+/// desired state. The limit stops a planner that never converges from filling the log.
 const MAX_CONSECUTIVE_PLANS: u32 = 16;
 
 /// The number of actions that are proposed together, so that they share a write to the cards.

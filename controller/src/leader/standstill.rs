@@ -25,8 +25,8 @@ pub(crate) struct DetectedStandstill {
 }
 
 impl DetectedStandstill {
-    /// Returns the age of this controller's data at `now`. It includes the time for which a silent leader is still
-    /// assumed to be alive.
+    /// Returns how old this controller's data is at `now`. The age includes the time before the standstill was
+    /// detected, during which the silent leader was still assumed to be alive.
     pub(crate) fn age(&self, now: Moment) -> Duration {
         now.since(self.since) + SILENCE_THRESHOLD
     }
@@ -41,9 +41,10 @@ struct Inner {
     detected: watch::Sender<Option<DetectedStandstill>>,
     /// When the leader last sent something to this controller, or this controller was itself the leader.
     last_leader_contact: Mutex<Moment>,
-    /// The last other node that was the leader, and when it last sent something.
+    /// The most recent leader other than this node, and the time of its last message.
     last_leader: Mutex<Option<(NodeId, Moment)>>,
-    /// The predecessor of `last_leader` and the time of its last message, if it fell silent instead of handing over.
+    /// The leader before `last_leader`, and the time of its last message. Set only if that leader stopped responding
+    /// instead of transferring the leadership.
     lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node last responded to this controller's probes.
     last_responses: Mutex<BTreeMap<NodeId, Moment>>,
@@ -82,7 +83,8 @@ impl StandstillMonitor {
         _ = self.watch().wait_for(Option::is_some).await;
     }
 
-    /// Records that there is a leader, because it sent something or is this controller.
+    /// Records that a leader exists at `now`. Called when a leader's message arrives, or while this controller is the
+    /// leader.
     pub(crate) fn record_leader_contact(&self, now: Moment) {
         *self.0.last_leader_contact.lock() = now;
     }
@@ -99,8 +101,8 @@ impl StandstillMonitor {
         }
     }
 
-    /// Returns the previous leader if it has been silent long enough to be shown as down, until its successor has had
-    /// time to decide on its status.
+    /// Returns the previous leader if it has been silent long enough to be shown as down. Returns `None` again once the
+    /// new leader has had time to update that node's status.
     pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
         let (node, last_contact) = (*self.0.lost.lock())?;
         (SILENCE_THRESHOLD..SILENCE_THRESHOLD + SILENCE)
@@ -108,12 +110,12 @@ impl StandstillMonitor {
             .then_some(node)
     }
 
-    /// Returns the last other node that was the leader, and the time of its last message as leader.
+    /// Returns the most recent leader other than this node, and the time of its last message as leader.
     pub(crate) fn last_leader(&self) -> Option<(NodeId, Moment)> {
         *self.0.last_leader.lock()
     }
 
-    /// Publishes the result of a check, and logs when a standstill starts or ends.
+    /// Notifies watchers of the latest quorum check's result, and logs when a standstill starts or ends.
     pub(crate) fn publish(&self, detected: Option<DetectedStandstill>) {
         self.0.detected.send_if_modified(|last| {
             if last.is_some() != detected.is_some() {

@@ -1,7 +1,7 @@
-//! Turns agents' sync requests into commands, and responds with their orders.
+//! Turns agents' sync requests into commands, and responds with the leader's orders for each node.
 //!
-//! `cluster::leader::sync` makes the decisions, and this module does the waiting. A request is held until its node's
-//! orders change, for at most [`MAX_WAIT`].
+//! `cluster::leader::sync` makes the decisions, and this module does the waiting. A request is kept open until its
+//! node's orders change, for at most [`MAX_WAIT`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,10 +15,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Bramble;
 
-/// Held requests end at a multiple of this period, when the leader wakes for Raft's heartbeat anyway.
+/// The deadlines of long-polling requests are rounded to a multiple of this period, because the leader wakes at those
+/// times anyway to send Raft heartbeats.
 const TICK: Duration = Duration::from_millis(125);
 
-/// The reported phases that are being committed. Nodes repeat them in every request until then.
+/// The replica phase changes that nodes have reported but that are not committed yet. Nodes repeat these changes in
+/// every request until the commit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingPhases(Arc<Mutex<Vec<Action>>>);
 
@@ -28,7 +30,7 @@ impl PendingPhases {
     }
 }
 
-/// Processes an agent's report, and responds when there are new orders for it.
+/// Processes an agent's report, and responds when the leader has new orders for that agent.
 pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncResponse {
     let wait = if request.brief { BRIEF_WAIT } else { MAX_WAIT };
     let deadline = tick::round_down(Instant::now() + wait, TICK);
@@ -37,7 +39,8 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
         return not_leader(bramble);
     }
     let snapshot = state.borrow_and_update().clone();
-    // Every node except the founder is admitted when it joins, before it gets a certificate.
+    // Reject unknown nodes, because a joining node is admitted before it gets a certificate. Only the bramble's founder
+    // can sync before it has been admitted.
     if snapshot.node(from).is_none() && from != bramble.id {
         return SyncResponse::NotAdmitted;
     }
@@ -103,8 +106,8 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     SyncResponse::Orders(orders)
 }
 
-/// Proposes reported replica phases unless they are already pending, so that the node's next orders do not wait for the
-/// commit.
+/// Proposes reported replica phases in the background, so that the response to the node does not wait for the commit.
+/// Does nothing if the same proposal is already pending.
 fn propose_in_background(bramble: &Bramble, action: Action) {
     let mut pending = bramble.pending_phases.lock();
     if !pending.contains(&action) {

@@ -32,7 +32,8 @@ pub(crate) fn upload(
     request
 }
 
-/// Sends `request` to `node` and returns the response body. If the node refuses, the error contains its message.
+/// Sends `request` to `node` and returns the response body. If the node refuses the request, the error contains the
+/// node's message.
 pub(crate) async fn send_to_node(
     bramble: &Bramble,
     bulk: &Client,

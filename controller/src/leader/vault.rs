@@ -1,8 +1,9 @@
 //! Encrypts and decrypts secrets with the bramble's key.
 //!
-//! The bramble's key is random. The replicated state holds one copy per controller, encrypted with a key that the controller
-//! derives from its node key, which never leaves its card. This protects against a leaked backup or a removed node, but not
-//! against theft of a controller's card (docs/internals/decisions/0014-secrets.md).
+//! The bramble's key is random. The replicated state holds one encrypted copy of it per controller. Each controller
+//! derives the key for its copy from its node's private key, which never leaves the card. This protects against a
+//! leaked backup or a removed node, but not against theft of a controller's card
+//! (docs/internals/decisions/0014-secrets.md).
 
 use std::sync::Arc;
 
@@ -20,10 +21,11 @@ use zeroize::Zeroizing;
 
 use crate::http::ApiError;
 
-/// The purpose bound to the bramble's encrypted key, so that no other value can be substituted for it.
+/// The associated data for encrypting the bramble's key. It prevents any other encrypted value from being substituted
+/// for the key.
 const KEY_PURPOSE: &str = "the key of this bramble";
 
-/// The purpose bound to the encrypted key of the bramble's certificate authority.
+/// The associated data for encrypting the private key of the bramble's certificate authority.
 const AUTHORITY_PURPOSE: &str = "the authority of this bramble";
 
 /// Why encryption or decryption failed.
@@ -159,7 +161,7 @@ impl Vault {
         open(&*self.key(state)?, &secret.value, &name.to_string()).map(Some)
     }
 
-    /// Encrypts a bramble-wide value for one `purpose`.
+    /// Encrypts a bramble-wide value, so that it can be decrypted only with the same `purpose`.
     pub(crate) fn seal_for(&self, state: &State, purpose: &str, value: &[u8]) -> Result<Sealed, VaultError> {
         seal(&*self.key(state)?, value, purpose)
     }
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn another_controller_receives_the_key_and_decrypts_earlier_values() {
+    fn controller_decrypts_existing_secrets_after_importing_the_key() {
         let (vault, mut state) = with_key();
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2").unwrap();
@@ -323,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn decryption_fails_for_another_node_another_name_or_a_changed_byte() {
+    fn decryption_fails_with_wrong_key_wrong_name_or_corrupt_data() {
         let (vault, mut state) = with_key();
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2").unwrap();

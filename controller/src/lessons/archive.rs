@@ -23,7 +23,7 @@ use crate::packages::Packages;
 /// The media type of the archives.
 pub(super) const ZIP: &str = "application/zip";
 
-/// The contents of the note that replaces a lost data file, so that everything else can still be exported.
+/// The text of the placeholder file that is exported instead of a lost data file, so that the export can still succeed.
 pub(super) const MISSING: &[u8] = b"No running controller had this file.\n";
 
 /// The size of the response body's chunks.
@@ -32,13 +32,14 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 enum Contents {
     Bytes(Vec<u8>),
-    /// A text file, by its path in this source code.
+    /// A text file, given as a function's source code and the file's path within it.
     Text(Arc<Source>, String),
-    /// A data file, by its SHA-256.
+    /// A data file, identified by its SHA-256.
     Data(String),
 }
 
-/// The list of an archive's files. It holds no copies of code or data, which are read while the archive is sent.
+/// The list of an archive's files. Source code and data files are not copied into the list, but are read while the
+/// archive is sent.
 #[derive(Debug, Default)]
 pub(super) struct Archive {
     files: Vec<(String, Contents)>,
@@ -47,7 +48,8 @@ pub(super) struct Archive {
 }
 
 impl Archive {
-    /// Returns a portable form of `path` that differs from all earlier ones by more than case.
+    /// Reserves and returns a form of `path` that is valid on all operating systems, and is unique in the archive even
+    /// if case is ignored.
     pub(super) fn reserve(&mut self, path: &str) -> String {
         let path = path.split('/').map(portable).collect::<Vec<_>>().join("/");
         let (mut unique, mut number) = (path.clone(), 1);
@@ -171,7 +173,7 @@ fn dos_time(time: &jiff::Zoned) -> Option<DateTime> {
     DateTime::from_date_and_time(time.year().unsigned_abs(), month, day, hour, minute, second).ok()
 }
 
-/// Returns `name` as a file name that Windows allows and that no system hides.
+/// Converts `name` to a file name that is valid on Windows and is not treated as a hidden file on any system.
 pub(super) fn portable(name: &str) -> String {
     let name = name.replace(|c: char| c.is_control() || "<>:\"/\\|?*".contains(c), "_");
     let name = name.trim_matches(['.', ' ']);

@@ -1,6 +1,6 @@
 //! Generates lesson codes. A code is two words that are easy to read out, spell and type.
 
-/// The first word of a code.
+/// The choices for the first word of a code.
 const ADJECTIVES: &str = "\
     amber azure bold brave breezy bright brisk bronze busy calm cheery chilly clean clear clever cloudy comic \
     cool copper coral cosy crimson crisp curly daring dreamy eager early easy elegant fair famous fancy fast \
@@ -11,7 +11,7 @@ const ADJECTIVES: &str = "\
     snowy solar solid speedy spotty steady stormy strong sturdy sunny super swift tall teal tidy tiny topaz \
     velvet vivid warm wavy windy wise witty young zesty zippy";
 
-/// The second word of a code.
+/// The choices for the second word of a code.
 const ANIMALS: &str = "\
     badger bear beetle bison bunny camel canary cheetah condor corgi cougar coyote crab crane cricket crow \
     curlew deer dingo dolphin donkey dove dragon duck eagle egret elk emu falcon ferret finch firefly fox frog \
@@ -25,8 +25,8 @@ const ANIMALS: &str = "\
 /// The number of words in each list. It is a power of two, so that all words are equally likely.
 const WORDS: u8 = 128;
 
-/// Returns one of 16,384 codes, such as `silver-otter`. An attacker gets one guess per second, and would gain only a pupil's
-/// access.
+/// Returns one of 16,384 random codes, such as `silver-otter`. That number is enough, because an attacker gets one
+/// guess per second and would gain only a pupil's access.
 pub(super) fn generate() -> String {
     let mut bytes = [0; 2];
     getrandom::fill(&mut bytes).expect("the kernel has random numbers");
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_two_short_words_from_long_lists() {
+    fn generated_codes_consist_of_two_short_words() {
         for list in [ADJECTIVES, ANIMALS] {
             let words: BTreeSet<&str> = list.split_whitespace().collect();
             assert_eq!(words.len(), usize::from(WORDS));
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_recognised_however_it_is_typed() {
+    fn code_comparison_ignores_case_spaces_and_punctuation() {
         for typed in [
             "silver-otter",
             " Silver Otter ",

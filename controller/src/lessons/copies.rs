@@ -128,7 +128,8 @@ enum CopyPlan {
     Keep,
 }
 
-/// Returns a copy of the function in `spec` and `source` for each pupil in the lesson `code`, with the pupil's name.
+/// Plans how to copy a function, given by `spec` and `source`, to each pupil in the lesson `code`. Returns each pupil's
+/// name and plan.
 fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion) -> Vec<(String, CopyPlan)> {
     let copy = |namespace: &str| {
         let name = FunctionName::new(spec.name.name(), namespace).expect("both are in use");
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn every_pupil_gets_a_copy_unless_it_would_overwrite_their_work() {
+    fn copying_a_function_does_not_overwrite_pupils_work() {
         let mut state = State::default();
         let lesson = Lesson {
             title: "7b".to_owned(),

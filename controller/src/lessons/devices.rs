@@ -1,6 +1,6 @@
-//! Recognises pupils' devices in private classes, and lets the teacher approve new ones.
+//! Recognises pupils' devices in private classes, and lets the teacher approve new devices.
 //!
-//! A device holds a random key in a cookie, and each pupil who may use it has the key's hash.
+//! A device holds a random key in a cookie. The key's hash is stored for each pupil who may use the device.
 
 use std::sync::Arc;
 
@@ -21,17 +21,19 @@ use crate::{
     leader::Bramble,
 };
 
-/// The cookie's name. It starts like the session's, so functions cannot set it, and HTTPS has a separate one.
+/// The name of the device cookie. It starts with the session cookie's name, so the same rules apply: functions cannot
+/// set the cookie, and HTTPS uses a separate cookie.
 const COOKIE: &str = "bramble_session_device";
 
-/// The cookie's lifetime in seconds, which is the most that browsers allow. Joining renews it.
+/// The cookie's lifetime in seconds, which is the most that browsers allow. The cookie is renewed whenever a pupil
+/// joins.
 const LIFETIME_S: u32 = 400 * 24 * 3600;
 
 /// The random key that identifies a browser.
 pub(super) struct DeviceKey(String);
 
 impl DeviceKey {
-    /// Returns the key in a request's cookies, or a new one.
+    /// Returns the device key from a request's cookies, or generates a new key.
     pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         let mut keys = cookies(headers).filter_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
         let key = keys.find(|key| {
@@ -44,7 +46,7 @@ impl DeviceKey {
         SessionId::from_token(&self.0)
     }
 
-    /// Returns the `Set-Cookie` header. Its path keeps the key out of requests to functions.
+    /// Returns the `Set-Cookie` header. The cookie's `Path` stops browsers from sending the key to functions.
     pub(super) fn cookie(&self) -> String {
         format!(
             "{COOKIE}={}; Path=/api/v1/join; Max-Age={LIFETIME_S}; HttpOnly; SameSite=Strict",

@@ -96,7 +96,7 @@ async fn store(
     Ok(Json(receipt))
 }
 
-/// The query of DELETE `/api/v1/drafts/{namespace}/{editor}`.
+/// The query parameters of DELETE `/api/v1/drafts/{namespace}/{editor}`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Seen {
     /// Discards the draft only if it still has this tag.

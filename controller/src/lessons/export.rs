@@ -19,8 +19,8 @@ use cluster::State;
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 
-/// Builds a tar archive with `CODE/NAMESPACE/stack.yaml` for each pupil in the lesson `code` who has functions, and a
-/// folder beside it with each function's source code. `at` is the modification time of all files.
+/// Builds a tar archive of the lesson `code`. For each pupil who has functions, it contains `CODE/NAMESPACE/stack.yaml`
+/// and, next to that file, one source code folder per function. `at` is the modification time of all files.
 ///
 /// # Errors
 /// If a file name is not valid in a tar archive.
@@ -45,7 +45,8 @@ fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
     archive.into_inner()
 }
 
-/// Returns the path in the archive and the SHA-256 of each pupil's data files, which are too large to hold all at once.
+/// Returns the archive path and SHA-256 of every pupil's data files. The contents are not returned, because together
+/// they are too large to hold in memory.
 fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for (namespace, _) in state.pupils(code) {
@@ -65,7 +66,8 @@ fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
     files
 }
 
-/// Returns one file without the archive's end marker, so that it can be sent before [`archive`].
+/// Encodes one file as a tar entry without an end-of-archive marker, so that it can be sent before the output of
+/// [`archive`].
 fn leading_entry(path: &str, contents: &[u8], at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     append(&mut archive, path, contents, at)?;
@@ -80,7 +82,7 @@ fn append(archive: &mut Builder<Vec<u8>>, path: &str, contents: &[u8], at: Times
     archive.append_data(&mut header, path, contents)
 }
 
-/// Returns a stack file with these [`entry`] texts.
+/// Returns a stack file that contains `entries`, which are built with [`entry`].
 pub(super) fn stack_file(comment: &str, entries: &str) -> String {
     format!(
         "# {}\nversion: 1.0\nprovider:\n  name: openfaas\nfunctions:\n{entries}",
@@ -88,7 +90,7 @@ pub(super) fn stack_file(comment: &str, entries: &str) -> String {
     )
 }
 
-/// Returns a function's entry in a stack file. Its source code, if it has any, is in `folder`.
+/// Returns a function's entry in a stack file. `folder` is the location of the function's source code, if it has any.
 pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) -> String {
     let name = spec.name.name();
     let mut entry = format!("  {name}:\n");
@@ -118,7 +120,8 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
     add("fprocess", json!(spec.process));
     let mut environment = spec.env.clone();
     if source.is_some() {
-        // Otherwise `lang` would select different handler conventions from the ones that the function was written for.
+        // Without this variable, the stack file's `lang` would select handler conventions that the function was not
+        // written for.
         environment.entry(HANDLER_TEMPLATE.to_owned()).or_default();
     }
     add("environment", json!(environment));

@@ -75,8 +75,8 @@ async fn show(State(bramble): State<Bramble>, Path(code): Path<String>) -> Resul
     Ok(Json(lesson(&bramble, &code)?))
 }
 
-/// Starts a lesson. An untitled lesson gets a number rather than its code, because titles are visible to all users and the code
-/// grants access.
+/// Starts a lesson. The default title is numbered rather than based on the join code, because titles are visible to all
+/// users and the code grants access.
 async fn start(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -115,7 +115,8 @@ async fn start(
     Ok((StatusCode::CREATED, Json(self::lesson(&bramble, &code)?)))
 }
 
-/// Refuses to make a class private while a node would reveal its pupils' errors.
+/// Refuses to make a class private while any node runs a version before 0.8, because that node would reveal the pupils'
+/// errors.
 fn check_privacy(state: &cluster::State) -> Result<(), ApiError> {
     let outdated = nodes_before(state, Release::V0_8).join(", ");
     if outdated.is_empty() {
@@ -209,7 +210,7 @@ enum Work {
     Remove,
 }
 
-/// The query of DELETE `/api/v1/lessons/{code}`.
+/// The query parameters of DELETE `/api/v1/lessons/{code}`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Ending {
     #[serde(default)]
@@ -240,8 +241,8 @@ async fn end(
         ))
         .into());
     }
-    // With older controllers, the work is removed but the activity list and the log still mention the names.
-    // They cannot read `DeleteClass`, so `erase` is refused.
+    // Older controllers cannot read `DeleteClass`, so `erase` is refused while there are any. `EndLesson` still removes
+    // the work, but leaves the pupils' names in the activity list and the log.
     let action = if erase || (!keep && controllers_before(&bramble.state(), Release::V0_8).is_empty()) {
         LessonAction::DeleteClass { code }
     } else {

@@ -76,8 +76,8 @@ async fn find_class(
     }))
 }
 
-/// Opens a session for a new or returning pupil. Responds with 409 if the name is taken and the request does not claim to be that
-/// pupil, and with 202 while the teacher has yet to approve the device.
+/// Opens a session for a new or returning pupil. Responds with 409 if the name is taken, unless the request marks the
+/// pupil as returning. Responds with 202 while the device is waiting for the teacher's approval.
 async fn join(
     State(lessons): State<Lessons>,
     visitor: Option<Extension<Visitor>>,
@@ -99,13 +99,14 @@ async fn join(
     };
     let device = key.as_ref().map(DeviceKey::hash);
     let response = lessons.admit(request, &class, device, &headers).await;
-    // Errors set the cookie too, because a join that is reported as unconfirmed may have registered the device.
+    // Set the cookie on error responses too, because the device may have been registered even if the commit was not
+    // confirmed.
     let cookie = AppendHeaders(key.map(|key| (header::SET_COOKIE, key.cookie())));
     Ok((cookie, response).into_response())
 }
 
 fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
-    // Browsers send this header with every POST, but programs do not.
+    // Allow requests without `Origin`. Browsers send that header with every POST, but other clients do not.
     if headers.contains_key(header::ORIGIN) && !is_same_origin(headers) {
         return Err(AuthError::CrossOrigin.for_request(headers));
     }
@@ -113,7 +114,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
 }
 
 impl Lessons {
-    /// Returns the class with the code that a visitor has `typed`, and that code as it is stored.
+    /// Looks up the class whose code matches `typed`. Returns the stored spelling of the code, and the class.
     fn class_by_code(
         &self,
         typed: &str,
@@ -150,7 +151,8 @@ impl Lessons {
         Ok((code.clone(), Arc::clone(class)))
     }
 
-    /// Finds the pupil's seat, and signs them in if they are allowed to join. `device` is set only for a private class.
+    /// Finds or assigns the pupil's namespace, and signs the pupil in if they are allowed to join. `device` is set only
+    /// for a private class.
     async fn admit(
         &self,
         v1::Join {
@@ -262,7 +264,8 @@ impl Lessons {
         is_user: bool,
         headers: &HeaderMap,
     ) -> Result<String, ApiError> {
-        // If the pupil is given a password at this moment, that either ends the session or prevents it from opening.
+        // Hold the lock in case the pupil is being given a password. The password change then either comes later and
+        // ends this session, or comes first and prevents it from opening.
         let _no_change = if is_user {
             Some(self.auth.user_lock.lock().await)
         } else {
@@ -283,7 +286,7 @@ impl Lessons {
             })
         });
         let token = opened.await?.map_err(|refusal| match refusal {
-            // 409 would mean that the name is taken.
+            // Respond with 403, because on this route 409 means that the name is taken.
             Refusal::TooMany { .. } => ApiError::forbidden(refusal.message()),
             refusal => refusal.into(),
         })?;

@@ -32,7 +32,7 @@ use crate::{
 use devices::WaitingDevices;
 use seats::Joins;
 
-/// The handles for running lessons.
+/// The shared state of the lessons' routes and background loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Lessons {
     bramble: Bramble,

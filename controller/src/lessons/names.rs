@@ -1,4 +1,4 @@
-//! Reads pupils' names, compares them, and converts them for use in addresses. Pure.
+//! Validates and compares pupils' names, and converts them for use in URLs. Does no I/O.
 
 use api::{Message, message};
 use icu_normalizer::DecomposingNormalizerBorrowed;
@@ -7,7 +7,7 @@ use transport::join::normalise_join_key;
 /// The maximum length of a first name, in characters.
 const MAX_NAME: usize = 30;
 
-/// The maximum length of a name in an address, leaving room for a number after it.
+/// The maximum length of a pupil's name in a URL. It leaves room for a numeric suffix.
 const MAX_ADDRESS: usize = 40;
 
 /// The maximum number of similar names that are suggested.
@@ -39,7 +39,8 @@ pub(super) fn similar<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> V
     closest.map(|(_, name)| name.to_owned()).collect()
 }
 
-/// Returns 0 for another spelling of a name, 1 for a typo, 2 for a missing surname, and `None` for a different name.
+/// Rates how much two names differ: 0 for alternative spellings, 1 for a typo, 2 for a missing surname, and `None` for
+/// unrelated names.
 fn distance(left: &str, right: &str) -> Option<usize> {
     let (left_spellings, right_spellings) = (spellings(left), spellings(right));
     let pairs = left_spellings.iter().zip(&right_spellings);
@@ -56,7 +57,7 @@ fn distance(left: &str, right: &str) -> Option<usize> {
     edits.min().or(lacks_surname.then_some(2))
 }
 
-/// Returns the letters and digits of a name without accents, twice: `Müller` becomes `muller` and `mueller`.
+/// Returns two spellings of a name, using only digits and unaccented letters: `Müller` becomes `muller` and `mueller`.
 fn spellings(name: &str) -> [String; 2] {
     let name = folded(name);
     ["", "e"].map(|umlaut| {
@@ -81,7 +82,7 @@ pub(super) fn read_name(typed: &str) -> Result<String, Message> {
     let visible: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
     let words: Vec<&str> = visible.split_whitespace().collect();
     let name = words.join(" ");
-    // These characters only modify or join others.
+    // Treat a name as empty if it has only joiners and variation selectors, which merely modify other characters.
     if name
         .chars()
         .all(|letter| matches!(letter, '\u{200d}' | '\u{fe0e}' | '\u{fe0f}'))
@@ -105,14 +106,15 @@ fn is_invisible(letter: char) -> bool {
             | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}')
 }
 
-/// Converts a name for use in addresses, so `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes `pupil`.
+/// Converts a name for use in URLs. For example, `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes
+/// `pupil`.
 pub(super) fn slug(name: &str) -> String {
     let mut address = String::new();
     for letter in name.to_lowercase().chars() {
         match without_diacritics(letter) {
             Some(letters) => address.push_str(letters),
             None if letter.is_ascii_alphanumeric() => address.push(letter),
-            // Combining diacritical marks.
+            // Skip combining diacritical marks and apostrophes.
             None if matches!(letter, '\u{300}'..='\u{36f}' | '\'' | '\u{2019}') => {}
             None if address.is_empty() || address.ends_with('-') => {}
             None => address.push('-'),
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn other_spellings_and_typos_are_suggested() {
+    fn similar_names_are_suggested_for_misspelt_names() {
         let class = [
             "Zoë",
             "Ada B.",
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_name_leaves_room_for_a_number() {
+    fn longest_slug_with_a_numeric_suffix_is_a_valid_namespace() {
         let address = slug(&"ß".repeat(30));
         assert!(api::FunctionName::new("hello", &format!("{address}-{}", u32::MAX)).is_ok());
     }

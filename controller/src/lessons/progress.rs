@@ -1,4 +1,4 @@
-//! The routes for pupils' results. [`crate::leader`] writes them in batches.
+//! The routes for pupils' results. [`crate::leader`] saves the results in batches.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ async fn class_progress(
     State(bramble): State<Bramble>,
     Path(code): Path<String>,
 ) -> Result<Json<BTreeMap<String, BTreeMap<String, Progress>>>, V1Error> {
-    // Read the state second, so that it includes any results that were written in the meantime.
+    // Read the state after the unsaved results, so that results saved between the two reads are not missed.
     let unsaved = bramble.unsaved_progress().clone();
     let state = bramble.state();
     if !state.lessons().contains_key(&code) {
@@ -61,7 +61,7 @@ async fn class_progress(
     Ok(Json(unsaved.of_class(&state, &code)))
 }
 
-/// Returns the function's name, if `user` may see its results. Classmates never may.
+/// Returns the function's name if `user` may see its results. Pupils can never see each other's results.
 fn own_function(
     state: &cluster::State,
     user: &str,

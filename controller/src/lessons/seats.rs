@@ -1,6 +1,6 @@
-//! Assigns each pupil a namespace and a colour. Pure.
+//! Assigns each pupil a namespace and a colour. Does no I/O.
 //!
-//! A whole class joins within seconds, so the assignment also considers joins that are not in the state yet.
+//! A whole class joins within seconds, so the assignment also considers joins that are not committed yet.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +12,8 @@ use super::names::{is_same, slug};
 /// The number of colours.
 const COLOURS: u8 = 12;
 
-/// The step between consecutive pupils' colours, because adjacent colours look alike.
+/// How far to advance through the colours for each new pupil. The step is larger than 1, because adjacent colours look
+/// alike.
 const STEP: u8 = 5;
 
 /// Names that would be misleading in lists and addresses.
@@ -31,7 +32,7 @@ pub(super) enum Seat {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Joins(Arc<Mutex<BTreeMap<String, Pupil>>>);
 
-/// A namespace that is reserved for a pupil until their join is in the state.
+/// A namespace that is reserved for a pupil until their join request has been committed.
 #[derive(Debug)]
 pub(super) struct Reservation {
     joins: Joins,
@@ -39,8 +40,8 @@ pub(super) struct Reservation {
 }
 
 impl Joins {
-    /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the reservation is
-    /// dropped.
+    /// Finds or assigns the namespace of the pupil `name` in the lesson `code`. A new namespace stays reserved until
+    /// the returned reservation is dropped.
     pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Reservation>) {
         let mut in_progress = self.0.lock();
         let seat = seat(state, &in_progress, code, name);
@@ -67,10 +68,11 @@ impl Drop for Reservation {
 fn seat(state: &State, in_progress: &BTreeMap<String, Pupil>, code: &str, name: &str) -> Seat {
     let joining = in_progress.iter().filter(|(_, pupil)| pupil.lesson == code);
     let joining = joining.map(|(namespace, pupil)| (namespace.as_str(), pupil));
-    // A pupil may briefly be both joining and in the state.
+    // Use a map to remove duplicates, because a pupil may briefly appear both in `joining` and in the state.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
     let same = pupils.iter().filter(|(_, pupil)| is_same(&pupil.name, name));
-    // Earlier releases accepted names that differ only in their encoding.
+    // Prefer the pupil whose name has the same Unicode encoding, because earlier releases accepted names that differ
+    // only in encoding.
     if let Some((namespace, pupil)) =
         same.min_by_key(|(_, pupil)| pupil.name.to_lowercase() != name.to_lowercase())
     {
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn each_pupil_gets_a_unique_address() {
+    fn each_pupil_gets_a_unique_namespace() {
         let mut state = lesson();
         let names = ["Zoë", "Zoe", "Jürgen Groß", "🦊", "李", "O’Neill", "Admin"];
         assert_eq!(
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn twelve_pupils_get_different_colours_and_then_the_colours_repeat() {
+    fn colours_repeat_only_after_twelve_pupils() {
         let mut state = lesson();
         let numbers = 0..24;
         let colours: Vec<u8> = numbers
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn pupils_who_join_simultaneously_get_separate_seats() {
+    fn pupils_who_join_simultaneously_get_separate_namespaces() {
         let (state, joins) = (lesson(), Joins::default());
         let (first, reservation) = joins.seat(&state, CODE, "Ada");
         assert!(matches!(first, Seat::Free { .. }));
@@ -193,7 +195,7 @@ mod tests {
         assert!(
             matches!(other, Seat::Free { namespace, pupil } if namespace == "ada-2" && pupil.colour == STEP)
         );
-        // The first pupil's join failed.
+        // Simulate a failure of the first pupil's join request.
         drop(reservation);
         assert!(matches!(joins.seat(&state, CODE, "ada").0, Seat::Free { .. }));
     }

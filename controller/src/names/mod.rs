@@ -20,7 +20,7 @@ use crate::{
 
 const PATH: &str = "/api/v1/local-name";
 
-/// The handles for changing the name.
+/// The shared state for changing the bramble's `.local` name.
 #[derive(Clone, Debug)]
 pub(crate) struct Names {
     bramble: Bramble,
@@ -99,7 +99,7 @@ async fn change(
     if let Some(local) = &name {
         check_not_used_by_app(&bramble, &local.name)?;
     }
-    // A controller that is trying out an update may still return to a version that cannot read the name.
+    // A controller whose update is not yet confirmed may still roll back to a version that cannot read this setting.
     if !bramble.all_controllers_have(Release::V0_8) {
         return Err(ApiError::unavailable(api::message!(
             "names.update-in-progress",

@@ -113,7 +113,8 @@ async fn admit_each<F: Future<Output = Result<(), ApiError>>>(
     for node in waiting.into_iter().filter(|node| !node.removed) {
         if let Err(error) = admit(node.id).await {
             let (status, reason) = error.into_parts();
-            // A disconnected node sends another join request when it returns.
+            // Ignore 404, which means that the node has disconnected. The node sends another join request when it
+            // returns.
             if status != StatusCode::NOT_FOUND {
                 refused.push((status, Message::join(": ", [node.name.into(), reason])));
             }

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn each_notice_is_recorded_once_in_ten_minutes() {
+    fn identical_notices_are_suppressed_for_ten_minutes() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let wrong_key = rejected_peer(9, "the join key is another");
         assert_eq!(
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_untrusted_bramble_gets_a_different_notice() {
+    fn notice_describes_a_rejected_bramble_as_not_trusted() {
         let impostor = RejectedPeer {
             wanted: PeerIntent::Trust,
             ..rejected_peer(9, "it holds another join key")
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notice_keeps_the_id_of_its_reason() {
+    fn notice_includes_the_message_id_of_the_rejection_reason() {
         let peer = RejectedPeer {
             why: message!("example.too-often", "too many attempts"),
             ..rejected_peer(9, "")
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_from_many_addresses_produces_only_a_few_notices() {
+    fn notices_are_rate_limited_across_all_addresses() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let lines: Vec<_> = (0..=255)
             .filter_map(|number| limiter.notice(&rejected_peer(number, "it tries to join too often"), now))

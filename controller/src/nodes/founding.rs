@@ -125,8 +125,8 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
         };
         bramble.propose(action).await?;
     }
-    // Storing the authority completes the founding, so it comes last. A founder that is unplugged before then still has
-    // the settings from its card.
+    // Store the certificate authority last, because that marks the setup as complete. If the founding node is unplugged
+    // earlier, it still has the settings from its card.
     if let Some(founding) = setup.founding
         && bramble.state().authority().is_none()
     {

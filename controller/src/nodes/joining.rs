@@ -30,7 +30,7 @@ pub(crate) async fn decide(
             Decision::Elsewhere(vec![leader])
         });
     }
-    // This bramble has dissolved; the node can join the other one.
+    // This bramble has been dissolved into another bramble, which the node can join instead.
     if state.dissolved().is_some() {
         return Decision::Refused(Refusal::Busy);
     }
@@ -104,7 +104,8 @@ fn grant(
     })
 }
 
-/// Returns an address that other nodes can use, without the interface number, which is only meaningful on this machine.
+/// Removes the IPv6 scope id, so that other nodes can use the address. The scope id is an interface number that is only
+/// meaningful on this machine.
 fn without_scope_id(mut address: SocketAddr) -> SocketAddr {
     if let SocketAddr::V6(v6) = &mut address {
         v6.set_scope_id(0);

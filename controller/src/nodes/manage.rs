@@ -87,11 +87,13 @@ async fn replace(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes a node with a reflashed card replace its former identity, which can never rejoin.
+/// Lets a node whose card was reflashed take the place of the same Pi's old node entry. The old identity can never
+/// rejoin.
 pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> Result<(), ApiError> {
     let old = {
         let state = bramble.state();
-        // Users are prompted as soon as they see that the old node is silent.
+        // Treat silent nodes as down, because users are offered the replacement as soon as the old node is shown as
+        // silent.
         let seen = state.for_display(&bramble.silent_nodes(&state), true);
         let node = seen.node(id).ok_or_else(|| {
             ApiError::not_found(message!("nodes.unknown", "node not found in this bramble"))

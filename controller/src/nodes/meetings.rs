@@ -1,7 +1,8 @@
-//! Handles nearby brambles that have the same join key. This bramble either dissolves into one of them, or a user decides.
+//! Handles nearby brambles that have the same join key. Either this bramble dissolves automatically so that its nodes
+//! join the other bramble, or a user decides what to do.
 //!
-//! The `node` crate discovers and verifies them, and `cluster::nodes::bootstrap::meet` decides what happens. Brambles that need a
-//! user's decision are held only in memory, because each new leader discovers them again.
+//! The `node` crate discovers and verifies the other brambles, and `cluster::nodes::bootstrap::meet` decides what
+//! happens. Brambles that need a user's decision are held only in memory, because each new leader discovers them again.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// The brambles that need a user's decision. Clones share everything.
+/// The nearby brambles with the same join key that are waiting for a user's decision. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Meetings(Arc<Mutex<Vec<v1::Meeting>>>);
 
@@ -49,7 +50,7 @@ impl Meetings {
     }
 }
 
-/// Dissolves this bramble into `into`, if no user has modified it.
+/// Dissolves this bramble so that its nodes join the bramble `into`, provided that no user has modified this bramble.
 ///
 /// # Errors
 /// A message if a user has modified the bramble, or if no majority of the controllers confirms the change.
@@ -60,7 +61,8 @@ pub(crate) async fn dissolve_if_unmodified(bramble: &Bramble, into: BrambleId) -
     Ok(())
 }
 
-/// Dissolves this bramble into `into` at the request of `user`, discarding all its data.
+/// Dissolves this bramble at the request of `user`, so that its nodes join the bramble `into`. All of this bramble's
+/// data is discarded.
 async fn dissolve_for_user(
     bramble: &Bramble,
     meetings: &Meetings,

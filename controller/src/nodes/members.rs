@@ -1,7 +1,7 @@
 //! Applies the steps of `cluster::nodes::autopilot`, which chooses the nodes that run controllers.
 //!
-//! A node starts its controller before it becomes a Raft member and stops it only after it has left, because a member must
-//! respond. Raft stores the membership, and the state records which nodes run a controller.
+//! A Raft member must be able to respond. A node therefore starts its controller before becoming a member, and stops
+//! the controller only after leaving. Raft stores the membership, and the state records which nodes run a controller.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -26,8 +26,8 @@ use crate::{
 /// The interval between passes while the membership is stable.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The pause while the membership is changing. It is short, because the bramble tolerates fewer failures until all intended
-/// voters can vote.
+/// The interval between passes while the membership is changing. It is short, because the bramble tolerates fewer
+/// failures until all new controllers have become voters.
 const INTERVAL_WHILE_CHANGING: Duration = Duration::from_millis(50);
 
 /// How long a departing controller may take to hand its data over.
@@ -71,12 +71,13 @@ async fn take_step(bramble: &Bramble, timers: &mut EligibilityTimers, progress: 
     let (next, has_lagging_learner) = {
         let (state, now) = (bramble.state(), bramble.clock.now());
         lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
-        // For a learner that only lacks the key, keeping up with the log does not count as progress.
+        // Do not record progress for a learner that has caught up with the log and is only waiting for the encryption
+        // key.
         for id in progress.update(&lagging, now).difference(&members.caught_up) {
             timers.note_progress(*id, now);
         }
-        // A voter may become the next leader, so it needs the key for secrets. The only node that has the key may be
-        // unplugged at any time.
+        // Promote only learners that have the encryption key. A voter may become the next leader, and the only other
+        // node with the key could be unplugged at any time.
         members.caught_up.retain(|id| state.keyring().serves(*id));
         let mut memory = bramble.memory();
         memory.note_voters(&members);

@@ -36,7 +36,7 @@ pub(crate) use list::{find_node, node_by_name};
 pub use recovery::RECOVER_PATH;
 pub(crate) use waiting_nodes::WaitingNodes;
 
-/// The handles for managing nodes.
+/// The shared state of the routes and loops that manage nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct Nodes {
     bramble: Bramble,

@@ -23,8 +23,8 @@ use crate::{
     leader::Bramble,
 };
 
-/// How long an order for all nodes waits for nodes that have not yet reported to a new leader. After that, they have
-/// either reported or are down.
+/// How long a request to shut down or reboot all nodes waits for every node to report to a new leader. By then, any
+/// node that has not reported counts as down.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interval between checks while waiting.
@@ -81,7 +81,8 @@ async fn order_power_action(
     body: &[u8],
 ) -> Result<StatusCode, ApiError> {
     let v1::Power { action } = read_json(body)?;
-    // The leader may be the last controller to stop, and then has no majority.
+    // Save drafts and results now. The leader may be the last controller to stop, and would then lack the majority
+    // needed to save them.
     bramble.flush_drafts().await;
     bramble.flush_progress().await;
     let deadline = Instant::now() + REPORT_TIMEOUT;

@@ -1,10 +1,11 @@
-//! Recovers a bramble from one controller's copy after permanent loss of quorum.
+//! Recovers a bramble from one controller's copy of the state after permanent loss of quorum.
 //!
-//! This module checks whether recovery is appropriate, and whether the bramble was already recovered without this controller,
-//! which must then not lead. It has to ask the other nodes, because several outdated controllers could return together and form a
-//! majority.
+//! This module checks whether recovery is appropriate. It also checks whether the bramble was already recovered without
+//! this controller, in which case this controller must not lead. That check asks the other nodes, because several
+//! outdated controllers could return together and form a majority.
 //!
-//! After this controller has stopped, the node creates the new store (`raft::recover_as_sole_voter`) and applies `cluster::Recovery`.
+//! After this controller has stopped, the node creates the new Raft store (`raft::recover_as_sole_voter`) and applies
+//! `cluster::Recovery`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -79,7 +80,8 @@ async fn recover(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Checks recovery requests, and detects recoveries that this controller missed. Clones share the request.
+/// Checks recovery requests, and detects recoveries that this controller missed. Clones share the pending recovery
+/// request.
 #[derive(Clone, Debug)]
 pub(crate) struct Recoverer {
     bramble: Bramble,
@@ -99,7 +101,8 @@ impl Recoverer {
         }
     }
 
-    /// Refuses a recovery, with the reason, if it is not appropriate. Returns the latest epoch that any node knows.
+    /// Checks that a recovery is appropriate, and fails with the reason if not. Returns the latest epoch that any node
+    /// knows.
     async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
         let state = self.bramble.state();
         if !state.is_founded() || self.bramble.raft.is_behind() {
@@ -124,7 +127,8 @@ impl Recoverer {
         }
         let known = self.known_epoch(&others).await;
         let survey = self.bramble.raft.survey().await;
-        // Controllers that missed a recovery cannot lead, however many there are.
+        // A majority of available controllers makes recovery unnecessary, unless they missed an earlier recovery and
+        // therefore cannot lead.
         if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.available) {
             let names: Vec<String> = survey.available.iter().map(|id| state.node_name(*id)).collect();
             return Err(ApiError::conflict(message!(
@@ -155,21 +159,23 @@ impl Recoverer {
         }
     }
 
-    /// Returns whether the bramble was recovered without this controller, which makes its log useless.
+    /// Returns whether the bramble was recovered without this controller. If so, this controller's Raft log is
+    /// obsolete.
     pub(crate) fn is_left_behind(&self) -> bool {
         self.bramble.raft.is_left_behind()
             && self.gateway.routes().revision.epoch > self.bramble.state().epoch()
     }
 
-    /// Lets this controller stand for election, unless a node reports that the bramble was recovered without it.
-    /// Returns only if a previously unreachable node reports that while this controller is the leader. The controller
-    /// must then stop.
+    /// Lets this controller stand for election, unless a node reports a recovery that this controller missed. Returns
+    /// only if a previously unreachable node reports such a recovery while this controller is the leader. The
+    /// controller must then stop.
     pub(crate) async fn stand(&self) {
         let mut is_standing = false;
         loop {
             let own_epoch = self.bramble.state().epoch();
             let is_leader = self.bramble.is_leader();
-            // A controller cannot mislead other nodes if it has no state yet or is a follower.
+            // Skip the check if this controller has no state yet or is a follower, because it then cannot give other
+            // nodes outdated state.
             let may_mislead = own_epoch > 0 && (is_leader || !is_standing);
             let missed_recovery = may_mislead && self.known_epoch(&self.nodes_to_query()).await > own_epoch;
             match (missed_recovery, is_standing) {

@@ -1,7 +1,8 @@
-//! Detects loss of quorum (a *standstill*). While there is no leader, it also probes the other nodes, because their agents report
-//! only to a leader.
+//! Detects loss of quorum (a *standstill*). While there is no leader, this module also probes the other nodes, because
+//! their agents report only to a leader.
 //!
-//! `cluster::nodes::standstill` defines the thresholds and the messages, and [`mod@http`] handles requests during a standstill.
+//! `cluster::nodes::standstill` defines the thresholds and the messages, and [`mod@http`] handles requests during a
+//! standstill.
 
 pub(crate) mod http;
 
@@ -28,7 +29,7 @@ const PROBE_AFTER: Duration = Duration::from_secs(2);
 /// The longest pause between a response and the next probe. Together with the probe's time limit, it is less than [`SILENCE_THRESHOLD`].
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns whether this controller is, or is in contact with, a working leader.
+/// Returns whether this controller is a working leader or is in contact with one.
 fn has_working_leader(bramble: &Bramble, now: Moment) -> bool {
     let monitor = &bramble.standstill;
     let is_leader = bramble.is_leader();
@@ -80,7 +81,8 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
 }
 
 /// Probes all other nodes while this controller has no contact with a leader, until `stop` is cancelled. A leader
-/// without a majority probes too, because an agent may spend seconds on the lost controllers before it finds this one.
+/// without a majority also sends probes, because an agent may spend seconds trying unreachable controllers before it
+/// reports to this one.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
     while stop
         .run_until_cancelled(tick::next(PROBE_INTERVAL))

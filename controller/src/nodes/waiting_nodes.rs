@@ -1,7 +1,7 @@
 //! The list of nodes that are waiting for a user to admit them.
 //!
-//! The list exists only in the leader's memory. Nodes repeat their request to a new leader within seconds, and a flood of unknown
-//! nodes never causes writes to a card. Only users' decisions are replicated.
+//! The list exists only in the leader's memory, so a flood of unknown nodes never causes writes to a card. A new leader
+//! rebuilds the list within seconds, because nodes repeat their join requests. Only users' decisions are replicated.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -83,7 +83,8 @@ impl WaitingNodes {
         let mut nodes = self.0.lock();
         match nodes.get_mut(&node) {
             None => Err(not_waiting()),
-            // A removed node only connects occasionally, and each of its join requests is rejected.
+            // A removed node cannot be asked to blink, because it connects only occasionally and each of its join
+            // requests is rejected.
             Some(waiting) if waiting.removed => Err(ApiError::conflict(message!(
                 "nodes.removed-cannot-identify",
                 "a node that was removed cannot blink its status light; only new nodes can"

@@ -89,7 +89,8 @@ pub(crate) fn describe_error(error: &io::Error) -> Message {
         );
     }
     match refused_certificate(error) {
-        // Self-made certificates often fail other checks too, which are reported as `Other`.
+        // Hand-made certificates often fail checks other than the issuer check, and rustls reports those failures as
+        // `Other`.
         Some(CertificateError::UnknownIssuer | CertificateError::Other(_)) => {
             message!(
                 "outbound.certificate-untrusted",

@@ -83,7 +83,8 @@ pub(crate) async fn open_at(
     send(addresses, None, method, uri, headers, body).await
 }
 
-/// Returns whether the first hop towards `uri`, which may be the proxy, accepts a connection.
+/// Returns whether the host of `uri` accepts a connection. If that host is reached through a proxy, checks the proxy
+/// instead.
 pub(crate) async fn can_connect(uri: &Uri) -> bool {
     let (host, port) = host_and_port(uri);
     match proxy::for_host(host) {
@@ -111,7 +112,8 @@ fn split_authority(uri: &Uri) -> (Option<&str>, &str) {
     split.map_or((None, authority), |(user, host)| (Some(user), host))
 }
 
-/// Returns the scheme, host and port of `uri`, for messages. All other parts can hold credentials.
+/// Returns the scheme, host and port of `uri`, for use in messages. The other parts are omitted, because they can
+/// contain credentials.
 pub(crate) fn origin(uri: &Uri) -> String {
     format!(
         "{}://{}",
@@ -185,8 +187,8 @@ async fn send(
     }
 }
 
-/// Returns the pause requested by a response's `Retry-After`, given in seconds or as a date. A date is compared with
-/// the sender's own clock, because a Pi may not know the time.
+/// Returns the delay requested by a response's `Retry-After` header, given in seconds or as a date. A date is compared
+/// with the response's `Date` header, because a Pi's clock may be wrong.
 pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name)?.to_str().ok();
     let after = text(header::RETRY_AFTER)?;
@@ -202,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn url_credentials_become_basic_auth_and_are_removed_from_host() {
+    fn url_credentials_are_moved_to_the_authorization_header() {
         for (url, host, credentials) in [
             (
                 "http://user:pw@127.0.0.1:18410/x",

@@ -92,7 +92,7 @@ async fn tunnel(socket: &mut TcpStream, proxy: &Proxy, target: &str) -> io::Resu
         authorization(proxy).map_or_else(String::new, |value| format!("Proxy-Authorization: {value}\r\n"));
     let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{credentials}\r\n");
     socket.write_all(request.as_bytes()).await?;
-    // Read byte by byte, because everything after the head belongs to the tunnel.
+    // Read byte by byte, because everything after the response headers is tunnelled data.
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") && head.len() < MAX_HEAD_BYTES {
         head.push(socket.read_u8().await?);
@@ -130,7 +130,7 @@ mod tests {
     use crate::outbound::{FetchError, send};
 
     #[test]
-    fn only_remote_hosts_without_an_exception_use_the_proxy() {
+    fn local_and_excluded_hosts_bypass_the_proxy() {
         for (proxy, exceptions, host, expected) in [
             ("", "", "example.org", Ok(false)),
             ("proxy:3128", "", "example.org", Ok(true)),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_by_the_proxy_is_explained_without_its_password() {
+    async fn proxy_errors_are_explained_without_revealing_the_password() {
         for (url, status, expected) in [
             ("http://host.invalid/", 407, "user name and password"),
             ("https://host.invalid/", 407, "user name and password"),

@@ -24,7 +24,7 @@ use crate::http::{ApiError, NodeRequest};
 /// The interval between checks of the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a file that the state does not list is retained, so that retrying a failed save does not download it again.
+/// How long an unreferenced file is kept, so that retrying a failed save does not download the file again.
 pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
 
 /// The shorter grace period for the files of a pupil who has been removed.
@@ -93,8 +93,8 @@ impl Packages {
         self.store.persist(incoming).await.ok()
     }
 
-    /// Asks the other controllers to copy these wheels now, so that they survive the loss of this one. A controller
-    /// that fails to do so catches up later.
+    /// Asks the other controllers to copy these wheels now, so that the wheels survive the loss of this controller. A
+    /// controller that fails to copy them catches up later.
     pub(super) async fn replicate(&self, wheels: &BTreeSet<String>) {
         let copies = self
             .other_controllers()
@@ -142,14 +142,15 @@ impl Packages {
     /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
     /// changes.
     pub(super) async fn sync_files(&self) {
-        // Start from this card's state, in case a pupil was removed while this controller was off.
+        // Start from the state stored on this card, in order to detect pupils who were removed while this controller
+        // was off.
         let (mut needed, mut pupils) = (self.listed_files(), self.pupils());
-        // When each unneeded file is deleted.
+        // The time at which each unneeded file is due to be deleted.
         let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
         loop {
             sleep(CHECK_INTERVAL).await;
             if self.bramble.raft.leadership().borrow().leader.is_none() {
-                // The state may lack the latest wheels until there is a leader.
+                // Postpone deletions, because the state may not list the latest wheels until there is a leader.
                 unneeded
                     .values_mut()
                     .for_each(|due| *due = Instant::now() + GRACE);
@@ -190,7 +191,8 @@ impl Packages {
     }
 }
 
-/// Sends a file (GET), or copies it from the calling controller (POST). Nodes without a controller can only get wheels.
+/// Sends a file (GET), or copies it from the calling controller (POST). Nodes that are not controllers may only
+/// download wheels.
 pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response {
     let (from, sha256) = (request.from, request.rest);
     if request.http.method() == Method::GET {

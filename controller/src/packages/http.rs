@@ -65,7 +65,7 @@ async fn upload(
     Path(file): Path<String>,
     body: Body,
 ) -> Result<StatusCode, V1Error> {
-    // All namespaces share the wheels, so users who are restricted to some cannot change them.
+    // Wheels are shared by all namespaces, so a user who is restricted to certain namespaces may not change wheels.
     permissions::allows(&packages.bramble.state(), &user, ChangeFunctions, None)?;
     wheel_name(&file).map_err(ApiError::bad_request)?;
     let _permit = packages.reserve_slot(DEFAULT_NAMESPACE)?;
@@ -74,8 +74,8 @@ async fn upload(
         return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, store::too_large(&file)).into());
     }
     let sha256 = incoming.sha256();
-    // Taking pip's lock prevents a concurrent download with the same name, and ensures that only one Python process
-    // runs.
+    // Hold the mutex that guards pip, so that pip cannot download a wheel with the same name meanwhile, and only one
+    // Python process runs.
     let _turn = packages.resolving.lock().await;
     let stored = packages.bramble.state().packages().wheels.clone();
     let clash = stored
@@ -100,7 +100,7 @@ async fn upload(
         wheel: Arc::new(wheel),
         evict: BTreeSet::new(),
     };
-    // A wheel that does not fit is not copied to any card.
+    // Check the storage limits first, so that a wheel that exceeds them is not copied to any card.
     packages.fit_to_limits(action.clone())?;
     packages.store_file(incoming).await?;
     packages.admit(Some(&user), action).await?;
@@ -149,7 +149,8 @@ async fn change_index(
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    // The parser's error would quote an address that is not in a list.
+    // Replace the parser's error. If `urls` is a string instead of a list, that error would quote the address,
+    // including any password.
     let v1::NewPackageIndex { urls } = read_json(&body).map_err(|_| {
         ApiError::bad_request(message!(
             "packages.index-body-invalid",

@@ -1,4 +1,5 @@
-//! The package indexes: their addresses, and requests to them through the card's proxy and certificate authorities.
+//! Stores the addresses of package indexes, and sends requests to the indexes. Requests use the proxy and certificate
+//! authorities that are configured on the card.
 
 use api::{Message, message};
 use bytes::Bytes;
@@ -16,10 +17,10 @@ use crate::{
 
 const PYPI: &str = "https://pypi.org/simple/";
 
-/// PyPI has few wheels for 32-bit ARM, and piwheels builds the others.
+/// An extra index that supplies wheels for 32-bit ARM, because PyPI has few of them.
 const PIWHEELS: &str = "https://www.piwheels.org/simple/";
 
-/// The purpose for which the addresses are encrypted.
+/// The associated data for encrypting the index addresses.
 const PURPOSE: &str = "package index";
 
 const MAX_INDEXES: usize = 4;
@@ -28,7 +29,7 @@ const MAX_URL_BYTES: usize = 2048;
 
 const MAX_REDIRECTS: usize = 5;
 
-/// Returns the indexes that apply until an admin sets others.
+/// Returns the default package indexes, which are used until an admin configures different ones.
 pub(super) fn defaults(state: &State) -> Vec<String> {
     let mut pythons = state
         .nodes()
@@ -73,7 +74,8 @@ pub(super) fn validate_urls(input: &[String]) -> Result<Vec<String>, Message> {
     input.iter().map(check).collect()
 }
 
-/// Replaces the credentials in `url` with `***`. A user name alone is often a token.
+/// Replaces the credentials in `url` with `***`. The user name is masked too, because a user name without a password is
+/// often a token.
 fn masked(url: &str) -> String {
     let Ok(mut url) = Url::parse(url) else {
         return String::new();
@@ -85,7 +87,7 @@ fn masked(url: &str) -> String {
     url.into()
 }
 
-/// Encrypts complete addresses for the state.
+/// Encrypts the index addresses, including their credentials, for storage in the state.
 pub(crate) fn seal_index(vault: &Vault, state: &State, urls: &[String]) -> Result<Index, VaultError> {
     Ok(Index {
         shown: urls.iter().map(|url| masked(url)).collect(),
@@ -93,7 +95,7 @@ pub(crate) fn seal_index(vault: &Vault, state: &State, urls: &[String]) -> Resul
     })
 }
 
-/// Returns the complete addresses.
+/// Decrypts the index addresses, including their credentials.
 pub(crate) fn open_index(vault: &Vault, state: &State, index: &Index) -> Result<Vec<String>, VaultError> {
     let urls = vault.open_for(state, PURPOSE, &index.urls)?;
     Ok(String::from_utf8_lossy(&urls)
@@ -128,7 +130,8 @@ impl Indexes {
         self.0.is_empty()
     }
 
-    /// Adds the credentials of the index on the same server, if there is one. No other server receives them.
+    /// Adds an index's credentials to `url` if the URL is on that index's server. No other server receives the
+    /// credentials.
     fn authorised(&self, url: &Url) -> Url {
         let on_server = || self.0.iter().filter(|index| index.origin() == url.origin());
         let by_path = on_server().find(|index| url.path().starts_with(index.path()));
@@ -141,7 +144,8 @@ impl Indexes {
         url
     }
 
-    /// Requests `url` and follows redirects. Returns the final address and the body, or `None` if nothing is there.
+    /// Requests `url` and follows redirects. Returns the final address and the body, or `None` if the resource is not
+    /// found.
     pub(super) async fn get(&self, mut url: Url) -> Result<Option<(Url, Incoming)>, Message> {
         for _ in 0..=MAX_REDIRECTS {
             let uri = self.authorised(&url).as_str().parse::<Uri>().ok();
@@ -222,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_masked_and_sent_only_to_their_own_server() {
+    fn index_credentials_are_revealed_only_to_the_index_server() {
         let typed = [
             "https://anna:secret@a.example/simple",
             "http://token@b.example:81/",
@@ -254,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_address_is_refused_without_being_quoted() {
+    fn invalid_address_error_does_not_quote_the_address() {
         for wrong in [
             "",
             "secret.example",

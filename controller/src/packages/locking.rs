@@ -1,4 +1,5 @@
-//! Locks requirements before source code is saved, and completes the locks when a new kind of Python appears.
+//! Resolves requirements to exact wheels (a *package lock*) before source code is saved. Extends existing locks when a
+//! node has a new Python version or platform (a *target*).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,27 +33,27 @@ use crate::{access::Permit, http::ApiError, leader::LeaderTask};
 /// The time limit for one run of pip.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How long a lock is protected from eviction after a save has relied on it.
+/// How long a package lock is protected from eviction after it was used to save source code.
 const RECENT: Duration = Duration::from_secs(30);
 
-/// The pause before the leader tries again to complete a lock.
+/// The delay before the leader tries again to add missing wheels to a package lock.
 const RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// The unreplicated data of this feature.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     allowances: Allowances,
-    /// When a save last relied on each lock.
+    /// When each package lock was last used to save source code.
     recent: BTreeMap<String, Instant>,
-    /// The wheels in the state that no reachable controller has.
+    /// The wheels that are listed in the state but are not stored on any reachable controller.
     pub(super) lost: BTreeSet<String>,
 }
 
 type Targets = BTreeMap<String, PythonFacts>;
 
 impl Packages {
-    /// Ensures that the source code that `action` saves has its packages. It does nothing if `requirements.txt` is
-    /// unchanged, which includes a file that an earlier version stored and ignored.
+    /// Resolves and stores the packages required by the source code in `action`. Does nothing if `requirements.txt` is
+    /// unchanged, even if the file was saved by an earlier Bramble version that ignored it.
     pub(crate) async fn prepare(&self, user: &str, action: &Action) -> Result<(), ApiError> {
         let state = self.bramble.state();
         let (spec, source) = match action {
@@ -84,7 +85,8 @@ impl Packages {
         drop(state);
         let permit = self.reserve_slot(spec.name.namespace())?;
         let (packages, user) = (self.clone(), user.to_owned());
-        // Run in a task, so that a client that gives up finds the lock ready at its next attempt.
+        // Use a separate task that continues if the client disconnects, so that the packages are ready when the client
+        // retries.
         let locked = tokio::spawn(async move {
             let _permit = permit;
             Box::pin(packages.lock(Some(&user), &spec.name, &requirements, &targets)).await
@@ -110,7 +112,8 @@ impl Packages {
         recent.insert(key.to_owned(), Instant::now());
     }
 
-    /// Returns the `targets` that the lock `key` does not list, or lists with a lost wheel.
+    /// Returns the Python `targets` that are missing from the package lock `key`, or that need a wheel whose file has
+    /// been lost.
     fn missing_targets(&self, state: &State, key: &str, targets: &Targets) -> Targets {
         let (lock, lost) = (state.packages().locks.get(key), &self.memory().lost);
         let mut lacking = targets.clone();
@@ -121,8 +124,8 @@ impl Packages {
         lacking
     }
 
-    /// Runs pip for the missing targets, and stores the result on behalf of `user`, or of the bramble if there is no
-    /// user.
+    /// Runs pip for the Python targets that the package lock lacks. Stores the result on behalf of `user`, or on the
+    /// bramble's own behalf if `user` is `None`.
     async fn lock(
         &self,
         user: Option<&str>,
@@ -175,7 +178,7 @@ impl Packages {
         self.memory().allowances.spend(namespace, Work { time, bytes });
         let mut resolved = resolved.map_err(|_| too_complex())??;
 
-        // For a target that is already locked, the run only had to restore lost files.
+        // Keep the existing entries of the package lock. For those targets, pip ran only to restore lost wheel files.
         resolved.retain(|target, _| !earlier.contains_key(target));
         let needed: Vec<&String> = targets
             .keys()
@@ -219,7 +222,7 @@ impl Packages {
         Ok(())
     }
 
-    /// Checks that `action` fits the storage limits, and adds the evictions that it needs.
+    /// Checks that `action` fits the storage limits, and extends it with any evictions needed to make room.
     pub(super) fn fit_to_limits(&self, action: PackageAction) -> Result<PackageAction, ApiError> {
         let recent = {
             let memory = self.memory();
@@ -231,7 +234,8 @@ impl Packages {
     }
 }
 
-/// Returns the kinds of Python that may run `spec`, if all of their nodes support packages.
+/// Returns the Python versions and platforms on which `spec` may run. Fails if any of the eligible nodes is too old to
+/// support packages.
 fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiError> {
     let outdated = outdated(state, spec).join(", ");
     if !outdated.is_empty() {
@@ -252,10 +256,11 @@ fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiErr
     }
 }
 
-/// Completes the locks in use after a node has joined or been updated, or a wheel's file was lost.
+/// Adds missing wheels to the package locks that are in use. This is needed after a node joins or is updated, or a
+/// wheel's file is lost.
 pub(super) struct Completer<'a> {
     packages: &'a Packages,
-    /// The attempts that failed, by lock and target.
+    /// The failed attempts, keyed by package lock and Python target.
     failed: BTreeMap<(String, String), (Instant, Message)>,
     /// The number of uploaded wheels and the index setting at the time of the failed attempts.
     sources: (usize, Option<cluster::packages::Index>),
@@ -273,7 +278,8 @@ impl<'a> Completer<'a> {
         }
     }
 
-    /// Returns a function whose lock lacks a target that is due for an attempt.
+    /// Returns a function whose package lock lacks wheels for a Python target. Skips failed attempts that are not yet
+    /// due for a retry.
     fn due(&mut self) -> Option<(FunctionName, Requirements, String, PythonFacts)> {
         let state = self.packages.bramble.state();
         let packages = state.packages();
@@ -316,7 +322,7 @@ impl LeaderTask for Completer<'_> {
             Ok(()) => _ = self.failed.remove(&attempt),
             Err(error) => {
                 let (_, reason) = error.into_parts();
-                // Only a new reason is recorded, to spare the cards.
+                // Record the failure only if its reason has changed, to reduce writes to the cards.
                 let before = self.failed.insert(attempt, (Instant::now(), reason.clone()));
                 if before.is_none_or(|(_, before)| before != reason) {
                     let note = PackageAction::unavailable(function, reason);

@@ -6,7 +6,7 @@
 //!            └─► Raft: the lock        └── http: uploads
 //! ```
 //!
-//! Functions' [`data`] files use the same store and the same copies.
+//! Functions' [`data`] files are stored and copied to the other controllers in the same way.
 
 mod copies;
 mod data;
@@ -35,10 +35,10 @@ pub(crate) use index::{open_index, seal_index};
 pub(crate) use store::Incoming;
 use store::Store;
 
-/// The maximum number of saves and uploads that wait for their packages.
+/// The maximum number of source code saves and wheel uploads that may be waiting for their packages at once.
 const MAX_WAITING: usize = 64;
 
-/// The handles for Python packages and data files.
+/// The shared state for managing Python packages and data files.
 #[derive(Clone, Debug)]
 pub(crate) struct Packages {
     bramble: Bramble,
@@ -48,7 +48,7 @@ pub(crate) struct Packages {
     waiting: Permits,
     /// Held while pip runs, because a small Pi has memory for only one run.
     resolving: Arc<tokio::sync::Mutex<()>>,
-    /// Held from checking the storage limits until the change is applied.
+    /// This mutex is taken before the storage limits are checked, and released once the change is applied.
     admitting: Arc<tokio::sync::Mutex<()>>,
     memory: Arc<Mutex<locking::Memory>>,
     data_limits: Arc<data::Limits>,
@@ -88,10 +88,12 @@ impl Packages {
         ]
     }
 
-    /// Synchronises this controller's files and, on the leader, completes the locks, until `stop` is cancelled.
+    /// Synchronises this controller's wheels and data files until `stop` is cancelled. On the leader, also adds missing
+    /// wheels to the package locks.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
-        // Both can be interrupted at any point, and a run of pip must not delay the shutdown.
+        // Cancel both loops immediately, so that pip does not delay the shutdown. They are safe to interrupt at any
+        // point.
         let both = async { tokio::join!(Box::pin(self.sync_files()), Box::pin(completer)) };
         stop.run_until_cancelled(both).await;
     }

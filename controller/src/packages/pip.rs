@@ -72,7 +72,7 @@ pub(super) struct Run<'a> {
     store: &'a Store,
     indexes: Indexes,
     namespace: &'a str,
-    /// The bytes that this run may download.
+    /// The number of bytes that this run may download.
     budget: u64,
     /// The error for exceeding the budget.
     over_budget: Message,
@@ -81,8 +81,8 @@ pub(super) struct Run<'a> {
     /// The wheels in the state and the wheels downloaded by this run, by SHA-256.
     pub(super) wheels: BTreeMap<String, Arc<Wheel>>,
     pages: Vec<TempPath>,
-    /// The servers that failed and are skipped for the rest of the run. Their errors are reported only if the other
-    /// sources are not enough.
+    /// The servers that failed and are skipped for the rest of the run. Their errors are reported only if the remaining
+    /// sources cannot satisfy the requirements.
     failed: BTreeMap<String, Message>,
 }
 
@@ -198,7 +198,7 @@ impl<'a> Run<'a> {
         let known = self.wheels.iter().find(|(_, wheel)| wheel.file == file);
         let expected = known.map(|(sha256, _)| sha256.clone()).or(expected);
         let (sha256, bytes, unpacked_bytes) = match expected.clone().filter(|sha256| self.store.has(sha256)) {
-            // An earlier run has downloaded it.
+            // An earlier run has already downloaded this wheel.
             Some(sha256) => {
                 let path = self.store.path(&sha256);
                 let bytes = path.metadata().map_err(store::unwritable)?.len();
@@ -244,7 +244,8 @@ impl<'a> Run<'a> {
         Ok(self.wheel_json(&sha256, file))
     }
 
-    /// Receives `body` within the budget. Returns `None` if it is larger than `limit`.
+    /// Downloads `body` and charges it to this run's download budget. Returns `None` if the body is larger than
+    /// `limit`.
     async fn download(
         &mut self,
         url: &Url,

@@ -50,7 +50,7 @@ pub(super) struct Store {
     dir: Arc<Path>,
     /// Whether a file was added or removed since the last check.
     changed: Arc<AtomicBool>,
-    /// The files that a change has relied on since the last check, which restarts their grace period.
+    /// The files passed to `renew` since the last check. Their grace period before deletion starts again.
     renewed: Arc<Mutex<BTreeSet<String>>>,
 }
 
@@ -72,7 +72,7 @@ impl Incoming {
         self.file.flush().await.map_err(unwritable)
     }
 
-    /// Appends `data`, unless the file would be larger than `limit`. Returns whether it fitted.
+    /// Appends `data` to the file. Returns `false` if the file would be larger than `limit`.
     pub(super) async fn add_all<E>(
         &mut self,
         data: impl Stream<Item = Result<Bytes, E>>,
@@ -111,7 +111,7 @@ impl Store {
         }
     }
 
-    /// Returns the path of a wheel. Anything but a SHA-256 gives a path that does not exist.
+    /// Returns the path of a wheel. If `sha256` is not a valid hash, returns a path that does not exist.
     pub(super) fn path(&self, sha256: &str) -> PathBuf {
         self.dir.join(if is_sha256(sha256) { sha256 } else { "invalid" })
     }
@@ -125,7 +125,7 @@ impl Store {
         self.changed.swap(false, Relaxed)
     }
 
-    /// Protects a file that the state is about to list from being removed as unneeded.
+    /// Postpones the deletion of an unreferenced file, because the state is about to refer to it.
     pub(super) fn renew(&self, sha256: &str) {
         self.renewed.lock().insert(sha256.to_owned());
     }
@@ -245,12 +245,12 @@ pub(super) fn no_pip() -> ApiError {
     ))
 }
 
-/// Returns the command that runs `script` in Debian's Python, or else in the one in `PATH`.
+/// Returns the command that runs `script` with Debian's `/usr/bin/python3`, falling back to `python3` from `PATH`.
 pub(super) fn python(script: &str) -> Command {
     let debian = Some("/usr/bin/python3").filter(|path| Path::new(path).exists());
     let mut command = Command::new(debian.unwrap_or("python3"));
     command.args(["-I", "-B", "-X", "utf8", "-c", script]);
-    // The node's environment may contain a proxy's password, and settings for pip.
+    // Clear the environment, because it may contain a proxy's password and settings for pip.
     command
         .env_clear()
         .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
@@ -266,7 +266,7 @@ enum CheckResult {
     Refused(String),
 }
 
-/// Checks that the file at `path` is the wheel `file` and safe to unpack. Returns its unpacked size.
+/// Checks that the wheel at `path` matches the file name `file` and is safe to unpack. Returns the unpacked size.
 pub(super) async fn check(path: &Path, file: &str) -> Result<u64, ApiError> {
     let (name, version) = wheel_name(file).map_err(ApiError::bad_request)?;
     let mut command = python(WHEEL_SCRIPT);

@@ -1,4 +1,4 @@
-//! Scales functions on alerts, for users who bring an Alertmanager from OpenFaaS.
+//! Scales functions in response to alerts, for users who keep the Alertmanager from their OpenFaaS setup.
 
 use api::{FunctionName, Message, message};
 use axum::{Extension, body::Bytes, extract::State};
@@ -47,7 +47,8 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
     ]
 }
 
-/// Scales the function of each alert. Unknown functions are skipped, and one failure does not stop the others.
+/// Scales the function named in each alert. Unknown functions are skipped, and the remaining alerts are still processed
+/// after a failure.
 async fn alert(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -73,7 +74,7 @@ async fn alert(
             ));
         }
     }
-    // A 5xx takes precedence over a refusal, because it makes Alertmanager try again.
+    // Prefer a 5xx status to a 4xx status, because a 5xx makes Alertmanager try again.
     match statuses.into_iter().max() {
         None => Ok(StatusCode::OK),
         Some(status) => Err(ApiError::with_status(status, Message::join("\n", messages))),

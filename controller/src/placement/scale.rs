@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_label_that_limits_scaling_is_named() {
+    fn message_names_the_label_that_limits_scaling() {
         let message = limit_message(&function(4), 10).unwrap();
         assert!(
             message.starts_with(

@@ -1,4 +1,4 @@
-//! Configures when idle functions sleep if their labels do not specify it.
+//! Configures the default idle time before a function sleeps. A function's labels can override the default.
 
 use api::{message, v1};
 use axum::{Extension, Json, body::Bytes, extract::State};

@@ -1,4 +1,5 @@
-//! Sends the outbox and the heartbeat while this controller is the leader. Neither retries nor heartbeats write anything.
+//! Sends queued notifications and heartbeats while this controller is the leader. Retries and heartbeats write nothing
+//! to the cards.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use tracing::warn;
 use super::{Problems, payload::Notification, send::SendError};
 use crate::leader::{LeaderTask, run_while_leading};
 
-/// Just under a minute, which is what Uptime Kuma expects by default.
+/// Just under a minute, because Uptime Kuma expects a heartbeat every minute by default.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(50);
 
 /// How long a stopping controller waits for a message in flight, which the next leader would otherwise repeat.
@@ -50,7 +51,7 @@ pub(super) async fn run(problems: &Problems, stop: &CancellationToken) {
     }
 }
 
-/// Stores the result of an attempt, and logs only the first failure in a row.
+/// Stores the result of a delivery attempt. Of several consecutive failures, only the first is logged.
 fn record_result(last_error: &mut Option<Message>, result: Result<(), SendError>, what: &str) {
     if let (None, Err(error)) = (&last_error, &result) {
         warn!(reason = %error.reason, "failed to send {what}; retrying");
@@ -63,7 +64,8 @@ struct Outbox<'a> {
     /// The receiver that `pacing` applies to.
     receiver: Option<Receiver>,
     pacing: Pacing,
-    /// The notices in the last message. They are not sent again if their confirmation fails.
+    /// The notices in the last delivered message. They are remembered so that they are not sent again if recording the
+    /// delivery fails.
     sent: Vec<u64>,
 }
 

@@ -1,9 +1,9 @@
 //! Watches for problems, and notifies the admin (docs/operating/problems.md).
 //!
-//! - [`mod@http`]: the list, muting and the settings
-//! - [`delivery`]: the leader's loops that send the outbox and the heartbeat
+//! - [`mod@http`]: the routes for listing and muting problems, and for the settings
+//! - [`delivery`]: the leader's loops that send queued notifications and the heartbeat
 //! - [`outage`]: the alert that a surviving controller sends when there is no leader
-//! - [`payload`], [`send`]: the requests
+//! - [`payload`], [`send`]: formatting and sending the outgoing requests
 
 mod delivery;
 mod http;
@@ -35,13 +35,13 @@ use crate::{
     leader::{Bramble, LeaderTask, Vault, run_while_leading},
 };
 
-/// The handles for problems and notifications. Clones share everything.
+/// The state for tracking problems and sending notifications. Clones share everything.
 #[derive(Clone, Debug)]
 pub(crate) struct Problems {
     bramble: Bramble,
     vault: Vault,
     bulk: Client,
-    /// The file that holds an outage until a leader has recorded it.
+    /// The file that stores an outage's details until a leader has recorded the outage.
     outage_file: PathBuf,
     local: Arc<Mutex<Local>>,
 }
@@ -61,7 +61,7 @@ impl Problems {
             bramble: bramble.clone(),
             vault: vault.clone(),
             bulk: bulk.clone(),
-            // Recovery replaces the log's folder.
+            // Keep this file outside the Raft log's folder, because a recovery replaces that folder.
             outage_file: log_dir.with_extension("outage"),
             local: Arc::default(),
         }
@@ -126,8 +126,8 @@ impl Problems {
     }
 }
 
-/// Whether problems may be written to the log. Until an admin uses the feature, that waits for every node to be
-/// updated, because any of them may have to replace a lost controller.
+/// Returns whether problems may be written to the Raft log. Unless an admin has already configured this feature, all
+/// nodes must first be updated to 0.8, because any node may have to replace a lost controller and read the log.
 fn may_record(bramble: &Bramble) -> bool {
     let state = bramble.state();
     state.problems().is_configured()

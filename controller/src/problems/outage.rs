@@ -30,14 +30,15 @@ use transport::{Body, Peer};
 use super::{Problems, may_record, payload::Notification};
 use crate::{http::NodeRequest, leader::send_to_node, outbound};
 
-/// Returns a controller's [`OutageStatus`]. If the request contains an [`Outage`], only a leader that records it responds.
+/// The path that returns a controller's [`OutageStatus`]. A request that contains an [`Outage`] succeeds only on the
+/// leader, which records that outage.
 pub(super) const PATH: &str = "/v1/outage";
 
 const MAX_REQUEST_BYTES: usize = 16 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The time that a controller needs to find the others after its own network connection returns.
+/// The time that a controller needs to find the other controllers after its network connection returns.
 const RECONNECT_MS: std::ops::Range<u64> = 4000..7000;
 
 pub(super) async fn serve(problems: Problems, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
@@ -49,7 +50,7 @@ pub(super) async fn serve(problems: Problems, request: NodeRequest) -> Result<Ve
             return Err(StatusCode::SERVICE_UNAVAILABLE);
         }
     }
-    // A leader that has lost its majority may still have followers. They must not report to it that a leader exists.
+    // Do not count the caller itself as a leader, because a leader that has lost its majority may still have followers.
     let last_leader = problems.bramble.standstill.last_leader();
     let follows_caller =
         !problems.bramble.is_leader() && last_leader.is_some_and(|(leader, _)| leader == from);
@@ -79,7 +80,8 @@ pub(super) async fn run(problems: &Problems, stop: &CancellationToken) {
         }
     };
     stop.run_until_cancelled(watch).await;
-    // A controller that was cut off and replaced is stopped as soon as its node is reconnected.
+    // Pass an announced outage to the leader before exiting. If this controller was replaced while it was cut off, it
+    // is stopped as soon as its node reconnects.
     if let Some(outage) = witness.outage.as_ref().filter(|outage| outage.announced)
         && !problems.query_peers(Some(outage)).await.is_empty()
     {
@@ -111,7 +113,7 @@ impl Problems {
         responses.into_iter().flatten().collect()
     }
 
-    /// Records an outage that is over. Returns false if that must be retried.
+    /// Records an outage that has ended. Returns `false` if the caller must try again.
     async fn record_outage(&self, outage: Outage, witness: NodeId) -> bool {
         let outage = Box::new(outage);
         !may_record(&self.bramble)
@@ -164,11 +166,13 @@ impl Witness<'_> {
         }
     }
 
-    /// Sends the alert unless another controller does. Returns the pause that the receiver requested, if any.
+    /// Sends the outage alert, unless another controller is sending it. Returns the retry delay that the notification
+    /// server requested, if any.
     async fn announce(&mut self) -> Option<Duration> {
         let problems = self.problems;
         let receiver = problems.bramble.state().problems().receiver.clone()?;
-        // If only this Pi's cable was pulled, it must not raise a false alarm at the moment it is plugged back in.
+        // Wait for the network, and then allow time to find the other controllers. Otherwise, a Pi whose own cable was
+        // pulled would raise a false alarm as soon as it was plugged back in.
         if !outbound::can_connect(&problems.decrypt(&receiver.url).ok()?).await {
             return None;
         }
@@ -213,7 +217,8 @@ impl Witness<'_> {
         }
     }
 
-    /// Passes the outage to the leader, which queues the all-clear, and also the alert if that is still unsent.
+    /// Reports the finished outage to the leader. The leader queues the all-clear notification, and also the original
+    /// alert if it was never sent.
     async fn conclude(&mut self, is_stable: bool) {
         let problems = self.problems;
         let Some(mut outage) = self.outage.clone() else {

@@ -6,7 +6,8 @@ use cluster::problems::Notice;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-/// Leaves room for the title within Discord's 2,000 characters. ntfy allows 4,096 bytes.
+/// The size limit for a message, which leaves room for the title within Discord's limit of 2,000 characters. ntfy
+/// allows 4,096 bytes.
 const MAX_MESSAGE_BYTES: usize = 1500;
 
 /// One message: a group of alerts, a group of all-clears, or a test if there are no notices.
@@ -58,7 +59,8 @@ impl<'a> Notification<'a> {
                     "title": title,
                     "message": message,
                     "problems": self.notices.iter().map(entry).collect::<Vec<_>>(),
-                    // Slack reads `text`, and Discord `content`. A function's error must not mention anyone in either.
+                    // Slack reads `text`, and Discord reads `content`. A quoted function error must not trigger an
+                    // @-mention in either service.
                     "text": full_text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
                     "content": full_text,
                     "allowed_mentions": {"parse": []},
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn quoted_errors_cannot_mention_anyone_in_a_chat() {
+    fn error_text_cannot_trigger_chat_mentions() {
         let body = webhook(&alerts(1, "<!channel> @everyone"));
         assert!(body["text"].as_str().unwrap().contains("&lt;!channel&gt;"));
         assert_eq!(body["allowed_mentions"], json!({"parse": []}));

@@ -1,4 +1,4 @@
-//! Validates the addresses, and sends requests to them.
+//! Validates notification and heartbeat addresses, and sends requests to them.
 //!
 //! Any part of an address can be a credential. Errors therefore quote neither the address nor the response's body, and
 //! redirects are not followed.
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::{Problems, payload::Notification};
 use crate::outbound::{self, FetchError};
 
-/// The purpose that the encrypted addresses are bound to.
+/// The associated data for encrypting notification and heartbeat addresses.
 pub(crate) const URL_PURPOSE: &str = "an address for notifications";
 
 const MAX_URL_BYTES: usize = 2048;
@@ -40,7 +40,7 @@ impl From<Message> for SendError {
 pub(super) fn parse_url(text: &str) -> Result<Uri, Message> {
     let is_valid = |url: &Uri| {
         let host = url.host().unwrap_or_default();
-        // An invalid port would be ignored.
+        // Check the port explicitly, because `Uri` silently ignores an invalid port.
         let has_valid_port =
             url.port_u16().is_some() || outbound::origin(url).ends_with(&format!("//{host}"));
         matches!(url.scheme_str(), Some("http" | "https")) && !host.is_empty() && has_valid_port
@@ -69,7 +69,7 @@ impl Problems {
         parse_url(&String::from_utf8_lossy(&url.map_err(|error| error.message())?))
     }
 
-    /// Sends one message to the receiver.
+    /// Sends one notification to the configured address.
     pub(super) async fn notify(&self, notification: &Notification<'_>) -> Result<(), SendError> {
         let receiver = self
             .bramble
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_addresses_are_refused_without_being_quoted() {
+    fn invalid_address_error_does_not_quote_the_address() {
         for valid in [
             " https://:tk_secret@example.org/topic\n",
             "http://[::1]:81/?a=b",

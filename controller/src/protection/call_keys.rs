@@ -1,7 +1,7 @@
 //! Issues the keys with which the portal and `bramble invoke` call a protected function.
 //!
-//! A key holds the credentials that requested it, encrypted for one function. Nothing is stored, and the key stops
-//! working as soon as those credentials do.
+//! A key contains the requesting user's encrypted credentials, and is valid for only one function. Nothing is stored,
+//! and the key stops working as soon as those credentials do.
 
 use api::{
     FunctionName, Timestamp,
@@ -25,7 +25,7 @@ use crate::{
 /// How long a key is valid. Clients request a new one for each call.
 const LIFETIME_MS: u64 = 5 * 60_000;
 
-/// The headers that a key holds.
+/// The credential headers that are stored in a call key.
 const HEADERS: [HeaderName; 3] = [AUTHORIZATION, COOKIE, SESSION_KEY];
 
 pub(super) fn routes() -> Vec<Route<Protection>> {
@@ -69,7 +69,7 @@ async fn issue(
 }
 
 impl Protection {
-    /// Returns the credentials in a key for `function`.
+    /// Decrypts a call key that was issued for `function`, and returns the credential headers in it.
     pub(super) fn open_key(&self, function: &FunctionName, key: &HeaderValue) -> Result<HeaderMap, Denial> {
         let key = Sealed(key.to_str().unwrap_or_default().to_owned());
         let content = self

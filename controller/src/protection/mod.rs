@@ -1,4 +1,4 @@
-//! Checks the callers of protected functions for the queue and for jobs, and checks passwords and call keys for
+//! Checks who may queue calls or start jobs for protected functions. Also verifies passwords and call keys on behalf of
 //! gateways.
 
 mod call_keys;
@@ -48,7 +48,7 @@ pub(crate) struct Sender<'a> {
 pub(crate) struct Admission {
     /// The caller's name, as passed to the function.
     pub(crate) caller: String,
-    /// The user behind the credentials, if there were any.
+    /// The user that the credentials belong to, if the caller sent credentials.
     pub(crate) user: Option<String>,
 }
 
@@ -71,7 +71,7 @@ impl Protection {
         vec![NodeRoute::prefix(IDENTIFY_PREFIX, self, identify_for_gateway)]
     }
 
-    /// Checks a call of `function`. Returns `None` if the function is open.
+    /// Checks that `sender` may call `function`. Returns `None` if the function is not protected.
     pub(crate) async fn admit(
         &self,
         function: &FunctionName,
@@ -81,7 +81,8 @@ impl Protection {
         let Some(policy) = state.policy(function) else {
             return Ok(None);
         };
-        // An older node forwards the headers that name a function or an address, even if a client has set them.
+        // Reject calls that arrive through an older node. Such a node does not remove the headers that identify the
+        // calling function or address, so a client could forge them.
         if sender
             .node
             .is_some_and(|id| !state.node(id).is_some_and(|node| is_enforced_by(&node.facts)))
@@ -106,7 +107,8 @@ impl Protection {
         Ok(Some(Admission { caller, user }))
     }
 
-    /// Returns the user and the identity for a call key, token or password. A session is accepted only inside a call key.
+    /// Returns the user and the identity for a call key, token or password. A session cookie is accepted only if it is
+    /// wrapped in a call key.
     async fn identify(
         &self,
         function: &FunctionName,

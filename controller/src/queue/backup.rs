@@ -11,7 +11,7 @@ use super::{
     requests::{from_file, to_file},
 };
 
-/// A call and the location of its request.
+/// A queued call, the name of the file that stores its request, and the request's index in that file.
 pub(crate) type LocatedCall = (QueuedCall, String, usize);
 
 /// Returns all queued calls with the locations of their requests, oldest first.

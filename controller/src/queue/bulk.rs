@@ -21,7 +21,8 @@ use crate::{
     leader::delete_calls,
 };
 
-/// The query of DELETE `/api/v1/calls`. A misspelt filter is refused, because ignoring it would delete too much.
+/// The query parameters of DELETE `/api/v1/calls`. A misspelt filter is refused, because ignoring it would delete too
+/// many calls.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Selection {
@@ -110,7 +111,7 @@ async fn retry(
         let action = QueueAction::RetryCalls { calls };
         queue.bramble.change(&user, action).await?;
     }
-    // Only the leader's memory has the delays, so ending them needs no change to the state.
+    // Retry delays exist only in the leader's memory, so cancelling them needs no change to the replicated state.
     queue.dispatcher().end_delays(&waiting);
     queue.delays_ended.notify_one();
     Ok(Json(v1::RetriedCalls { retried }))

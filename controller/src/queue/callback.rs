@@ -49,7 +49,7 @@ pub(super) struct CallResult {
     pub(super) function: FunctionName,
     /// The call's [`CALLER`] header, if a function queued it.
     pub(super) caller: Option<HeaderValue>,
-    /// The caller that was admitted, if `url` names a protected function.
+    /// The name of the authorised caller, if `url` points to a protected function.
     pub(super) admitted: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub(super) fn is_gateway(url: &Uri) -> bool {
     url.host().is_some_and(|host| GATEWAY_HOSTS.contains(&host))
 }
 
-/// Returns the function and the invocation path in a URL of the gateway.
+/// Extracts the function name and the invocation path from a gateway URL.
 pub(super) fn target(url: &Uri) -> Option<(FunctionName, String)> {
     let path = url.path_and_query().map_or("/", |path| path.as_str());
     let rest = path
@@ -116,8 +116,8 @@ impl Context {
     }
 }
 
-/// Returns the headers and body of a response as its callback may see them. Anyone can name a callback, so it never
-/// receives a private function's error.
+/// Returns the response headers and body that may be sent to a callback. A private function's error is hidden, because
+/// any caller can choose the callback URL.
 pub(super) fn visible(
     queue: &Queue,
     function: &FunctionName,
@@ -134,7 +134,7 @@ pub(super) fn visible(
     }
 }
 
-/// Returns a result's headers, which are those of the function's response and those that OpenFaaS adds.
+/// Returns the headers for a callback request: the function's response headers, plus the headers that OpenFaaS adds.
 pub(super) fn headers(
     response_headers: HeaderMap,
     status: StatusCode,
@@ -165,7 +165,8 @@ pub(super) fn headers(
 }
 
 impl Queue {
-    /// Delivers the result of the call `number`, with retries if `may_retry`; returns the reason if that failed.
+    /// Sends the result of the call `number` to its callback URL, and retries if `may_retry` is set. Returns the reason
+    /// if delivery fails.
     pub(super) async fn call_back(
         &self,
         number: u64,
@@ -173,7 +174,7 @@ impl Queue {
         may_retry: bool,
     ) -> Result<(), Message> {
         let mut pauses = RETRY_DELAYS.iter().filter(|_| may_retry);
-        // A deleted call frees its slot at the next attempt.
+        // Stop retrying if the call has been deleted, which frees its callback slot.
         while self.bramble.state().queue().call(number).is_some() {
             let (error, pause) = match timeout(DELIVERY_TIMEOUT, self.deliver(&result)).await {
                 Ok(Ok(())) => break,
@@ -263,7 +264,8 @@ impl Queue {
             admitted,
             ..
         } = result;
-        // The function chose these headers, and they may include the next `X-Callback-Url`.
+        // Record the function as the caller, because it chose these headers, and they may include another
+        // `X-Callback-Url`.
         let caller = HeaderValue::try_from(function.to_string());
         headers.insert(CALLER, caller.unwrap_or(super::UNKNOWN_CALLER));
         let callers = Callers {
@@ -296,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_result_has_the_headers_that_openfaas_documents() {
+    fn callback_request_has_the_standard_openfaas_headers() {
         let response_headers = [
             (header::CONTENT_TYPE, HeaderValue::from_static("text/plain")),
             (header::CONNECTION, HeaderValue::from_static("close")),

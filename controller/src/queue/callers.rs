@@ -14,19 +14,21 @@ use crate::{
     protection::{CALLING_FUNCTION, Sender},
 };
 
-/// The callers that were admitted with a queued call. Unlike its headers, these cannot come from a client.
+/// The callers that were authorised when a call was queued. They are stored outside the request headers, so that a
+/// client cannot forge them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Callers {
     /// The caller of the function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) caller: Option<String>,
-    /// The caller of the function that receives the result.
+    /// The caller name that is passed to the callback function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) callback_caller: Option<String>,
 }
 
 impl Callers {
-    /// Returns the callers of a call that the bramble itself makes with these headers, such as `trigger:cron`.
+    /// Returns the caller, such as `trigger:cron`, for a call that the bramble itself triggers. The name comes from the
+    /// `X-Connector` header.
     pub(super) fn for_trigger(headers: &HeaderMap) -> Self {
         let connector = headers.get("x-connector").and_then(|name| name.to_str().ok());
         let source = connector.unwrap_or_default().trim_end_matches("-connector");
@@ -46,8 +48,9 @@ fn callback_function(headers: &HeaderMap) -> Option<FunctionName> {
 }
 
 impl Queue {
-    /// Checks that a request's sender may call both `function` and its callback, and removes the credentials that were
-    /// used. Otherwise, anyone could reach a protected function through an open one that has access to it.
+    /// Checks that a request's sender may call both `function` and the callback function, and removes the credentials
+    /// that were used. Without the second check, anyone could reach a protected function as the callback of an
+    /// unprotected function that may call it.
     ///
     /// # Errors
     /// The function that the sender may not call, and the reason.
@@ -94,8 +97,9 @@ impl Queue {
         })
     }
 
-    /// Returns the caller for a further callback that `function` has named in its response. That callback carries the
-    /// result of `receiver`, which a client chose, so both functions need access.
+    /// Authorises a chained callback, which `function` requested in its response, and returns the caller's name. The
+    /// chained callback is sent the result of `receiver`, a function that the client chose. Both `function` and
+    /// `receiver` must therefore be allowed to call it.
     pub(super) fn admit_chained(
         &self,
         function: &FunctionName,

@@ -39,7 +39,7 @@ const PUBLIC_HEADERS: [&str; 5] = [
     "x-connector",
 ];
 
-/// The filters in the query of GET `/api/v1/calls`.
+/// The query parameters that filter GET `/api/v1/calls`.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub(super) struct Filter {
     /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
@@ -50,13 +50,13 @@ pub(super) struct Filter {
     pub(super) state: Option<v1::CallState>,
 }
 
-/// The part of the list that GET `/api/v1/calls` returns.
+/// The pagination parameters of GET `/api/v1/calls`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Page {
     /// The number of matching calls to skip.
     #[serde(default)]
     offset: usize,
-    /// The maximum number of calls to return, up to the default of 1000.
+    /// The maximum number of calls to return. The default and the upper limit are both 1000.
     limit: Option<usize>,
 }
 
@@ -125,8 +125,8 @@ impl<'a> CallEntry<'a> {
         allows(state, user, ChangeFunctions, Some(self.call.function.namespace())).is_ok()
     }
 
-    /// Returns the call for the API. An error response can echo the request, so only users who may change the function
-    /// see it.
+    /// Converts the call to its API form. The error response is included only for users who may change the function,
+    /// because that response may quote the request.
     fn view(&self, queue: &Queue, may_change: bool) -> v1::QueuedCall {
         let attempts = queue.dispatcher().attempts_of(self.number, self.call);
         let (error, response) = match attempts.error {
@@ -219,10 +219,10 @@ async fn show(
     Ok(Json(request_view(call, request, may_change)))
 }
 
-/// Returns the request for the API. A credential can be anywhere in a request, so only users who may change the
-/// function see all of it.
+/// Converts a stored request to its API form. Only users who may change the function see the whole request, because any
+/// part of it may contain a credential.
 fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
-    // These may hold the caller's credentials for the bramble itself.
+    // Always hide these headers, because they may hold the caller's credentials for the bramble itself.
     let is_credential = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
     let headers = request.headers.iter().filter(|(name, _)| !is_credential(name));
     let headers = headers.map(|(name, value)| {

@@ -1,7 +1,7 @@
 //! The leader's loop that runs queued calls through the gateway, in the order that `cluster::queue` chooses.
 //!
-//! A call is marked as done after its response. If the leader fails in between, the next leader repeats the call. Each call
-//! therefore runs at least once, and twice only if it was in progress.
+//! A call is marked as done after the function has responded. If the leader fails before then, the next leader repeats
+//! the call. Each call therefore runs at least once, and twice only if it was in progress when a leader failed.
 
 use std::{future::pending, time::Duration};
 
@@ -26,8 +26,8 @@ use super::{
 };
 use crate::outbound::retry_after;
 
-/// How long a function may take to start its response, unless its own time limit is longer. Queued calls are meant for
-/// slow work.
+/// How long a function may take to start its response, unless its own time limit is longer. The timeout is generous,
+/// because queued calls are meant for slow work.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The pause after a failed state change, or when no majority of the controllers responds.
@@ -38,16 +38,17 @@ const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 
 /// The result of a finished task.
 enum TaskResult {
-    /// A call, with the error to record if it failed, and its result if it has a callback.
+    /// A finished call attempt. Includes the error to record if the attempt failed, and the result to deliver if the
+    /// call has a callback.
     Call(u64, AttemptResponse, Box<CallError>, Option<Box<CallResult>>),
-    /// The delivery of a result.
+    /// The outcome of sending a result to its callback URL.
     Callback(u64, Option<CallbackSlot>, Result<(), Message>),
     /// A state change, and whether it succeeded.
     Settled(Settled, bool),
 }
 
-/// Runs calls while this controller is the leader. After `stop` is cancelled, it starts no new calls, and returns once
-/// the running ones are settled.
+/// Runs calls while this controller is the leader. After `stop` is cancelled, starts no new calls, and returns once the
+/// outcomes of the running calls are recorded.
 pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     let mut state = queue.bramble.raft.watch();
     let mut leadership = queue.bramble.raft.leadership();
@@ -64,7 +65,8 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
             leadership.is_me.then_some(leadership.term)
         };
         let dispatcher = || queue.dispatcher();
-        // A leader that is cut off may have a successor, which makes the same calls.
+        // Require a majority, because a leader that is cut off may already have been replaced, and both leaders would
+        // make the same calls.
         let may_dispatch = !is_stopping && term.is_some() && queue.bramble.raft.has_majority();
         if may_dispatch && led_in_term != term {
             dispatcher().reload();
@@ -249,8 +251,8 @@ async fn make_call(queue: &Queue, number: u64) -> TaskResult {
     }
 }
 
-/// Returns the first part of a response body, or `None` if the body was interrupted. It must be read to the end, because
-/// the function keeps working until then.
+/// Reads a response body to the end and returns its first chunk, or `None` if the body was interrupted. The whole body
+/// must be read, because the function keeps working until the body ends.
 async fn read_to_end(mut body: gateway::Body) -> Option<Bytes> {
     let mut start = None;
     while let Some(frame) = body.frame().await {

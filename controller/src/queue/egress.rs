@@ -1,8 +1,8 @@
-//! Applies a function's network rules to the callbacks that it requests.
+//! Applies a function's network rules to the callbacks that the function requests.
 //!
-//! The leader sends callbacks from outside the function's closed network, so no firewall rule applies to them. Instead,
-//! each call records which function queued it, and the leader connects only to addresses that this function could
-//! reach.
+//! The leader sends callbacks from outside the function's restricted network, so no firewall rule applies to them.
+//! Instead, each call records which function queued it, and the leader connects only to addresses that this function
+//! could reach.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,10 +17,11 @@ use crate::outbound::host_and_port;
 /// The header that names the function that queued a call. Only nodes set it, and functions never receive this value.
 pub const CALLER: HeaderName = HeaderName::from_static("x-bramble-caller");
 
-/// The value of [`CALLER`] for a container on a closed network that its node could not identify.
+/// The value of [`CALLER`] when a node cannot identify the calling container on a restricted network.
 pub const UNKNOWN_CALLER: HeaderValue = HeaderValue::from_static("?");
 
-/// Returns the rules for a call with this [`CALLER`] header; `None` if its callback may go anywhere.
+/// Returns the egress rules for a call with this [`CALLER`] header, or `None` if the call's callback may go to any
+/// address.
 pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egress> {
     let name = caller?
         .to_str()
@@ -28,7 +29,7 @@ pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egres
         .and_then(|name| name.parse::<FunctionName>().ok());
     match name.and_then(|name| state.function(&name)) {
         Some(function) => state.egress_limit(&function.spec),
-        // The function may have been removed, so its rules are unknown.
+        // Block everything, because the function's rules are unknown. It may have been removed.
         None => Some(Egress::default()),
     }
 }
@@ -52,7 +53,7 @@ impl ToMessage for Blocked {
 /// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these,
 /// because a second lookup could return different addresses. The list is empty if the name does not resolve.
 pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAddr>, Blocked> {
-    // Even a lookup carries data to a name server.
+    // If all egress is blocked, skip the DNS lookup too, because even a lookup sends data to a name server.
     if *egress == Egress::default() {
         return Err(Blocked(egress.clone()));
     }
@@ -70,7 +71,8 @@ pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAd
     }
 }
 
-/// Rejects a callback URL that is known to be blocked without a DNS lookup.
+/// Rejects a callback URL that `egress` blocks. Does no DNS lookup, so a URL with a host name may still be blocked
+/// later.
 pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
     let is_blocked = |address| !reaches(egress, address, &attached_networks());
     if *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
@@ -80,16 +82,17 @@ pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
     }
 }
 
-/// Whether a container on a closed network could connect to `address`, on a node that is `attached` to these networks.
+/// Returns whether a container restricted by `egress` could connect to `address`. `attached` lists the networks that
+/// the node is directly connected to.
 fn reaches(egress: &Egress, address: IpAddr, attached: &[Network]) -> bool {
     let address = address.to_canonical();
     let target = Network::from(address);
     let mut listed = egress.networks.iter().filter(|network| network.contains(target));
     if address.is_ipv6() {
-        // Closed networks have no IPv6.
+        // Restricted container networks have no IPv6.
         false
     } else if address.is_loopback() || address.is_unspecified() {
-        // These lead to the leader's own services, which no container can reach.
+        // These addresses lead to the leader's own services, which no container can reach.
         listed.any(|network| network.first().is_loopback())
     } else if attached.iter().any(|network| network.contains(target)) {
         egress.lan || listed.next().is_some()
@@ -139,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn loopback_is_blocked_by_name_and_in_any_notation() {
+    async fn loopback_addresses_are_blocked_in_any_notation() {
         for url in [
             "http://localhost/",
             "http://2130706433/",

@@ -19,10 +19,10 @@ use super::{
 };
 use crate::leader::LeaderTask;
 
-/// The pause after a failure. Each attempt writes a file.
+/// The delay after a failure. It is long, because each attempt writes a file.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Empties the outbox of events.
+/// Turns the pending events in the outbox into queued calls.
 #[derive(Debug)]
 pub(super) struct EventRelay<'a> {
     queue: &'a Queue,

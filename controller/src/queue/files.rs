@@ -137,8 +137,8 @@ impl Queue {
         requests.get(index).cloned()
     }
 
-    /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the keeper fetches a
-    /// new one.
+    /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the `keeper` loop
+    /// fetches it again.
     async fn local_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(
@@ -191,7 +191,7 @@ impl Queue {
     }
 }
 
-/// Stores a file for another controller, or returns one to it.
+/// Handles another controller's request to store or download a queue file.
 pub(super) async fn serve(queue: Queue, request: NodeRequest) -> Response {
     let name = request.rest.clone();
     if !queue.bramble.raft.members().has(&request.from) {
@@ -223,7 +223,7 @@ mod tests {
     const NAME: &str = "000102030405060708090a0b0c0d0e0f";
 
     #[tokio::test]
-    async fn files_are_stored_and_removed_and_invalid_names_are_rejected() {
+    async fn only_files_with_valid_names_can_be_stored() {
         let folder = tempfile::tempdir().unwrap();
         let files = Files::new(folder.path().join("queue"));
         assert!(files.list().await.is_empty());

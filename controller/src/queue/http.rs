@@ -120,7 +120,8 @@ async fn enqueue(
     }
     let is_superfluous = gateway::is_cron_connector(&headers);
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    // Take this header out and restore it afterwards, because signing removes every header that `Connection` names.
+    // Remove this header and restore it afterwards, because `sign_queued` strips every header that is listed in
+    // `Connection`.
     let caller = headers.remove(CALLER);
     let response_headers = queue
         .gateway
@@ -188,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_path_after_the_name_and_the_query_are_passed_to_the_function() {
+    fn subpath_and_query_string_are_passed_to_the_function() {
         let (function, path) = target("env.garden/a/b?c=d").unwrap();
         assert_eq!(function.to_string(), "env.garden");
         assert_eq!(path, "/function/env.garden/a/b?c=d");

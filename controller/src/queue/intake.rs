@@ -1,8 +1,8 @@
-//! Accepts calls into the queue. A call is accepted once a majority of the controllers have stored its request and the state
-//! lists it.
+//! Accepts calls into the queue. A call is accepted once a majority of the controllers have stored its request and the
+//! state lists the call.
 //!
-//! Calls that arrive during a write are batched into the next one, so that they share two syncs of the card. Each namespace gets
-//! a separate file, so that its waiting calls never keep another namespace's data on the card.
+//! Each write costs two syncs of the card, so calls that arrive during a write are batched into the next one. Each
+//! namespace gets a separate file, so that its waiting calls never prevent another namespace's data from being deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,15 +38,17 @@ use crate::{
 const MAX_BATCH_CALLS: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// The memory for calls that wait to be stored: in total, for `openfaas-fn`, and for each other namespace.
+/// The memory limits for calls that are waiting to be stored: in total, for the `openfaas-fn` namespace, and for every
+/// other namespace individually.
 const BUFFER_BYTES: usize = 64 << 20;
 const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
 const OTHER_BUFFER_BYTES: usize = 8 << 20;
 
-/// The minimum size charged for a waiting call, which also limits the number of calls.
+/// Each waiting call counts as at least this size, so the memory limits also limit the number of calls.
 const MIN_CHARGED_BYTES: usize = 32 << 10;
 
-/// Returns the part of an `X-Call-Id` that goes into the state, which every controller has in memory. The request keeps all of it.
+/// Truncates an `X-Call-Id` for storage in the state, because every controller holds the state in memory. The stored
+/// request keeps the full id.
 pub(super) fn stored_id(id: &str) -> &str {
     &id[..id.floor_char_boundary(256)]
 }
@@ -99,7 +101,8 @@ struct Arrival {
     /// When the call became due, if it is a scheduled run.
     fired: Option<Timestamp>,
     accepted: oneshot::Sender<Result<(), QueueError>>,
-    /// Calls from a backup are exempt from the shares, because a backup must be restored in full.
+    /// Whether the call comes from a backup. Such calls may exceed their namespace's share of the queue, because a
+    /// backup must be restored in full.
     is_restored: bool,
     _permit: Permit,
 }
@@ -181,7 +184,8 @@ impl Queue {
         outcome.await.unwrap_or(Err(QueueError::NotStored))
     }
 
-    /// Refuses the calls that exceed their namespace's share, and returns the others in one batch per namespace.
+    /// Refuses the calls that exceed their namespace's share of the queue, and returns the remaining calls in one batch
+    /// per namespace.
     fn admit_calls(&self, arrivals: Vec<Arrival>) -> Vec<Vec<Arrival>> {
         let state = self.bramble.state();
         let mut calls = Usage::of(&state, Resource::QueuedCalls);

@@ -14,7 +14,7 @@ use super::Queue;
 /// calls are done.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a file may exist before its calls are in the state.
+/// How long a file that the state does not list is kept, in case its calls are about to be committed.
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Fetches missing files and deletes obsolete ones.
@@ -23,7 +23,7 @@ pub(super) async fn run(queue: &Queue) {
     let mut was_empty = true;
     loop {
         if queue.bramble.raft.leadership().borrow().leader.is_none() {
-            // The state may lack the last calls until there is a leader.
+            // Delete nothing while there is no leader, because the state may not list the latest calls yet.
             unneeded.clear();
             sleep(CHECK_INTERVAL).await;
             continue;
@@ -33,7 +33,7 @@ pub(super) async fn run(queue: &Queue) {
             state.queue().files().map(str::to_owned).collect()
         };
         let files = &queue.files;
-        // Avoid accessing the card if nothing is or was queued.
+        // Avoid accessing the card if the queue has stayed empty since the last check.
         if files.were_written() || !was_empty || !needed.is_empty() {
             let stored = files.list().await;
             was_empty = stored.is_empty();

@@ -73,7 +73,7 @@ pub(crate) struct Queue {
     results: Permits,
     /// The leader's record of running and waiting calls.
     dispatcher: Arc<Mutex<Dispatcher>>,
-    /// Wakes the dispatcher's loop when a user has ended the delay before a retry.
+    /// Wakes the dispatcher's loop when a user asks for delayed calls to be retried now.
     delays_ended: Arc<Notify>,
     /// The leader's record of schedules and the MQTT connection.
     triggers: Arc<Mutex<triggers::Memory>>,

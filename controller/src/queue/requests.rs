@@ -68,8 +68,8 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
     file.push(b'\n');
     requests.for_each(|request| file.extend_from_slice(&request.body));
     let sum = crc32fast::hash(&file).to_le_bytes();
-    // With the line break, the checksum is longer than anything that one flipped bit can add to a body's length.
-    // Otherwise a damaged file could be mistaken for one from an earlier version, which has no checksum.
+    // The line break and checksum add five bytes, and one flipped bit cannot increase a body's recorded length by that
+    // amount. A damaged file therefore cannot be mistaken for the earlier format, which has no checksum.
     file.push(b'\n');
     file.extend_from_slice(&sum);
     file
@@ -87,7 +87,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
         .iter()
         .fold(offset, |end, entry| end.saturating_add(entry.bytes));
     let is_intact = match file.split_at_checked(end) {
-        // The file is from an earlier version.
+        // The file was written by an earlier version, which added no checksum.
         Some((_, [])) => true,
         Some((content, [b'\n', sum @ ..])) => crc32fast::hash(content).to_le_bytes() == *sum,
         _ => false,
@@ -100,7 +100,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
     }
     let request = |entry: Entry| {
         let body_end = offset + entry.bytes;
-        // A copy, so that a call does not hold the whole file in memory.
+        // Copy the body, so that a call does not hold the whole file in memory.
         let body = Bytes::copy_from_slice(&file[offset..body_end]);
         offset = body_end;
         let headers = entry.headers.iter().filter_map(|(name, value)| {
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn admitted_callers_are_stored_outside_the_headers() {
+    fn caller_names_are_stored_separately_from_the_headers() {
         let index = br#"{"v":1,"body":[{"path":"/function/door","headers":[],"bytes":0,"caller":"user:anna","callback_caller":"anonymous"}]}"#;
         let requests = from_file(&[&index[..], b"\n"].concat().into()).unwrap();
         assert_eq!(requests[0].callers.caller.as_deref(), Some("user:anna"));

@@ -15,10 +15,11 @@ use crate::access::{Permit, Permits};
 /// The maximum size of a result that is sent to a callback. A larger result is reported as status 413.
 const MAX_BYTES: usize = 4 << 20;
 
-/// Results up to this size need no permit, because the number of callback slots already limits them.
+/// Results up to this size need no memory permit, because the limit on concurrent callbacks already bounds their total
+/// size.
 const SMALL_BYTES: usize = 128 << 10;
 
-/// The memory for all larger results.
+/// The total memory limit for results larger than `SMALL_BYTES`.
 pub(super) const TOTAL_BYTES: usize = 48 * MAX_BYTES;
 
 /// Time between two attempts to get a permit.
@@ -44,7 +45,8 @@ impl AsRef<[u8]> for BufferedResult {
 }
 
 impl Queue {
-    /// Reads a result of `function`. A large one waits until its namespace has memory for it.
+    /// Reads a result of `function` into memory. If the result is large, waits until the function's namespace has room
+    /// in its memory budget.
     pub(super) async fn read_result(
         &self,
         function: &FunctionName,
@@ -76,7 +78,8 @@ async fn read(
         if length > MAX_BYTES {
             return Err(ResultError::TooLong);
         }
-        // Take one permit for the maximum size, because readers that each held a part could deadlock.
+        // Reserve the maximum size at once. If readers reserved memory gradually, they could deadlock waiting for each
+        // other.
         while length > SMALL_BYTES && permit.is_none() {
             permit = memory.try_acquire(namespace, MAX_BYTES, share);
             if permit.is_none() {

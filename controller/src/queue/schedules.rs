@@ -12,7 +12,8 @@ use tracing::warn;
 use super::{Queue, callers::Callers, intake::QueueError, requests::StoredRequest};
 use crate::leader::LeaderTask;
 
-/// The longest and the shortest time between two checks of the schedules. The clock may be set, and functions deployed, at any time.
+/// The longest and the shortest time between two checks of the schedules. Checks are frequent, because the clock may be
+/// changed or a function deployed at any time.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 
@@ -72,7 +73,7 @@ pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
     headers
 }
 
-/// Queues a call of a function for an event, and records `fired` as its last run.
+/// Queues a call to `function` in response to an event, and records `fired` as the time of the function's last run.
 pub(super) async fn queue_event(
     queue: &Queue,
     function: &FunctionName,

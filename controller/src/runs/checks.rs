@@ -1,4 +1,4 @@
-//! Runs a task's checks, one after another. `cluster::lessons::checks` judges them.
+//! Runs a task's checks, one after another. `cluster::lessons::checks` decides whether each check has passed.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use super::Runs;
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json};
 
-/// The time after which a request starts no more checks.
+/// Once a request has run for this long, no further checks are started.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) fn routes() -> Vec<Route<Runs>> {
@@ -48,7 +48,7 @@ fn no_task() -> ApiError {
     ))
 }
 
-/// The runs that a request needs, and what they test.
+/// The checks to run for one request, with fingerprints of what is being tested.
 struct Plan {
     checks: Vec<(Check, CheckRun)>,
     subject: Option<Fingerprint>,
@@ -112,7 +112,8 @@ async fn check(
         read_json(&body)?
     };
     let plan = plan(&runs.bramble.state(), &user, &name, answer)?;
-    // If the client disconnects, the current run is still ended and the score still counts.
+    // Use a separate task, so that the current run is still ended and the score is still recorded if the client
+    // disconnects.
     let work = tokio::spawn(async move { runs.run_checks(&user, &name, plan).await });
     Ok(Json(work.await.map_err(|_| too_busy())??))
 }

@@ -1,4 +1,5 @@
-//! Authorises console runs, and passes requests on to their nodes. `cluster::runs` decides, and `agent::runs` executes.
+//! Authorises console runs, and forwards requests to the node that hosts each run. `cluster::runs` makes the decisions,
+//! and `agent::runs` executes the programs.
 
 mod checks;
 mod http;
@@ -32,7 +33,7 @@ pub(crate) use start::no_script;
 /// The size limit for a node's report or error.
 const MAX_MESSAGE_BYTES: usize = 16 << 10;
 
-/// The handles of this feature.
+/// The shared state for managing console runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Runs {
     bramble: Bramble,

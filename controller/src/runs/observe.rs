@@ -16,17 +16,18 @@ use transport::frames;
 use super::{Runs, node_of};
 use crate::http::ApiError;
 
-/// How long a program may run. It leaves room for a whole class to share the processors.
+/// How long a program may run. The limit is generous, because a whole class may be sharing the CPUs.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The time limit after which the node stops a check whose controller has gone.
+/// The time limit that the node itself enforces, in case the controller that started the check has gone.
 pub(super) const NODE_LIMITS: RunLimits = RunLimits { time_limit_s: 45 };
 
 /// How long the controller waits for the result.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Runs {
-    /// Runs `check` as one of `user`'s runs. An error means that the check could not run, not that the program failed.
+    /// Runs `check` as a console run that belongs to `user`. An error means that the check could not run, not that the
+    /// program failed.
     pub(super) async fn observe(
         &self,
         user: &str,
@@ -52,7 +53,8 @@ impl Runs {
                 name = started.node
             ))
         })?;
-        // The node's last report may not have arrived, and the next check needs this part of the user's share.
+        // Release the run now, because the node's final report may not have arrived yet. Otherwise this run would still
+        // count towards the user's limit when the next check starts.
         self.active().release(&key);
         match exit.exit.error {
             Some(reason) => Err(ApiError::unavailable(reason.message())),
@@ -64,7 +66,7 @@ impl Runs {
         }
     }
 
-    /// Reads a run's frames to the end, and stops it at a limit. Returns `None` if the connection fails.
+    /// Reads all of a run's output, and stops the run if it exceeds a limit. Returns `None` if the connection fails.
     async fn follow_check(&self, key: &RunKey) -> Option<(Observation, RunExit)> {
         let follow = self.relay(key.clone(), Operation::Follow { from: 0 }, &[]);
         let stream = hyper::upgrade::on(follow.await.ok()?).await.ok()?;

@@ -49,7 +49,7 @@ impl Runs {
                         .await
                         .map_err(ApiError::into_parts)
                     {
-                        // The program has certainly not started, or its Pi is gone.
+                        // Retrying is safe, because either the program has not started or its Pi is gone.
                         Err((StatusCode::TOO_EARLY | StatusCode::GONE, _)) => {}
                         result => {
                             return result.map_err(|(status, text)| ApiError::with_status(status, text));
@@ -69,7 +69,7 @@ impl Runs {
         })
     }
 
-    /// Checks a request, and returns it with the newest version of the source code.
+    /// Validates a run request, and returns the request updated to use the newest version of the source code.
     fn check(&self, user: &str, name: &FunctionName, run: &NewRun) -> Result<NewRun, ApiError> {
         let state = self.bramble.state();
         check_access(&state, user, name).map_err(ApiError::forbidden)?;

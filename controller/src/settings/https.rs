@@ -33,10 +33,10 @@ use crate::{
 /// The header in which the node that received a request reports its HTTPS port.
 pub const HTTPS_PORT: HeaderName = HeaderName::from_static("x-bramble-https-port");
 
-/// The purpose bound to the certificate authority's encrypted key.
+/// The associated data for encrypting the certificate authority's private key.
 const AUTHORITY_PURPOSE: &str = "the authority for HTTPS";
 
-/// The purpose bound to an uploaded certificate's encrypted key.
+/// The associated data for encrypting an uploaded certificate's private key.
 pub(crate) const GIVEN_PURPOSE: &str = "the given certificate for HTTPS";
 
 pub(super) fn routes() -> Vec<Route<Settings>> {
@@ -46,7 +46,8 @@ pub(super) fn routes() -> Vec<Route<Settings>> {
         put("/api/v1/https", ChangeNodes, change)
             .doc(Tag::Settings, "Turn HTTPS-only mode on or off")
             .describe(|op| op.json_body::<HttpsOnly>()),
-        // Devices download it before signing in, and every TLS handshake reveals it anyway.
+        // The root certificate is public, because devices download it before signing in, and every TLS handshake
+        // reveals it anyway.
         get("/api/v1/https/authority", Allow::Public, authority)
             .doc(
                 Tag::Settings,
@@ -176,7 +177,8 @@ async fn show(State(bramble): State<Bramble>, State(vault): State<Vault>, header
     })
 }
 
-/// Turns HTTPS-only mode on or off. Turning it on requires HTTPS, which proves that the user can still connect afterwards.
+/// Turns HTTPS-only mode on or off. The request to turn it on must itself use HTTPS, to prove that the user can still
+/// connect afterwards.
 async fn change(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

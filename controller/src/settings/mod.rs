@@ -11,7 +11,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The handles for changing settings.
+/// The shared state of the settings routes.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     bramble: Bramble,

@@ -98,7 +98,7 @@ async fn show(
     let (state, members) = (bramble.state(), bramble.raft.members());
     let memory = bramble.memory();
     let mut updates = updates::view(&state, &memory.reports, &members, bramble.clock.now());
-    // The URL may contain a token.
+    // Hide the update URL from users who may not change nodes, because it may contain a token.
     if allows(&state, &user, ChangeNodes, None).is_err() {
         updates.address = None;
     }

@@ -16,7 +16,7 @@ use crate::{
 };
 use rollout::Rollout;
 
-/// The handles for updating the bramble.
+/// The shared state for updating the bramble.
 #[derive(Clone, Debug)]
 pub(crate) struct Updates {
     bramble: Bramble,

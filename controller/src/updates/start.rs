@@ -72,7 +72,8 @@ fn check_update(bramble: &Bramble, id: UpdateId) -> Result<(), ApiError> {
     let (state, members) = (bramble.state(), bramble.raft.members());
     updates::check(&state, id).map_err(ApiError::conflict)?;
     let latest = updates::view(&state, &bramble.memory().reports, &members, bramble.clock.now());
-    // Otherwise, a second Pi could start its turn while the first is still rebooting or on trial.
+    // Do not let another update overlap with a system update. Otherwise, a second Pi could start updating while the
+    // first is still rebooting or testing its new version.
     if latest.phase == UpdatePhase::Running && (id.system.is_some() || latest.system.is_some()) {
         return Err(ApiError::conflict(message!(
             "updates.another-in-progress",

@@ -18,7 +18,7 @@ use crate::{
 /// Default number of events in a response.
 const EVENTS_SHOWN: usize = 50;
 
-/// The query of `/api/v1/activity`.
+/// The query parameters of `/api/v1/activity`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct ActivityQuery {
     /// The maximum number of events to return. The default is 50.

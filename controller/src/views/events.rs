@@ -33,18 +33,20 @@ use crate::{
     leader::{Bramble, Clock},
 };
 
-/// If a stream is silent for more than two of these intervals, the page assumes that its Pi has lost power.
+/// The interval between pings. If a page receives nothing for more than two intervals, it assumes that the Pi serving
+/// it has lost power.
 const PING_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// The interval between checks for a new leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A working leader sends several heartbeats within this period.
+/// A leader counts as working if it has sent a message within this period, which spans several heartbeats.
 const MAX_LEADER_SILENCE: Duration = Duration::from_millis(500);
 
 pub(super) fn routes() -> Vec<Route<Views>> {
     vec![
-        // These streams include functions too. Every role that can view nodes can also view functions.
+        // `ViewNodes` is enough although these streams include functions, because every role that can view nodes can
+        // also view functions.
         get("/api/v1/events", ViewNodes, events)
             .doc(Tag::Nodes, "Stream live updates of nodes, functions and events")
             .describe(|op| op.returns_text("text/event-stream")),
@@ -74,7 +76,7 @@ async fn events(
     for_user(&bramble, &auth, &live, Page::Portal, user, headers)
 }
 
-/// Streams what the projector shows. A pupil gets their own class.
+/// Streams the projector view. For a pupil, the view shows the pupil's own class.
 async fn show(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -87,7 +89,7 @@ async fn show(
     for_user(&bramble, &auth, &live, page, user, headers)
 }
 
-/// Streams what the projector shows for one class. If the class does not exist, the scene has no class and no pupils.
+/// Streams the projector view for one class. If the class does not exist, the view shows no class and no pupils.
 async fn show_class(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -182,8 +184,8 @@ fn event_stream(
     Ok(response)
 }
 
-/// Returns once another controller is the leader and so has better data. The page then reconnects and is forwarded to
-/// it.
+/// Waits until another controller is the leader and therefore has more current data. The page then reconnects and is
+/// forwarded to that leader.
 async fn until_other_node_leads(bramble: &Bramble) {
     loop {
         sleep(CHECK_INTERVAL).await;
@@ -217,7 +219,7 @@ async fn next_event(listener: &mut Listener, clock: Clock) -> Option<Event> {
             }
             (changed, index, _) = select_all(changes) => changed.ok().map(|()| index)?,
         };
-        // Move this kind to the back of the queue, so that a slow page gets every kind in turn.
+        // Move this kind of update to the back of the queue, so that even a slow page receives every kind in turn.
         kinds.rotate_left(index + 1);
         let (kind, receiver) = kinds.last_mut()?;
         let (kind, rendering) = (*kind, receiver.borrow_and_update().clone());

@@ -1,4 +1,5 @@
-//! Copies the graphs' samples from the leader's memory to that of the other controllers. Nothing is written to a card.
+//! Copies graph samples from the leader to the other controllers. The samples stay in memory and are never written to a
+//! card.
 
 use std::time::Duration;
 
@@ -14,12 +15,12 @@ use transport::{Client, Peer};
 
 use crate::{http::NodeRequest, leader::Bramble};
 
-/// Half the time between samples, so that at most one is lost with the leader.
+/// Half the time between samples, so that at most one sample is lost if the leader fails.
 const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Well above the largest copy that a leader makes.
+/// The size limit for a response with samples. It is well above the largest response that a leader sends.
 const MAX_COPY_BYTES: usize = 16 << 20;
 
 /// Sends the samples that another controller lacks.
@@ -45,7 +46,7 @@ pub(super) async fn follow(bramble: &Bramble, client: &Client) {
     let (mut source, mut after) = (None, 0);
     loop {
         tick::next(FETCH_INTERVAL).await;
-        // Interval numbers are specific to a leader, so start again when the leader changes.
+        // Each leader numbers its sampling intervals differently, so fetch from the beginning when the leader changes.
         if source != current() {
             (source, after) = (current(), 0);
         }

@@ -1,7 +1,8 @@
-//! Renders live data once for all open pages: nodes, functions, activity, lessons, waiting nodes and the projector's scene.
+//! Renders live data once for all open pages: nodes, functions, activity, lessons, waiting nodes and the projector's
+//! scene.
 //!
-//! Each kind of data is always sent in full, never as a difference, so slow and new listeners see the same data. Nothing is
-//! rendered while there are no listeners. Each user gets only their own part of the functions, activity and lessons.
+//! Each kind of data is always sent in full, never as a diff, so slow and new listeners see the same data. Nothing is
+//! rendered while there are no listeners. Each user gets only the functions, activity and lessons that they may see.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,22 +29,23 @@ use crate::{
     nodes::WaitingNodes,
 };
 
-/// The minimum time between renderings. People cannot follow more than two per second.
+/// The minimum time between renderings. People cannot follow more than two updates per second.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How many times during a pause to check for nodes that fell silent, which ends the pause early.
+/// How many times to check for unresponsive nodes during each `PAUSE`. A newly unresponsive node ends the pause early.
 const CHECKS_PER_PAUSE: u32 = 5;
 
-/// Nodes are rendered at this interval even if the state has not changed, because their load and memory use have.
+/// Nodes are rendered at this interval even if the state is unchanged, because their load and memory use keep changing.
 const VITALS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Number of events on pages.
+/// The number of recent events that are sent to a page.
 const EVENTS_SHOWN: usize = 50;
 
-/// Maximum number of open pages: a class with two tabs each.
+/// The maximum number of open pages, enough for a class with two tabs per pupil.
 const MAX_LISTENERS: usize = 128;
 
-/// The maximum number of pages that use the projector's read-only link, so that guests never lock users out.
+/// The maximum number of pages that use the projector's read-only link. The limit stops anonymous viewers from taking
+/// all connections away from signed-in users.
 const MAX_GUESTS: usize = 64;
 
 /// The kinds of data that a page treats as empty until it receives an update.
@@ -70,7 +72,8 @@ struct Inner {
     screens: Screens,
     waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
-    /// Separate from the limiter for other codes, so that pages with a revoked link cannot stop a class from joining.
+    /// Limits attempts at projector link codes. It is separate from the limiter for other codes, so that pages that
+    /// retry a revoked link cannot stop a class from joining.
     guest_limiter: CodeRateLimiter,
     listeners: AtomicUsize,
     rendering: AtomicBool,
@@ -96,7 +99,7 @@ pub(crate) struct Listener {
     pub(crate) standstill: watch::Receiver<Option<DetectedStandstill>>,
     /// Cancelled when this controller stops.
     pub(crate) closing: CancellationToken,
-    /// The signed-in user; empty for a guest.
+    /// The signed-in user, or empty for a visitor who uses the projector's read-only link.
     user: String,
     /// The hash of the last update of each kind.
     sent: BTreeMap<&'static str, Option<u64>>,
@@ -105,7 +108,7 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Returns this page's part of a rendering, or `None` if the page is up to date.
+    /// Returns the part of `rendering` that this page's user may see, or `None` if the page is up to date.
     pub(crate) fn update(&mut self, kind: &'static str, rendering: &Rendering) -> Option<String> {
         let sent = self.sent.entry(kind).or_default();
         let is_assumed = sent.is_none() && INITIALLY_EMPTY.contains(&kind);
@@ -211,7 +214,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 shown.send_replace(None);
             }
             inner.rendering.store(false, Ordering::Release);
-            // A listener may have arrived between the check and the store.
+            // Check again, because a listener may have arrived just before the `rendering` flag was cleared.
             let is_idle =
                 inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled();
             if is_idle || inner.rendering.swap(true, Ordering::AcqRel) {
@@ -223,7 +226,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
         let (seen, now) = {
             let latest = state.borrow_and_update().clone();
             let has_leader = !inner.bramble.standstill.is_active();
-            // Show a silent node as down immediately, before the leader has decided that it is.
+            // Show a silent node as down immediately, without waiting for the leader to mark it as down.
             let silent = inner.bramble.silent_nodes(&latest);
             let seen = latest.for_display(&silent, has_leader);
             (seen, Some((latest.revision(), silent, has_leader)))
@@ -238,7 +241,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 vitals_shown = Some(Instant::now());
             }
             publish_to_all(&inner.problems, &memory.problems);
-            // Closed classes can hold thousands of functions, none of which runs.
+            // Skip closed classes, which can hold thousands of functions that are not running.
             let is_open = |name: &FunctionName| !seen.is_in_closed_class(name.namespace());
             let functions = restricted::functions(&seen, &memory, is_open);
             publish(&inner.functions, Rendering::list(functions, usize::MAX));
@@ -255,7 +258,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 Rendering::list(restricted::classes(&seen), usize::MAX),
             );
         }
-        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        // Drop the state before sleeping, because applying a command has to copy the state while another `Arc` is held.
         drop(seen);
         for _ in 0..CHECKS_PER_PAUSE {
             sleep(PAUSE / CHECKS_PER_PAUSE).await;

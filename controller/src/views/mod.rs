@@ -22,7 +22,7 @@ use crate::{
 };
 use live::Live;
 
-/// The handles for the views.
+/// The shared state of the routes that serve the views.
 #[derive(Clone, Debug)]
 pub(crate) struct Views {
     bramble: Bramble,
@@ -69,15 +69,15 @@ impl Views {
         ]
     }
 
-    /// Keeps a copy of the leader's graphs until `stop` is cancelled.
+    /// Copies the leader's graph samples to this controller until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         stop.run_until_cancelled(history::follow(&self.bramble, &self.bulk))
             .await;
     }
 }
 
-/// Explains to a gateway why a function has no ready replica, or responds with 204 if there is no known problem. Only the leader
-/// knows; other controllers respond with 404.
+/// Explains to a gateway why a function has no ready replica, or responds with 204 if there is no known problem. Only
+/// the leader has this information, so other controllers respond with 404.
 async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     if !bramble.is_leader_with_quorum() {
         return StatusCode::NOT_FOUND.into_response();

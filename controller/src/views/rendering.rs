@@ -1,11 +1,11 @@
-//! Live data as JSON. Each entry of a list is serialised once, however many users get a part of that list.
+//! Live data as JSON. Each list entry is serialised only once, and is reused for every user who may see it.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use cluster::{State, views::restricted::Restricted};
 use serde::Serialize;
 
-/// JSON with its hash, which shows cheaply whether a listener already has it.
+/// JSON with its hash. Comparing hashes is a cheap way to check whether a listener already has this JSON.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HashedJson {
     hash: u64,
@@ -55,8 +55,8 @@ impl Rendering {
         }
     }
 
-    /// Returns the JSON for `user`, unless it is what they were last `sent`. Even the timing of updates therefore
-    /// reveals nothing about entries that they cannot see.
+    /// Returns the JSON that `user` may see, or `None` if its hash equals `sent`. Changes to hidden entries therefore
+    /// cause no update, so not even the timing of updates reveals them.
     pub(crate) fn update_for(&self, state: &State, user: &str, sent: &mut Option<u64>) -> Option<String> {
         let mut is_new = |hash| sent.replace(hash) != Some(hash);
         match self {

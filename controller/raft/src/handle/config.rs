@@ -5,20 +5,22 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use api::NodeId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Number of commands after which a snapshot is written and the log is purged. The log's writer also requests one after
-/// 1 MiB. This limits wear: at about 300 bytes per command and one 4 KiB page per commit, a 100 KB snapshot adds one
-/// eightieth. A large state is written less often.
+/// The number of commands after which a snapshot is written and the log is purged. The log writer also requests a
+/// snapshot after 1 MiB of log data.
+///
+/// The value limits SD card wear. A command has about 300 bytes, but each commit writes a 4 KiB page, so a 100 KB
+/// snapshot adds only one eightieth to the bytes written. Snapshots of a large state are written less often.
 const SNAPSHOT_AFTER: u64 = 2000;
 
 /// Number of entries kept in the log after a snapshot, so that a member that was briefly offline can catch up without
 /// receiving the whole state.
 const KEEP_BEHIND_SNAPSHOT: u64 = 256;
 
-/// How many entries a member may be missing before it receives the whole state instead; more than the log keeps between
-/// two snapshots.
+/// A member that is missing more entries than this receives a snapshot instead. The value exceeds the number of entries
+/// that the log holds between two snapshots.
 const MAX_REPLICATION_LAG: u64 = 2 * SNAPSHOT_AFTER;
 
-/// Maximum number of entries in one append call; the log also limits their size.
+/// The maximum number of entries in one append request. The log store also limits their total size.
 const MAX_APPEND_ENTRIES: u64 = 256;
 
 /// Configuration of a member.
@@ -34,8 +36,9 @@ pub struct RaftConfig {
 
 /// Heartbeat and election timeouts.
 ///
-/// An unresponsive leader is replaced after `election_max` (its lease) plus a random time between `election_min` and
-/// `election_max`. A leader whose port refuses connections is replaced after one missed heartbeat.
+/// Before replacing an unresponsive leader, followers wait for its lease (`election_max`) to expire, and then for a
+/// random time between `election_min` and `election_max`. A leader whose port refuses connections is replaced after one
+/// missed heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
     /// The time limit for a response to a heartbeat. The interval between heartbeats is 25% longer.
@@ -47,8 +50,8 @@ pub struct Timings {
 }
 
 impl Default for Timings {
-    /// Defaults for a LAN. Heartbeats and votes that change nothing are handled without disk access, so that a slow
-    /// card does not look like a lost controller.
+    /// Returns timings for a LAN. A slow SD card does not make a controller miss these short timeouts, because
+    /// heartbeats and unchanged votes need no disk access.
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(100),
@@ -59,8 +62,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Returns the interval between heartbeats. The periods of a node's other loops are multiples of the default, so
-    /// that they share wake-ups.
+    /// Returns the interval between heartbeats. The node's other periodic tasks run at multiples of the default
+    /// interval, so that they all wake up together.
     pub(crate) fn heartbeat_period(self) -> Duration {
         self.heartbeat * 5 / 4
     }
@@ -80,11 +83,12 @@ impl Timings {
             // Elections are enabled by `RaftHandle::enable_elections`.
             enable_elect: false,
             enable_pre_vote: Some(true),
-            // A leader that lost power may have lost the end of its log. If it resumed leading, it would reuse the indexes of the
-            // lost entries and the copies would diverge. An election prevents that.
+            // Require a new election after a leader restarts, because a power cut may have removed the end of its log.
+            // If it simply resumed leading, it would reuse the indexes of the lost entries, and the members' logs would
+            // diverge.
             enable_leader_restore: Some(false),
-            // A follower may lose the end of its log in a power cut. This setting makes the leader resend those entries, which it
-            // otherwise never would.
+            // A follower may lose its last log entries in a power cut. Without this setting, the leader would never
+            // resend them.
             allow_log_reversion: Some(true),
             max_payload_entries: MAX_APPEND_ENTRIES,
             replication_lag_threshold: MAX_REPLICATION_LAG,

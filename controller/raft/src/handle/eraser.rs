@@ -1,7 +1,8 @@
 //! Removes earlier entries and snapshots from the disk after a command that [erases](Machine::erases) data.
 //!
-//! Each member does this for itself. It starts a new segment, writes a snapshot that covers the older ones, and purges
-//! them. A member that is stopped half-way still has the command in its log, and starts again.
+//! Each member cleans its own disk. It starts a new log segment, writes a snapshot that covers the older segments, and
+//! purges those segments. If the member stops half-way, the command is still in its log, so it repeats the process
+//! after a restart.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,11 +16,11 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// The delay before erasing. It allows for in-flight commands that still mention the data, and lets several removals
-/// share one snapshot.
+/// The delay before erasing. It gives in-flight commands that still contain the data time to finish, and lets one
+/// snapshot cover several deletions.
 const DELAY: Duration = Duration::from_secs(5);
 
-/// The interval between checks for the snapshot, or for space on a full card.
+/// How often to check whether the snapshot has been written, or whether a full SD card has space again.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until Raft or the log stops.
@@ -39,7 +40,7 @@ pub(super) async fn run<M: Machine>(
         while !log.has_room() {
             sleep(CHECK_INTERVAL).await;
         }
-        // This round covers the commands that have been applied in the meantime.
+        // Clear any pending notification, because this pass also covers commands that were applied during the delay.
         snapshots.erased.notified().now_or_never();
         if erase(&raft, &log, &snapshots).await.is_none() {
             return;

@@ -16,14 +16,13 @@ pub enum OpenError {
         #[source]
         source: StoreError,
     },
-    /// Invalid timings: the heartbeat must be shorter than the election timeouts, and the shortest election timeout
-    /// shorter than the longest.
+    /// The timings are invalid. They must satisfy `heartbeat < election_min < election_max`.
     #[error("the heartbeat and election timeouts are inconsistent")]
     Timings(#[source] openraft::ConfigError),
     /// Raft failed to start from the stored data.
     #[error("failed to start from the stored state: {reason}")]
     Start {
-        /// Raft's reason.
+        /// The error message from openraft.
         reason: String,
     },
 }
@@ -96,23 +95,23 @@ pub enum InitializeError {
     },
 }
 
-/// Why a call from another controller failed.
+/// Why an RPC from another controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The call is unknown, because the caller runs a newer version. The caller recognises this error by the text
+    /// The RPC name is unknown, because the caller runs a newer version. The caller recognises this error by the text
     /// "knows no call".
     #[error("this controller knows no call `{0}`: update it")]
     Unknown(String),
-    /// The body is corrupt or of another version.
+    /// The request body is corrupt or has an unsupported format version.
     #[error("failed to read the body of call `{rpc}`")]
     Unreadable {
-        /// The call.
+        /// The name of the RPC.
         rpc: &'static str,
         /// The cause.
         #[source]
         source: DecodeError,
     },
-    /// A chunk extends beyond the declared size of its content, or that size exceeds the limit.
+    /// A chunk extends beyond the transfer's declared total size, or that size exceeds the limit.
     #[error("the piece does not match the size of its content")]
     BadChunk,
     /// The chunk was sent by a former leader.
@@ -129,12 +128,12 @@ pub enum CallError {
         "the bramble was recovered without one of these two controllers, which must discard its state and rejoin"
     )]
     Recovered,
-    /// The caller is not a controller, or is acting on behalf of another one.
+    /// The caller is not a controller, or its request claims to come from a different controller.
     #[error("node {from} is not allowed to make the call `{rpc}`")]
     Forbidden {
         /// The caller.
         from: NodeId,
-        /// The call.
+        /// The name of the RPC.
         rpc: &'static str,
     },
     /// This controller has stopped; see [`ProposeError::Fatal`].

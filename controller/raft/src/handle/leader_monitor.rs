@@ -1,11 +1,12 @@
-//! Detects that the leader's process has exited, long before the election timeout would.
+//! Detects that the leader's process has exited, long before the election timeout expires.
 //!
-//! A silent leader may just be busy, but a port that refuses connections is conclusive. A follower that misses a heartbeat
-//! therefore calls the leader. If the connection is refused, it drops the leader's lease and stands for election. The election
-//! starts with the usual pre-vote, so one mistaken follower cannot depose a leader.
+//! A silent leader may just be busy, but a refused connection shows that its process has gone. A follower that misses a
+//! heartbeat therefore pings the leader. If the connection is refused, the follower stops honouring the leader's lease
+//! and stands for election. The election starts with the usual pre-vote, so one mistaken follower cannot depose a
+//! leader.
 //!
-//! It also stands in for openraft's timer, which fires five times per heartbeat. That timer runs only while an election may be
-//! needed, and the leader's heartbeats are triggered from here.
+//! This module also triggers the leader's heartbeats. openraft's own timer fires five times per heartbeat, so it is
+//! enabled only while an election may be needed.
 
 use std::sync::Arc;
 
@@ -39,7 +40,7 @@ impl<M: Machine> LeaderMonitor<M> {
         while self.check().await.is_ok() {}
     }
 
-    /// Checks the leader once, and returns when the next check is due.
+    /// Checks the leader once, then waits until the next check is due.
     async fn check(&self) -> Result<(), Fatal<Types<M>>> {
         let Timings {
             heartbeat,
@@ -58,7 +59,8 @@ impl<M: Machine> LeaderMonitor<M> {
             .with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
         let (vote, last_contact) = state.await?;
         let leader = vote.leader_id.node_id;
-        // After the lease and the longest election timeout, Raft's own timer has taken over.
+        // Once the leader has been silent for its lease plus the longest election timeout, leave the election to
+        // openraft's timer.
         let silence = last_contact
             .map(|last_contact| last_contact.elapsed())
             .filter(|silence| *silence < election_max * 2);
@@ -81,16 +83,16 @@ impl<M: Machine> LeaderMonitor<M> {
         };
         let due = Instant::now() + pause;
         sleep(pause).await;
-        // This member was stalled, so heartbeats may be waiting to be read, or the leader may share its computer. Raft's
-        // timer is still off, and stays off for one more lease.
+        // This member woke up late, so the leader may only seem silent: its heartbeats may still be unread, or it may
+        // run on the same stalled computer. Keep openraft's election timer off for one more lease period.
         if has_live_leader && due.elapsed() > self.timings.election_min {
             sleep(election_max).await;
         }
         Ok(())
     }
 
-    /// Returns this member's rank, starting at 1, among the voters that may succeed `leader`, or `None` if it is not a
-    /// voter. The highest id comes first, because it beats the others in the same term.
+    /// Returns this member's rank, starting at 1, among the voters that could replace `leader`, or `None` if it is not
+    /// a voter. The highest node id ranks first, because that candidate wins if several stand in the same term.
     fn rank(&self, leader: NodeId) -> Option<u32> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -105,12 +107,14 @@ impl<M: Machine> LeaderMonitor<M> {
             .find_map(|(place, id)| (id == self.id).then_some(place))
     }
 
-    /// Drops the lease of the leader with `vote`, and stands for election when it is this member's turn.
+    /// Stops honouring the lease of the leader identified by `vote`, then stands for election after a delay that
+    /// depends on `rank`.
     async fn replace_leader(&self, vote: VoteOf<Types<M>>, rank: u32) -> Result<(), Fatal<Types<M>>> {
-        // A transfer to another member only ends the lease, and does nothing if the vote has changed in the meantime.
+        // End the lease by simulating a leadership transfer. Because this member is not the target, the request has no
+        // other effect. It is ignored if the vote has changed in the meantime.
         let release = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
         _ = self.raft.handle_transfer_leader(release).await?;
-        // Even the highest-ranked member waits, so that the others have time to drop the lease.
+        // Even the highest-ranked member waits, so that the other members have time to end the old leader's lease too.
         sleep(self.timings.heartbeat / 5 * rank).await;
         let is_vacant = self
             .raft

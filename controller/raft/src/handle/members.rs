@@ -20,11 +20,11 @@ use tokio::time::timeout;
 use super::RaftHandle;
 use crate::types::{Machine, Member};
 
-/// Time limit for a membership change, which a majority of both the old and the new voters must store.
+/// The time limit for a membership change. A majority of both the old and the new voters must store the change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A member has caught up if it is missing at most this many entries and they are small. About this many new entries
-/// arrive while it receives the last ones.
+/// A member counts as caught up if it is missing at most this many small entries. The margin is needed because about
+/// this many new entries are added while it receives the previous ones.
 const CAUGHT_UP_WITHIN: u64 = 16;
 
 /// A leader assumes that it has lost its majority after this long without responses. This is three times as long as the others
@@ -41,7 +41,7 @@ pub enum MembersError {
     InProgress,
     /// The change would leave no voters, or a new voter was not a learner first.
     Refused {
-        /// Raft's reason.
+        /// The error message from openraft.
         reason: String,
     },
     /// No majority confirmed the change in time, so it may or may not take effect. Check [`RaftHandle::members`].
@@ -126,8 +126,8 @@ impl<M: Machine> RaftHandle<M> {
             .collect()
     }
 
-    /// Returns whether this member is the leader and a majority of the voters respond to it. A leader that is cut off
-    /// still considers itself the leader after the others have elected another.
+    /// Returns whether this member is the leader and a majority of the voters respond to it. The role alone is not
+    /// enough, because a disconnected leader keeps that role even after the others have elected a new one.
     pub fn has_majority(&self) -> bool {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -136,7 +136,7 @@ impl<M: Machine> RaftHandle<M> {
         alone || last_ack.is_some_and(|at| at.into_inner().elapsed() < QUORUM_TIMEOUT)
     }
 
-    /// Carries out a step that `cluster::nodes::autopilot` decided.
+    /// Applies a membership change chosen by `cluster::nodes::autopilot`.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.
@@ -165,9 +165,11 @@ impl<M: Machine> RaftHandle<M> {
             .await
     }
 
-    /// Sets the voters, which must already be members. Any other former voters leave the membership. Raft needs two
-    /// entries for this; an interruption between them leaves [`Membership::voters_before`] set, and the same call with
-    /// the same voters finishes the change.
+    /// Replaces the voters with `voters`, which must already be members. Former voters that are not in the new set are
+    /// removed from the membership.
+    ///
+    /// The change takes two log entries. If it is interrupted between them, [`Membership::voters_before`] stays set,
+    /// and repeating the call with the same voters finishes the change.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.

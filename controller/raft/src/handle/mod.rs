@@ -1,7 +1,8 @@
-//! The interface to the replicated state. [`RaftHandle::propose`] changes it, and [`RaftHandle::watch`] reads it.
+//! The interface to the replicated state. [`RaftHandle::propose`] changes the state, and [`RaftHandle::watch`] reads
+//! it.
 //!
-//! `propose` returns once *this* controller has applied the command. A follower forwards the command to the leader and waits for
-//! its own copy. Clones refer to the same controller.
+//! `propose` returns once *this* controller has applied the command. A follower forwards the command to the leader, and
+//! then waits until the command has been applied locally. Clones refer to the same controller.
 
 mod config;
 mod eraser;
@@ -48,10 +49,11 @@ use leader_monitor::LeaderMonitor;
 use receiving::Incoming;
 use supervisor::SupervisorStatus;
 
-/// How long a write may take on a healthy card that is reclaiming space internally.
+/// A write that takes this long counts as stalled. Even a healthy SD card can take nearly this long while it reclaims
+/// space internally.
 const STALL_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// One controller's Raft member.
+/// A handle to this controller's Raft instance.
 pub struct RaftHandle<M: Machine> {
     inner: Arc<Inner<M>>,
 }
@@ -67,9 +69,9 @@ struct Inner<M: Machine> {
     transfers: Arc<Transfers>,
     state: watch::Receiver<Arc<M>>,
     status: SupervisorStatus,
-    /// A description of the message that this version could not understand, if there was one.
+    /// Set to a description of the problem when the leader sends a message that only a newer version can read.
     outdated: watch::Sender<Option<String>>,
-    /// Whether a call has arrived from a member of a later era (see `recovery`).
+    /// Whether an RPC has shown that the bramble was recovered without this controller (see `recovery`).
     left_behind: AtomicBool,
     peers: Arc<dyn Peers>,
     timings: Timings,
@@ -250,7 +252,8 @@ impl<M: Machine> RaftHandle<M> {
         })
     }
 
-    /// Lets this member stand for election from now on. A member that is behind waits until it has caught up.
+    /// Lets this member stand for election from now on. If its log was replaced, this takes effect only once it has
+    /// caught up.
     pub async fn enable_elections(&self) {
         if self.is_behind() {
             return;
@@ -264,13 +267,13 @@ impl<M: Machine> RaftHandle<M> {
                 && metrics.state == ServerState::Follower
         };
         if alone_and_idle {
-            // No other member can lead, so there is no need to wait for one. An error means that Raft has stopped, which
-            // `stopped` reports.
+            // This is the only voter, so start an election without waiting for a timeout. An error means that Raft has
+            // stopped, and `stopped` reports that.
             _ = raft.trigger().elect(false).await;
         }
     }
 
-    /// Returns whether the bramble was recovered without this controller, which makes its log useless to the others.
+    /// Returns whether the bramble was recovered without this controller. If so, this controller's log is obsolete.
     pub fn is_left_behind(&self) -> bool {
         self.inner.left_behind.load(Ordering::Relaxed)
     }
@@ -279,7 +282,7 @@ impl<M: Machine> RaftHandle<M> {
     /// members, so it can be called at every start.
     ///
     /// # Errors
-    /// [`InitializeError`] if this controller is not among them, or has stopped.
+    /// [`InitializeError`] if this controller is not in `members`, or has stopped.
     pub async fn initialize(&self, members: impl IntoIterator<Item = NodeId>) -> Result<(), InitializeError> {
         let raft = &self.inner.raft;
         let stopped = |reason: String| InitializeError::Fatal { reason };
@@ -303,8 +306,8 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Subscribes to the applied state, which is updated after every batch of commands.
     ///
-    /// A borrow blocks commands from being applied, so clone the `Arc` (`borrow().clone()`) for anything but a brief
-    /// read. Holding the `Arc` while a command is applied costs one copy of the state.
+    /// No commands can be applied while the receiver is borrowed, so clone the `Arc` (`borrow().clone()`) for anything
+    /// but a brief read. If a command is applied while the `Arc` is held, the state is copied once.
     pub fn watch(&self) -> watch::Receiver<Arc<M>> {
         self.inner.state.clone()
     }
@@ -314,8 +317,8 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.status.leadership.clone()
     }
 
-    /// Confirms with a majority that this controller is currently the leader. If so, it has applied every command that
-    /// any controller has confirmed so far. Costs one heartbeat.
+    /// Returns whether a majority confirms that this controller is still the leader. If so, its state includes every
+    /// command that any controller has confirmed so far. The check takes one round of heartbeats.
     pub async fn is_latest(&self) -> bool {
         self.inner
             .raft
@@ -324,14 +327,14 @@ impl<M: Machine> RaftHandle<M> {
             .is_ok()
     }
 
-    /// Returns whether this controller is temporarily a learner, because its log replaces an earlier one (see
-    /// `succession`).
+    /// Returns whether this controller's log was replaced and has not yet caught up with the old one. Until it has, the
+    /// controller does not vote (see `succession`).
     pub fn is_behind(&self) -> bool {
         self.inner.log.is_behind()
     }
 
-    /// Returns whether a write has been running for so long that the card may be failing. Other controllers confirm
-    /// changes in the meantime.
+    /// Returns whether a write has been running for so long that the SD card may be failing. The other controllers can
+    /// still commit changes in the meantime.
     pub fn is_card_stalled(&self) -> bool {
         self.inner.log.busy_for() >= STALL_THRESHOLD
     }
@@ -365,7 +368,7 @@ impl<M: Machine> RaftHandle<M> {
     }
 
     /// Waits until this controller stops, after a disk failure or a shutdown, and returns the reason. The process must
-    /// then exit. A restart reads what is actually on the disk.
+    /// then exit, so that the next start reloads the data that actually reached the disk.
     pub async fn stopped(&self) -> String {
         let mut stopped = self.inner.status.stopped.clone();
         match stopped.wait_for(Option::is_some).await {
@@ -378,20 +381,21 @@ impl<M: Machine> RaftHandle<M> {
     /// accepts nothing more and must be shut down. After an update, it resumes where it stopped.
     pub async fn outdated(&self) -> String {
         let mut outdated = self.inner.outdated.subscribe();
-        // The sender lives as long as `self`.
+        // The wait cannot fail, because the sender lives as long as `self`.
         let reason = outdated.wait_for(Option::is_some).await;
         reason.map_or_else(|_| String::new(), |reason| reason.clone().unwrap_or_default())
     }
 
     /// Stops this member, syncs what was written, and releases the store.
     pub async fn shutdown(&self) {
-        // An error means that the task panicked, so it has stopped either way.
+        // An error can be ignored, because it means that Raft's task has already stopped with a panic.
         _ = self.inner.raft.shutdown().await;
         self.inner.log.close().await;
         // Waits for any chunk that is being written.
         self.inner.incoming.lock().await.take();
         let lock = self.inner.lock.lock().await.take();
-        // Closing the file is not enough, because a child process that is being spawned shares it until `exec`.
+        // Unlock explicitly. Closing the file may not release the lock, because a newly forked child process shares the
+        // descriptor until `exec`.
         _ = lock.map(|lock| lock.unlock());
     }
 }

@@ -15,21 +15,23 @@ use crate::{
 /// How long a proposer waits for a leader. This allows for several elections, but is short enough for interactive use.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a proposer waits until a majority has the command. A card may stall for seconds.
+/// How long a proposer waits for a majority to store its command. The limit is long, because an SD card may stall for
+/// seconds.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the leader's response may take, allowing for its own time limit and the network.
+/// The time limit for forwarding a command to the leader. It covers the leader's [`CONFIRM_TIMEOUT`] plus network
+/// delay.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// How long to wait for a response from a leader that has been replaced. A leader that was cut off never responds, and
 /// a proposer should not wait [`FORWARD_TIMEOUT`] for it.
 const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(500);
 
-/// The result of one attempt.
+/// The result of one attempt to submit a command to the leader.
 pub(super) enum Attempt<M: Machine> {
     /// Applied by the leader, as entry `index`.
     Applied { index: u64, outcome: M::Outcome },
-    /// Definitely not accepted, because another controller is the leader or there is none.
+    /// The command was definitely not accepted, because the controller that it was sent to is not the leader.
     NotAccepted { leader: Option<NodeId> },
 }
 
@@ -73,7 +75,7 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// Appends `command` as the leader.
+    /// Appends `command` to the log. This succeeds only on the leader.
     pub(super) async fn write(&self, command: M::Command) -> Result<Attempt<M>, ProposeError> {
         let write = self.inner.raft.client_write(Enveloped(command));
         let Ok(written) = timeout(CONFIRM_TIMEOUT, write).await else {
@@ -90,7 +92,7 @@ impl<M: Machine> RaftHandle<M> {
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
                 Ok(Attempt::NotAccepted { leader: to.leader_id })
             }
-            // The other errors concern membership changes and conditions, neither of which applies to commands.
+            // The other API errors concern membership changes and conditional writes, so they are not expected here.
             Err(RaftError::APIError(_)) => Err(ProposeError::Unconfirmed),
             Err(RaftError::Fatal(fatal)) => Err(ProposeError::Fatal {
                 reason: fatal.to_string(),
@@ -108,7 +110,8 @@ impl<M: Machine> RaftHandle<M> {
             () = self.wait_until_replaced(leader) => Err(RequestError::TimedOut { peer: leader, patience: started.elapsed() }),
         };
         let response = match response {
-            // The leader has just died, so another one will be elected.
+            // The command was not delivered because the leader has just died, so it can be retried with the next
+            // leader.
             Err(error) if error.was_not_delivered() => return Ok(Attempt::NotAccepted { leader: None }),
             response => response.map_err(|source| ProposeError::Unreachable { leader, source })?,
         };

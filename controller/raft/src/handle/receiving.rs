@@ -18,7 +18,8 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// The transfer in progress. There is only one, because a leader sends one thing at a time.
+/// The chunked transfer that is being received. There is at most one, because the leader sends only one snapshot or
+/// append request at a time.
 pub(super) struct Incoming<M: Machine> {
     /// The expected header of the next chunk.
     expected: ChunkHeader<M>,
@@ -28,7 +29,8 @@ pub(super) struct Incoming<M: Machine> {
 enum Received<M: Machine> {
     Append(Vec<u8>),
     Snapshot(IncomingFile),
-    /// The snapshot was installed with this vote. It is kept in case the leader missed the response.
+    /// The snapshot has been installed. The vote from the response is kept, so that it can be sent again if the leader
+    /// missed it.
     Installed(VoteOf<Types<M>>),
 }
 
@@ -46,7 +48,8 @@ impl<M: Machine> RaftHandle<M> {
         if header.total > limit || header.offset.saturating_add(body.len() as u64) > header.total {
             return Err(CallError::BadChunk);
         }
-        // A former leader must not interrupt its successor's transfer. It learns of the election through its heartbeats.
+        // Reject chunks from a former leader, so that they do not interrupt the new leader's transfer. The former
+        // leader learns of the election from the responses to its heartbeats.
         if self
             .inner
             .log
@@ -56,7 +59,7 @@ impl<M: Machine> RaftHandle<M> {
         {
             return Err(CallError::Deposed);
         }
-        // Use a separate task, so that a slow card's work is not lost when the leader stops waiting.
+        // Store the chunk in a separate task, so that a slow write still completes if the leader's request times out.
         let handle = self.clone();
         let work = tokio::spawn(async move { handle.add_chunk(from, header, body).await });
         work.await.map_err(stopped)?
@@ -131,7 +134,8 @@ impl<M: Machine> RaftHandle<M> {
             Received::Append(ref mut body) => body.extend_from_slice(&chunk),
             Received::Snapshot(mut file) => {
                 let written = self.inner.snapshots.on_disk(move |snapshots| {
-                    // The card may be full, and the log needs the space.
+                    // If the write fails, delete the partial snapshot, because the SD card may be full and the log
+                    // needs the space.
                     let written = file.write_at(offset, &chunk);
                     written.inspect_err(|_| _ = snapshots.remove_incoming())?;
                     Ok(file)
@@ -162,7 +166,7 @@ impl<M: Machine> RaftHandle<M> {
             Err(StoreError::Unreadable { source, .. }) => Err(self.decode_error(from, call::CHUNK, source)),
             Err(error) => Err(error.into()),
         };
-        // The file still exists unless Raft installed it.
+        // Remove the received file, which is left over if Raft did not install it.
         snapshots.on_disk(|snapshots| snapshots.remove_incoming()).await?;
         installed
     }

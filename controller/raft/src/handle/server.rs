@@ -1,7 +1,8 @@
-//! The server side of the calls between controllers.
+//! The server side of the RPCs between controllers.
 //!
-//! The transport identifies the caller (`from`) by its certificate. Calls on behalf of another member are refused, so that no
-//! member can vote or lead for another. Calls from a different era are also refused (see `recovery`).
+//! The transport identifies the caller (`from`) by its certificate. An RPC that names another member as its sender is
+//! refused, so that no member can vote or lead in another's name. RPCs are also refused if one of the two controllers
+//! has missed a recovery (see `recovery`).
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -43,11 +44,11 @@ pub(super) fn stopped(error: impl std::fmt::Display) -> CallError {
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Handles the call `rpc` (one of [`call`]) that the controller on node `from` made with
+    /// Handles the RPC named `rpc` (see [`call`]), which the controller on node `from` sent with
     /// [`Peers::call`](crate::Peers::call).
     ///
     /// # Errors
-    /// [`CallError`]; the caller treats any of them as no response.
+    /// [`CallError`]. The sender treats every error as if it had received no response.
     pub async fn handle(&self, from: NodeId, rpc: &str, body: Bytes) -> Result<Bytes, CallError> {
         let (raft, elections) = (&self.inner.raft, &self.inner.elections);
         if self.is_behind() && matches!(rpc, call::VOTE | call::PRE_VOTE | call::TRANSFER) {
@@ -70,7 +71,8 @@ impl<M: Machine> RaftHandle<M> {
                 let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
                 self.check_vote(from, call::PRE_VOTE, &request.vote)?;
                 let mut response = raft.pre_vote(request.clone()).await.map_err(stopped)?;
-                // Check this late, because Raft may have been writing a vote while the request waited.
+                // Check for a recent vote only after `pre_vote` returns, because Raft may have been writing one while
+                // this request was queued.
                 if response.vote_granted && elections.wait_for_current().await {
                     response = raft.pre_vote(request).await.map_err(stopped)?;
                 }
@@ -134,8 +136,9 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.raft.append_entries(request).await.map_err(stopped)
     }
 
-    /// Returns whether a leader other than `candidate` has been in contact recently. Raft's own check uses the lease,
-    /// which stays disabled for the rest of the term if the leader monitor drops it by mistake.
+    /// Returns whether a leader other than `candidate` has been in contact recently. openraft's own check is not
+    /// enough, because it relies on the leader's lease. If the leader monitor ends that lease by mistake, it stays
+    /// disabled for the rest of the term.
     async fn has_live_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
         let raft = &self.inner.raft;
         let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
@@ -147,8 +150,8 @@ impl<M: Machine> RaftHandle<M> {
                 .is_some_and(|last_contact| last_contact.elapsed() < self.inner.timings.heartbeat_timeout()))
     }
 
-    /// Refuses a call whose vote does not belong to the caller, or belongs to another era. A member with an empty log
-    /// follows any later era.
+    /// Refuses an RPC if its vote names a node other than the caller, or belongs to another era. Each recovery starts a
+    /// new era. A member with an empty log accepts any later era.
     pub(super) fn check_vote(
         &self,
         from: NodeId,
@@ -180,9 +183,9 @@ impl<M: Machine> RaftHandle<M> {
         versioned::decode(body).map_err(|source| self.decode_error(from, rpc, source))
     }
 
-    /// Returns the error for data that this controller must store but cannot read. If the data needs a newer version,
-    /// this controller is outdated. Its log then ends before the unknown data, so that it neither votes for a shorter
-    /// log than the others have nor applies anything differently.
+    /// Returns the error for replicated data that this controller cannot decode. If the data needs a newer version,
+    /// also marks this controller as outdated. Its log then stops before the unknown data, so that it neither votes for
+    /// a candidate with a shorter log than the others nor applies a command differently.
     pub(super) fn decode_error(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
         if source.is_newer() && self.is_possible_leader(from) {
             self.inner.outdated.send_if_modified(|outdated| {

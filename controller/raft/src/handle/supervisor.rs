@@ -20,8 +20,8 @@ use crate::{
 pub struct Leadership {
     /// The leader; `None` while none is known.
     pub leader: Option<NodeId>,
-    /// Whether this controller is the leader and has applied everything committed under earlier leaders. Until then,
-    /// its decisions and responses would be based on stale state.
+    /// Whether this controller is the leader and has applied everything committed under earlier leaders. A new leader
+    /// that has not done so would act on stale state.
     pub is_me: bool,
     /// The term, which increases with every election.
     pub term: u64,
@@ -34,7 +34,7 @@ pub(crate) struct SupervisorStatus {
     pub(crate) stopped: watch::Receiver<Option<String>>,
 }
 
-/// Starts the task, which stops when `raft` does.
+/// Starts the supervisor task, which runs until `raft` stops.
 pub(crate) fn start<M: Machine>(
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
@@ -66,7 +66,8 @@ async fn supervise<M: Machine>(
 ) -> String {
     let mut metrics = raft.metrics();
     let mut is_catching_up = log.is_behind();
-    // The last entry of the previous snapshot. It is set while a snapshot is due because the log has grown.
+    // `Some` while waiting for a snapshot that was requested because the log has grown. It holds the index of the
+    // previous snapshot's last entry.
     let mut previous_snapshot: Option<Option<u64>> = None;
     loop {
         let snapshot = {
@@ -77,7 +78,8 @@ async fn supervise<M: Machine>(
             let applied = metrics.last_applied.as_ref();
             let now = Leadership {
                 leader: metrics.current_leader,
-                // The id alone is not enough, because the old leader is still reported during a leadership transfer.
+                // Checking `current_leader` is not enough, because it still names the old leader during a leadership
+                // transfer.
                 is_me: metrics.state == ServerState::Leader
                     && metrics.current_leader == Some(metrics.id)
                     && applied.is_some_and(|id| *id.committed_leader_id() == metrics.vote.leader_id),
@@ -94,7 +96,8 @@ async fn supervise<M: Machine>(
             && let Some(last) = snapshot
             && snapshot > before
         {
-            // These entries are large, so purge them all instead of keeping the usual few hundred.
+            // The log's size triggered this snapshot, so its entries are large. Purge them all instead of keeping the
+            // usual few hundred.
             _ = raft.trigger().purge_log(last).await;
             previous_snapshot = None;
         }
@@ -105,12 +108,12 @@ async fn supervise<M: Machine>(
             Some(event) = log_events.recv() => match event {
                 LogEvent::Grown => {
                     previous_snapshot = Some(snapshot);
-                    // If Raft has stopped, the metrics report it next.
+                    // An error means that Raft has stopped. The next iteration detects that from the metrics.
                     _ = raft.trigger().snapshot().await;
                 }
                 LogEvent::Failed { reason } => {
-                    // Raft sees only failed writes of entries and votes, so it must be stopped explicitly after any
-                    // other failed write.
+                    // Stop Raft explicitly, because it notices a failed write only if that write was for an entry or a
+                    // vote.
                     _ = raft.shutdown().await;
                     return reason;
                 }

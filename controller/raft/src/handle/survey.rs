@@ -29,12 +29,12 @@ type LastLogId<M> = Option<LogIdOf<Types<M>>>;
 pub struct Survey {
     /// This member, and the members that responded and can vote.
     pub available: BTreeSet<NodeId>,
-    /// A member that has entries which this one is missing.
+    /// A member that has log entries which the local member is missing.
     pub ahead: Option<NodeId>,
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Sends a pre-vote request to all other members. This changes nothing.
+    /// Finds out which members are available by sending each a pre-vote request. Pre-votes do not change any state.
     pub async fn survey(&self) -> Survey {
         let me = self.inner.id;
         let LogMetadata { vote, last, .. } = self.inner.log.metadata();

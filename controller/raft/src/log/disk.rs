@@ -42,8 +42,8 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes all directory changes so far durable.
     fn sync_dir(&self) -> io::Result<()>;
-    /// Returns whether there is space for new files, including one of size `bytes`. On a full disk, files are only
-    /// overwritten or removed.
+    /// Returns whether there is space for a new file of `bytes` bytes, plus a few small files. If not, callers only
+    /// overwrite or remove existing files.
     fn has_room(&self, _bytes: u64) -> bool {
         true
     }
@@ -52,7 +52,8 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn may_block(&self) -> bool {
         true
     }
-    /// Returns how long the next batch takes on tokio's clock, or `None` unless this is a simulated slow disk.
+    /// Returns the simulated duration of the next batch of writes, on tokio's clock. Only a simulated slow disk returns
+    /// `Some`.
     fn simulated_delay(&self) -> Option<Duration> {
         None
     }
@@ -111,7 +112,8 @@ impl Disk for RealDisk {
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut file = File::open(self.dir.join(name))?;
-        // After a failed sync, the kernel still returns data that never reached the disk.
+        // Drop the file's cached pages first. After a failed sync, the kernel's cache may hold data that never reached
+        // the disk.
         fadvise(&file, 0, None, Advice::DontNeed)?;
         let mut content = Vec::new();
         file.read_to_end(&mut content)?;

@@ -8,9 +8,9 @@ use api::{Message, ToMessage, encoding::versioned::DecodeError, message};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum StoreError {
-    /// The disk reported an error. This is fatal at runtime, because the kernel never rewrites data that it dropped
-    /// after a failed sync, so a retry could acknowledge lost data. The log must be reopened to find out what is
-    /// actually stored.
+    /// The disk reported an error. The operation must not be retried, because after a failed sync the kernel discards
+    /// the unwritten data, and a second sync could then report success for it. The log must be reopened to find out
+    /// what is actually stored.
     Disk {
         /// The operation that failed, such as "sync".
         action: &'static str,
@@ -38,7 +38,7 @@ pub enum StoreError {
     Unreadable {
         /// The file.
         file: String,
-        /// Offset of the value.
+        /// The byte offset of the unreadable data.
         offset: usize,
         /// The cause.
         #[source]

@@ -26,7 +26,7 @@ const PAYLOAD_PREFIX: &[u8] = b"{\"v\":";
 /// Size of the buffer for a frame that is written straight to a file.
 const WRITE_BYTES: usize = 128 << 10;
 
-/// Frames the versioned form of `value`.
+/// Encodes `value` with its format version, and wraps it in a frame.
 ///
 /// # Panics
 /// If the encoded value is 4 GiB or larger.
@@ -42,8 +42,8 @@ pub(crate) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     frame
 }
 
-/// Writes the same frame as [`encode`] at `offset` of `file`, without holding it in memory; returns the offset after
-/// it.
+/// Streams the frame that [`encode`] would return into `file` at `offset`, without holding the whole frame in memory.
+/// Returns the frame's end offset.
 pub(crate) fn write<T: Versioned>(file: &mut dyn DiskFile, offset: u64, value: &T) -> io::Result<u64> {
     let start = offset + HEADER_BYTES as u64;
     let payload = Payload {
@@ -90,7 +90,7 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// The content at some offset of a file.
+/// The result of trying to read a frame at an offset in a file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ReadResult<'a> {
     /// A complete frame. The next one would start at `next`.
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_intact_frame_is_followed_by_the_end_of_the_log() {
+    fn reading_past_the_last_frame_returns_log_end() {
         let mut file = frame("hello");
         let next = file.len();
         file.extend([0; 100]);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_frame_is_torn_if_last_and_damaged_otherwise() {
+    fn corruption_counts_as_a_torn_write_only_in_the_last_frame() {
         let (first, second) = (frame("first"), frame("second"));
         for at in 0..first.len() {
             let mut file = [first.clone(), second.clone(), vec![0; 64]].concat();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_truncated_anywhere_is_torn_or_absent() {
+    fn truncated_frame_is_reported_as_a_torn_write() {
         let whole = frame("hello");
         for cut in 0..whole.len() {
             let expected = if cut == 0 {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_written_straight_to_a_file_has_the_same_bytes() {
+    fn streamed_frame_matches_the_frame_encoded_in_memory() {
         use crate::log::{Disk, sim::SimDisk};
         for text in [String::new(), "a\n".repeat(WRITE_BYTES)] {
             let disk = SimDisk::new();

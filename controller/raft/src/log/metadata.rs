@@ -1,4 +1,5 @@
-//! The log's state apart from its entries, and how each record changes it. Writing, recovery and openraft all share this code.
+//! The log's metadata (its vote and entry positions), and how each record updates it. The code that writes the log,
+//! reloads it and serves openraft all uses this module.
 
 use openraft::{
     LogId, RaftTypeConfig,
@@ -20,7 +21,7 @@ pub struct LogMetadata<C: RaftTypeConfig> {
     pub last: Option<LogIdOf<C>>,
     /// The last entry known to be committed.
     pub committed: Option<LogIdOf<C>>,
-    /// The last entry of this node's previous log, if there was one.
+    /// If this log replaced an earlier one on this node, the last entry of that earlier log.
     pub acknowledged: Option<LogIdOf<C>>,
 }
 
@@ -69,7 +70,7 @@ impl<C: RaftTypeConfig> LogMetadata<C> {
         }
     }
 
-    /// Whether the log lacks entries that its node acknowledged in a previous log.
+    /// Whether this log replaced an earlier one, and still lacks entries that the node had acknowledged there.
     pub(crate) fn is_behind(&self) -> bool {
         self.last < self.acknowledged
     }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
 pub enum Record<C: RaftTypeConfig> {
-    /// The log's state at the start of the segment, so that earlier segments can be removed. It appears only as the
-    /// first record of each segment.
+    /// The log's metadata at the start of a segment. Repeating it here allows earlier segments to be removed. This
+    /// record appears only at the start of each segment.
     Begin(Box<Begin<C>>),
     /// This node's vote: for itself or another candidate, or for the leader it follows.
     Vote(VoteOf<C>),
@@ -41,7 +41,7 @@ pub struct Begin<C: RaftTypeConfig> {
     pub last: Option<LogIdOf<C>>,
     /// The last entry known to be committed.
     pub committed: Option<LogIdOf<C>>,
-    /// The last entry of this node's previous log, if there was one (see `raft::succession`).
+    /// If this log replaced an earlier one on this node, the last entry of that earlier log (see `raft::succession`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<LogIdOf<C>>,
 }

@@ -26,7 +26,7 @@ pub struct Recovered<C: RaftTypeConfig> {
     pub entries: BTreeMap<u64, C::Entry>,
     /// The torn write that was discarded.
     pub torn_write: Option<TornWrite>,
-    /// Whether there was no log, so that a new one was created.
+    /// Whether a new log was created because none existed.
     pub fresh: bool,
 }
 
@@ -86,8 +86,9 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
         let content = disk.read(&name).map_err(StoreError::disk("read", &name))?;
         let SegmentEnd { at, torn } = replay.apply_segment(&name, &content, &end)?;
         if torn {
-            // Only the newest segment can have been in use when the power failed. If it is entirely corrupt, nothing
-            // may depend on it yet, so it must be the very first segment or its predecessor must still exist.
+            // A power cut can tear only the newest segment. If that whole segment is corrupt, it can be discarded only
+            // if nothing depends on it: either it is the log's very first segment, or the previous segment still
+            // exists.
             let is_discardable = at > 0 || *number == 1 || !end.segments.is_empty();
             if Some(number) != numbers.last() || !is_discardable {
                 return Err(StoreError::damaged(&name, at));
@@ -126,8 +127,9 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
 
 /// Returns the numbers of the log's segments in order, and the numbers of any leftover older segments.
 ///
-/// A purge removes segments from the front, and a power cut may undo some of these removals and not others. Segments
-/// below a gap are useless. The segments above it show whether they were meant to be removed.
+/// A purge removes the oldest segments, and a power cut may undo only some of these removals, leaving a gap in the
+/// numbers. The segments before the gap are unusable leftovers. The records after the gap show whether the missing
+/// segments were purged or lost.
 fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> {
     let names = disk.list().map_err(StoreError::disk("list", "log"))?;
     let mut leftovers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
@@ -137,8 +139,8 @@ fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> 
     Ok((numbers, leftovers))
 }
 
-/// Discards everything after `at` in a segment with this `content`, and removes the file if nothing is left. Otherwise
-/// the file keeps its length, because the next vote needs the space and a full card could not allocate it again.
+/// Discards a segment's data from offset `at` onwards, and removes the file if `at` is 0. Otherwise the data is zeroed
+/// instead of truncated, because the next vote needs that space and a full SD card could not allocate it again.
 fn discard_tail(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Result<(), StoreError> {
     if at == 0 {
         disk.remove(name).map_err(StoreError::disk("remove", name))?;
@@ -165,13 +167,14 @@ struct SegmentEnd {
 /// The error for a record that is inconsistent with earlier records.
 struct Inconsistent;
 
-/// The state that results from the records so far.
+/// The log's contents, rebuilt from the records that have been read so far.
 struct Replay<C: RaftTypeConfig> {
     metadata: LogMetadata<C>,
     entries: BTreeMap<u64, C::Entry>,
-    /// The greatest index in the current segment.
+    /// The highest entry index in the current segment.
     max_index: Option<u64>,
-    /// The last entry in the removed segments. They may only be removed once it has been purged.
+    /// The index of the last entry in the segments that no longer exist. If that entry was never purged, data is
+    /// missing.
     last_removed: Option<u64>,
     bytes_since_purge: u64,
     begun: bool,
@@ -191,7 +194,7 @@ impl<C: RaftTypeConfig> Default for Replay<C> {
 }
 
 impl<C: RaftTypeConfig> Replay<C> {
-    /// Applies the batches of the segment `name`, which follows those in `end`.
+    /// Applies the batches in the segment `name`. `end` describes the segments that have already been read.
     fn apply_segment(&mut self, name: &str, content: &[u8], end: &LogEnd) -> Result<SegmentEnd, StoreError> {
         self.max_index = None;
         let mut at = 0;
@@ -205,8 +208,8 @@ impl<C: RaftTypeConfig> Replay<C> {
                     })?;
                     self.batch(batch, at == 0)
                         .map_err(|Inconsistent| match end.segments.back() {
-                            // A segment starts with the final state of the previous one, so the previous one must have
-                            // lost its end.
+                            // A segment's first record repeats the previous segment's final state. A mismatch there
+                            // means that the previous segment was truncated.
                             Some(before) if at == 0 => {
                                 let offset = usize::try_from(end.offset).expect("the file was in memory");
                                 StoreError::damaged(&segment_name(before.number), offset)
@@ -216,7 +219,7 @@ impl<C: RaftTypeConfig> Replay<C> {
                     self.bytes_since_purge += (next - at) as u64;
                     at = next;
                 }
-                // Every segment has at least its first frame, once it is durable.
+                // An empty segment counts as a torn write, because every durable segment has at least one frame.
                 ReadResult::LogEnd => return Ok(SegmentEnd { at, torn: at == 0 }),
                 ReadResult::Torn => return Ok(SegmentEnd { at, torn: true }),
                 ReadResult::Damaged => return Err(StoreError::damaged(name, at)),
@@ -297,7 +300,7 @@ impl<C: RaftTypeConfig> Replay<C> {
         metadata.vote == begin.vote && metadata.purged == begin.purged && metadata.last == begin.last
     }
 
-    /// Whether entries that were never purged were in a removed segment.
+    /// Returns whether a missing segment contained entries that were never purged.
     fn lacks_entries(&self) -> bool {
         self.last_removed > self.metadata.purged.as_ref().map(|id| id.index)
     }

@@ -1,7 +1,7 @@
 //! An in-memory disk that can lose power, for tests and simulations.
 //!
-//! Like a real disk, it may keep any combination of unsynced writes or parts of them. Directory changes are kept in order up to
-//! an arbitrary point, as in a journalling file system.
+//! As on a real disk, any combination of unsynced writes, or parts of them, may survive a power cut. Unsynced directory
+//! changes survive only up to a random point in their sequence, as in a journalling file system.
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::disk::{Disk, DiskFile};
 
-/// The unit of a write that a disk keeps or loses as a whole.
+/// The sector size. In a power cut, each sector of a write survives or is lost independently.
 const SECTOR_BYTES: usize = 512;
 
 /// An in-memory disk. Clones share the same contents.
@@ -36,14 +36,15 @@ pub struct Latency {
     pub usual: Duration,
     /// Duration of a batch while the card is busy with its own housekeeping.
     pub stall: Duration,
-    /// One batch in this many stalls, or none if this is 0.
+    /// On average, one in every `stall_one_in` batches stalls. Zero disables stalls.
     pub stall_one_in: u32,
 }
 
 #[derive(Debug, Default)]
 struct State {
     files: Vec<SimFile>,
-    /// The file that each name refers to, now and after a power cut.
+    /// Maps file names to file indexes. `names` is the current directory, and `durable_names` is the directory as of
+    /// its last sync.
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
     /// Directory changes since the last `sync_dir`.
@@ -117,8 +118,8 @@ impl SimDisk {
         Self::default()
     }
 
-    /// Cuts the power, and returns the disk as the next start finds it. Some unsynced data is lost, as chosen by
-    /// `seed`. From now on, this disk and all its open files return errors.
+    /// Simulates a power cut, and returns a new disk with the data that survived. `seed` determines which unsynced data
+    /// is lost. From now on, this disk and all its open files return errors.
     pub fn crash(&self, seed: u64) -> Self {
         let mut rng = Rng(seed);
         let mut state = self.state.lock();
@@ -251,7 +252,7 @@ impl State {
             .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Frees the files that no name refers to any more, now or after a power cut.
+    /// Frees the contents of deleted files that a power cut can no longer restore.
     fn free_unlinked(&mut self) {
         let named: Vec<usize> = self.names.values().copied().collect();
         for (number, file) in self.files.iter_mut().enumerate() {

@@ -36,7 +36,7 @@ const MAX_APPEND_BYTES: u64 = 512 << 10;
 /// An in-memory entry and its size.
 struct SizedEntry<C: RaftTypeConfig> {
     entry: C::Entry,
-    /// The size of its encoded form.
+    /// The entry's encoded size, in bytes.
     bytes: u64,
 }
 
@@ -66,11 +66,14 @@ impl io::Write for ByteCount {
 struct Contents<C: RaftTypeConfig> {
     metadata: LogMetadata<C>,
     entries: BTreeMap<u64, SizedEntry<C>>,
-    /// The vote that is known to be durable. The fact that it won the election may not be durable yet.
+    /// The last vote known to be on disk. Its `committed` flag, which marks a won election, may not have been written
+    /// yet.
     durable_vote: Option<VoteOf<C>>,
-    /// The record of an election win, which is deferred until it can be written with another record.
+    /// A record that marks the current vote as a won election. It waits here until it can be written together with
+    /// another record.
     pending_win: Option<Record<C>>,
-    /// The latest committed entry. `metadata` holds the latest value that has been written or queued.
+    /// The latest committed entry. `metadata.committed` may lag behind, because it changes only when the value is
+    /// queued for writing.
     committed: Option<LogIdOf<C>>,
 }
 
@@ -111,7 +114,7 @@ pub struct Opened {
 }
 
 impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
-    /// Opens the log on `disk`. `notify` receives its events, on whichever thread writes the log.
+    /// Opens the log on `disk`. `notify` is called for each [`LogEvent`], on whichever thread writes the log.
     ///
     /// # Errors
     /// See [`Wal::open`].
@@ -152,12 +155,12 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
 
     /// Waits until everything written so far is durable or has failed, and closes the files; later writes fail.
     pub async fn close(&self) {
-        // Flush any deferred record of an election win. An error means that the log is already closed.
+        // An empty write flushes `pending_win`, if it is set. An error means that the log is already closed.
         _ = self.write(Completion::Ignore, |_| Vec::new());
         self.shared.writer.close().await;
     }
 
-    /// Whether the log lacks entries that this node acknowledged in a previous log.
+    /// Whether this log replaced an earlier one, and still lacks entries that the node had acknowledged there.
     pub fn is_behind(&self) -> bool {
         self.contents().metadata.is_behind()
     }
@@ -181,7 +184,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             && later.map(|(_, sized)| sized.bytes).sum::<u64>() <= MAX_APPEND_BYTES
     }
 
-    /// Whether the log has an entry that `matches`.
+    /// Returns whether `matches` is true for any entry in the log.
     pub(crate) fn has_entry(&self, matches: impl Fn(&C::Entry) -> bool) -> bool {
         self.contents()
             .entries
@@ -189,10 +192,10 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             .any(|sized| matches(&sized.entry))
     }
 
-    /// Continues in a new segment, so that a purge can remove all that was written before. Returns the index of the last
-    /// entry that the older segments may hold.
+    /// Starts a new segment, so that a purge can remove everything written so far. Returns the index of the last entry
+    /// that the older segments may hold.
     pub(crate) async fn start_segment(&self) -> io::Result<u64> {
-        // Records that are still queued would otherwise share the new segment's first batch.
+        // Flush the queued records first, so that they do not end up in the new segment.
         self.write_durably(|_| Vec::new()).await?;
         self.write_durably(|contents| vec![contents.metadata.begin_record()])
             .await?;
@@ -208,7 +211,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
         self.shared.contents.lock()
     }
 
-    /// Queues the records returned by `change` for the disk, in the order in which it changed the entries.
+    /// Applies `change` to the in-memory log, and queues the records that it returns for writing. Records reach the
+    /// disk in the same order as the in-memory changes.
     fn write(
         &self,
         done: Completion<C>,
@@ -291,9 +295,10 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
             return Ok(());
         }
         if durable.is_some_and(|durable| durable.leader_id() == vote.leader_id() && vote.is_committed()) {
-            // The vote is already durable, and this only records that it won. It is written with the leader's first
-            // entry, which would otherwise wait for an extra sync. If a power cut undoes this, the log shows a
-            // candidate instead of a leader. Anything that this leader sent comes later in the same log.
+            // The vote is already durable, and the only change is that its candidate won. Defer this record until the
+            // leader's first entry is written, so that the entry does not wait for an extra sync. If a power cut loses
+            // the record, the log shows a candidate instead of a leader. That is consistent, because this leader's
+            // entries come after the record and are lost too.
             let won = Record::Vote(vote.clone());
             let mut contents = self.contents();
             contents.metadata.apply(&won);
@@ -307,8 +312,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn save_committed(&mut self, committed: Option<LogIdOf<C>>) -> Result<(), io::Error> {
-        // Saved with the next batch, because it is not worth a separate write or sync. After a restart it may be behind, but
-        // never ahead.
+        // The commit position is saved with the next batch, because it is not worth a separate write or sync. After a
+        // restart, the saved position may be too low, but never too high.
         self.contents().committed = committed;
         Ok(())
     }
@@ -322,8 +327,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
         I: IntoIterator<Item = C::Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        // openraft reads the entries as soon as this returns, long before they are durable; a release build of it
-        // would silently skip any that it cannot read.
+        // Add the entries to memory now, because openraft reads them as soon as this returns, long before they are
+        // durable. In release builds, openraft silently skips entries that it cannot read.
         self.write(Completion::Flushed(callback), |contents| {
             let mut records = Vec::new();
             if contents.committed != contents.metadata.committed {
@@ -340,8 +345,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogIdOf<C>>) -> Result<(), io::Error> {
-        // Wait, because the leader's snapshot may follow. It is a separate file, and the store cannot be reopened if discarded
-        // entries remain after it.
+        // Wait until the truncation is durable, because the leader may send a snapshot next. If the snapshot file
+        // survived a power cut but the truncation did not, the store could not be reopened.
         self.write_durably(|contents| {
             let keep = last_log_id.as_ref().map_or(0, |id| id.index + 1);
             drop(contents.entries.split_off(&keep));
@@ -351,10 +356,12 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> Result<(), io::Error> {
-        // There is no need to wait, because any entries that a power cut restores are also in the snapshot.
+        // Do not wait for the disk. If a power cut undoes the purge, the restored entries only duplicate what is in the
+        // snapshot.
         self.write(Completion::Ignore, |contents| {
             contents.entries = contents.entries.split_off(&(upto.index + 1));
-            // The leader's snapshot replaces the whole log, and may follow a command that erased data.
+            // If the leader's snapshot replaces the whole log, start a new segment so that all old ones are deleted.
+            // They may contain data that a command in the snapshot has erased.
             let replaces_all = contents
                 .metadata
                 .last

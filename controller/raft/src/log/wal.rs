@@ -29,25 +29,26 @@ use super::{
     recover::{self, Recovered},
 };
 
-/// The size at which a segment is closed and a new one is started. It is small, because a purge frees only whole
-/// segments, but much larger than [`GROW_BYTES`].
+/// The size at which a segment is closed and a new one is started. Segments are kept small, because a purge frees only
+/// whole segments, but they are still much larger than [`GROW_BYTES`].
 pub(crate) const SEGMENT_BYTES: u64 = 512 * 1024;
 
-/// Step by which a segment grows. Every step costs one journal write and writes these bytes twice (once as zeros); at
-/// about 300 bytes per command that is one journal write in 400 commands.
+/// The number of bytes by which a segment file is extended at a time. Each extension costs one write to the file
+/// system's journal, and the space is written twice: first with zeros, then with data. At about 300 bytes per command,
+/// the file is extended once per 400 commands.
 const GROW_BYTES: u64 = 128 * 1024;
 
-/// The zeros reserved after the last batch while the card has space. On a full card, they hold about two hundred
-/// commands or elections.
+/// The space that is preallocated after the last batch. If the SD card fills up, this reserve is enough for about two
+/// hundred commands or elections.
 const RESERVE_BYTES: u64 = 64 * 1024;
 
-/// A page of the kernel's cache, all zeros.
+/// One kernel page of zeros.
 const PAGE: [u8; 4096] = [0; 4096];
 
 /// Writes zeros from `at` to `end`, and advances `at`.
 ///
-/// Writes one page at a time. The kernel may cache a larger write as one large page, and every later commit would then
-/// count all of it as written.
+/// Writes one page at a time, because the kernel may cache a larger write as one large page. Every later commit to that
+/// page would then be counted as a write of the whole page.
 pub(crate) fn write_zeros(file: &mut dyn DiskFile, at: &mut u64, end: u64) -> io::Result<()> {
     while *at < end {
         let length = (end - *at).min(PAGE.len() as u64 - *at % PAGE.len() as u64);
@@ -76,7 +77,7 @@ pub(crate) struct Segment {
     pub(crate) max_index: Option<u64>,
 }
 
-/// The log on a disk, open for writing. It has one owner.
+/// The write-ahead log on a disk, open for writing by a single owner.
 pub struct Wal<C: RaftTypeConfig> {
     disk: Arc<dyn Disk>,
     /// All segments; the last one is being written.
@@ -152,11 +153,12 @@ impl<C: RaftTypeConfig> Wal<C> {
         Ok(wal)
     }
 
-    /// Writes `records` durably, with one sync. If this succeeds, all of them survive a power cut; if it fails, all or
-    /// none may be there, and the log accepts no more writes. A [`Record::Begin`] among them asks for a new segment.
+    /// Writes `records` durably, with one sync. On success, all records survive a power cut. On failure, either all or
+    /// none of them are stored, and the log accepts no more writes. Include a [`Record::Begin`] to request a new
+    /// segment.
     ///
     /// # Errors
-    /// [`StoreError::Disk`] if the disk reports an error, [`StoreError::Stopped`] if it did so before.
+    /// [`StoreError::Disk`] if the disk reports an error, or [`StoreError::Stopped`] if an earlier write failed.
     pub fn write(&mut self, records: Vec<Record<C>>) -> Result<(), StoreError> {
         if self.failed {
             return Err(StoreError::Stopped);
@@ -171,7 +173,8 @@ impl<C: RaftTypeConfig> Wal<C> {
             .extract_if(.., |record| matches!(record, Record::Begin(_)))
             .count()
             > 0;
-        // On a full card, stay in this segment. It holds the reserve, and there may be no space for another.
+        // On a full SD card, keep using the current segment. It has preallocated space, and there may be no room for a
+        // new one.
         let rolled = (wants_new_segment || self.offset >= SEGMENT_BYTES) && self.disk.has_room(0);
         if rolled {
             self.next_segment()?;
@@ -180,7 +183,7 @@ impl<C: RaftTypeConfig> Wal<C> {
         let batch = Batch(records);
         self.write_frame(&batch)?;
         if rolled {
-            // Nothing may rely on a file whose name a power cut could remove.
+            // Sync the directory before reporting success. Otherwise a power cut could remove the new segment file.
             let name = segment_name(self.current().number);
             self.disk
                 .sync_dir()
@@ -238,8 +241,8 @@ impl<C: RaftTypeConfig> Wal<C> {
         Ok(())
     }
 
-    /// Grows the segment to fit a batch that ends at `end`, followed by the reserve. On a full card, the batch uses the
-    /// reserve.
+    /// Extends the segment to [`RESERVE_BYTES`] or more beyond `end`, the end offset of the next batch. If the SD card
+    /// is full, the batch uses the existing reserve instead.
     fn grow_for(&mut self, end: u64) -> io::Result<()> {
         let wanted = end + RESERVE_BYTES;
         if wanted <= self.length {
@@ -252,8 +255,8 @@ impl<C: RaftTypeConfig> Wal<C> {
         }
     }
 
-    /// Removes the segments at the front whose entries are all purged. A later segment's `Begin` repeats everything
-    /// else in them.
+    /// Removes the oldest segments if all their entries are purged. No metadata is lost, because the next segment's
+    /// `Begin` record repeats it.
     fn drop_purged(&mut self) -> Result<(), StoreError> {
         let purged = self.metadata.purged.as_ref().map(|id| id.index);
         let mut removed = false;

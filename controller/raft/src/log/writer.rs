@@ -1,6 +1,6 @@
-//! Writes the log in a thread for blocking work, so that a stalled card blocks nothing else.
+//! Writes the log on a blocking thread, so that a stalled SD card does not block other tasks.
 //!
-//! Group commit: records that arrive during a sync form the next batch, with one sync.
+//! Records that arrive during a sync are written together as the next batch, with one sync (group commit).
 
 use std::{
     fmt, io, iter,
@@ -21,15 +21,16 @@ use tokio::{
 
 use super::{disk::Disk, error::StoreError, record::Record, wal::Wal};
 
-/// The log size at which a snapshot is due, regardless of the number of commands. This limits the size of the store and
-/// how much a restart reads. A large state waits for a multiple of this.
+/// The log size at which a snapshot is requested, regardless of the number of commands. This limits the size of the
+/// store and how much a restart reads. If the state is large, the snapshot is postponed until the log reaches a
+/// multiple of this size.
 const GROWTH_BYTES: u64 = 1024 * 1024;
 
 /// Log events other than the completion of individual writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogEvent {
-    /// The log is long enough for a snapshot. This is reported again for every further MiB, because a full card delays
-    /// the snapshot.
+    /// The log has grown enough for a snapshot. The event repeats for every further MiB, in case the snapshot was
+    /// postponed because the SD card was full.
     Grown,
     /// The disk reported an error. The log accepts no more writes and must be reopened.
     Failed {
@@ -38,7 +39,7 @@ pub enum LogEvent {
     },
 }
 
-/// The receiver to notify when records are durable.
+/// How to notify the caller once its records are durable.
 pub(crate) enum Completion<C: RaftTypeConfig> {
     /// No notification.
     Ignore,
@@ -124,8 +125,8 @@ impl<C: RaftTypeConfig> WriteBatch<C> {
         batch
     }
 
-    /// Writes the batch and notifies the waiting tasks; returns the sender of a task that waits for the log to be
-    /// closed.
+    /// Writes the batch and notifies the waiting tasks. If the batch includes a request to close the log, returns the
+    /// sender for confirming that request.
     fn write(self, log_files: &mut LogFiles<C>) -> Option<oneshot::Sender<()>> {
         let result = if self.records.is_empty() {
             Ok(())
@@ -151,7 +152,7 @@ pub(crate) struct Writer<C: RaftTypeConfig> {
 enum Backend<C: RaftTypeConfig> {
     /// The queue of the task that writes the batches.
     Queue(UnboundedSender<Job<C>>),
-    /// The caller writes immediately, on disks that never stall. It is `None` once closed.
+    /// Writes directly on the caller's thread, for disks that never stall. Holds `None` once the log is closed.
     Inline(Mutex<Option<LogFiles<C>>>),
 }
 
@@ -210,7 +211,7 @@ impl<C: RaftTypeConfig> Writer<C> {
             }
         };
         if is_closing {
-            // If the task has already ended, the log is closed too.
+            // An error means that the writer task has already exited, so the log is closed anyway.
             _ = wait.await;
         }
     }

@@ -32,8 +32,9 @@ use crate::{
     types::{Machine, MemberId, Types},
 };
 
-/// A snapshot is written only once the log reaches the last snapshot's size divided by this. Otherwise small changes would cause
-/// a large state, with all its source code and keys, to be written to the card every few minutes.
+/// A new snapshot is written only once `log size >= last snapshot size / SNAPSHOT_TO_LOG_RATIO`. Otherwise small
+/// changes would cause a large state, with all its source code and keys, to be written to the SD card every few
+/// minutes.
 const SNAPSHOT_TO_LOG_RATIO: u64 = 2;
 
 /// The name of an unfinished snapshot.
@@ -42,11 +43,12 @@ const UNFINISHED: &str = "snapshot.unfinished";
 /// The name of a snapshot that is arriving from the leader.
 const INCOMING: &str = "snapshot.incoming";
 
-/// A snapshot is considered to be in transfer for this long after one of its chunks was read.
+/// A snapshot transfer counts as abandoned if no chunk has been read for this long.
 const TRANSFER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// While a snapshot is being sent, the log may grow to the snapshot's size, or to this many bytes if that is more. A new
-/// snapshot would purge the entries that the receiver needs next, and the transfer would start over.
+/// While a snapshot is being sent, the next one is postponed until the log reaches this size or the snapshot's size,
+/// whichever is larger. A new snapshot would purge the entries that the receiver needs next, and the transfer would
+/// start over.
 const MAX_LOG_BYTES_WHILE_SENDING: u64 = 32 << 20;
 
 /// The header of a snapshot file.
@@ -63,7 +65,7 @@ impl<C: RaftTypeConfig> Versioned for SnapshotHeader<C> {
     const EXACT: bool = true;
 }
 
-/// A snapshot that was read back.
+/// A snapshot that has been loaded from disk.
 pub(crate) struct StoredSnapshot<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
     pub(crate) state: M,
@@ -89,7 +91,7 @@ fn parse_file_name(name: &str) -> Option<u64> {
 #[derive(Clone)]
 pub(crate) struct SnapshotInfo<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
-    /// The size of its file.
+    /// The size of the snapshot file.
     pub(crate) bytes: u64,
     /// When a chunk was last sent to another member.
     sent: Option<Instant>,
@@ -105,20 +107,22 @@ impl<M: Machine, N: MemberId> SnapshotInfo<M, N> {
 /// The snapshots on a disk.
 pub(crate) struct Snapshots<M: Machine, N: MemberId = api::NodeId> {
     disk: Arc<dyn Disk>,
-    /// Ensures that only one snapshot is written at a time. This member may be writing its own while the leader sends
-    /// another.
+    /// Ensures that only one snapshot is written at a time. A snapshot from the leader may arrive while this member is
+    /// writing its own.
     saving: Mutex<()>,
-    /// Updated before the file that it refers to is removed. The lock is never held during disk operations.
+    /// Describes the newest snapshot. It is updated before the previous snapshot's file is removed. The mutex is never
+    /// held during disk operations.
     newest: Mutex<Option<SnapshotInfo<M, N>>>,
     /// Notified when a command has erased data that the newest snapshot may still hold.
     pub(crate) erased: Notify,
-    /// The number of entries that a snapshot must cover as soon as possible.
+    /// A new snapshot is due, regardless of the log's size, until a snapshot covers at least this many entries.
     required: AtomicU64,
 }
 
 impl<M: Machine, N: MemberId> Snapshots<M, N> {
     /// Finds the newest intact snapshot on `disk` and removes files left by an interruption or a failing card. `needed`
-    /// is the index of the first entry that the log still has. A snapshot that ends before it is useless.
+    /// is the index of the first entry that the log still has. A snapshot is usable only if it covers all entries
+    /// before that index.
     ///
     /// # Errors
     /// [`StoreError`] if the disk reports an error, or a snapshot is needed and there is no intact one.
@@ -177,20 +181,20 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         }
     }
 
-    /// Makes snapshots due until one covers the entry `index`, however short the log is.
+    /// Requires a snapshot that covers the entry `index`, even if the log is too short to trigger one.
     pub(crate) fn require(&self, index: u64) {
         self.required.store(index + 1, Ordering::Relaxed);
     }
 
-    /// Returns whether to write a new snapshot now. It must be required or replace enough of the log, and the disk must
-    /// have space for both snapshots.
+    /// Returns whether to write a new snapshot now. One is due if [`Self::require`] asked for it or the log is large
+    /// enough, provided that the disk has space for both the old and the new snapshot.
     pub(crate) fn is_due(&self) -> bool {
         let (snapshot_bytes, sent) = self
             .newest()
             .map_or((0, None), |newest| (newest.bytes, newest.sent));
         let names = self.disk.list().unwrap_or_default();
         let segments = names.iter().filter(|name| segment_number(name).is_some());
-        // A segment may be purged at any time.
+        // Ignore errors, because a segment may have been purged since it was listed.
         let log_bytes: u64 = segments.filter_map(|name| self.disk.size_of(name).ok()).sum();
         let threshold = if sent.is_some_and(|sent| sent.elapsed() < TRANSFER_IDLE_TIMEOUT) {
             snapshot_bytes.max(MAX_LOG_BYTES_WHILE_SENDING)
@@ -199,11 +203,11 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         };
         let is_required =
             self.newest().map_or(0, |newest| newest.next_index()) < self.required.load(Ordering::Relaxed);
-        // The next snapshot can grow by at most the size of the log.
+        // The new snapshot is at most as large as the previous snapshot plus the log.
         (is_required || log_bytes >= threshold) && self.disk.has_room(snapshot_bytes + log_bytes)
     }
 
-    /// Stores `state` durably as the only snapshot, unless there is a newer one.
+    /// Stores `state` durably as a snapshot and removes older snapshots. Does nothing if a newer snapshot exists.
     pub(crate) fn save(&self, meta: &SnapshotMetaOf<Types<M, N>>, state: &M) -> Result<(), StoreError> {
         self.replace(meta, UNFINISHED, || {
             self.remove_if_present(UNFINISHED)?;
@@ -217,7 +221,8 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         })
     }
 
-    /// Completes the file `from` with `write`, and makes it the only snapshot. Does nothing if there is a newer one.
+    /// Calls `write` to finish the temporary file `from`, renames that file into place, and removes older snapshots.
+    /// Does nothing if a newer snapshot exists.
     fn replace(
         &self,
         meta: &SnapshotMetaOf<Types<M, N>>,
@@ -244,19 +249,21 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         older.map(file_name).try_for_each(|name| self.remove(&name))
     }
 
-    /// Reads `length` bytes of the snapshot before entry `next`; `None` if a newer one has replaced it.
+    /// Reads `length` bytes of the snapshot that ends just before entry `next`. Returns `None` if a newer snapshot has
+    /// replaced it.
     pub(crate) fn chunk(&self, next: u64, offset: u64, length: usize) -> Result<Option<Vec<u8>>, StoreError> {
         let name = file_name(next);
         let chunk = self.disk.read_at(&name, offset, length);
         self.unless_replaced(next, chunk.map_err(StoreError::disk("read", &name)))
     }
 
-    /// Reads the snapshot before entry `next`; `None` if a newer one has replaced it.
+    /// Loads the snapshot that ends just before entry `next`. Returns `None` if a newer snapshot has replaced it.
     pub(crate) fn load(&self, next: u64) -> Result<Option<StoredSnapshot<M, N>>, StoreError> {
         self.unless_replaced(next, self.load_file(&file_name(next)))
     }
 
-    /// Checks the checksums of the snapshot before entry `next`, unless a newer one has replaced it.
+    /// Verifies the checksums of the snapshot that ends just before entry `next`, unless a newer snapshot has replaced
+    /// it.
     pub(crate) fn verify(&self, next: u64) -> Result<(), StoreError> {
         let name = file_name(next);
         let content = self.disk.read(&name).map_err(StoreError::disk("read", &name));
@@ -275,7 +282,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         }
     }
 
-    /// Creates the file for a snapshot of `bytes` that the leader is about to send.
+    /// Creates the file for a snapshot that the leader is about to send. `bytes` is the snapshot's size.
     pub(crate) fn create_incoming(&self, bytes: u64) -> Result<IncomingFile, StoreError> {
         self.remove_incoming()?;
         let created = if self.disk.has_room(bytes) {
@@ -296,7 +303,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self.load_file(INCOMING)
     }
 
-    /// Makes the snapshot from [`Self::load_incoming`] the only one, unless there is a newer one.
+    /// Replaces the stored snapshot with the one from [`Self::load_incoming`], unless the stored one is newer.
     pub(crate) fn adopt_incoming(&self, meta: &SnapshotMetaOf<Types<M, N>>) -> Result<(), StoreError> {
         self.replace(meta, INCOMING, || Ok(()))
     }
@@ -335,7 +342,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         }
     }
 
-    /// Returns the next entry index of each snapshot, newest first.
+    /// Lists the snapshots, newest first. Each is identified by the index of the first entry that it does not cover.
     fn list(&self) -> Result<Vec<u64>, StoreError> {
         let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
         let mut found: Vec<u64> = names.iter().filter_map(|name| parse_file_name(name)).collect();
@@ -364,8 +371,8 @@ pub(crate) struct IncomingFile {
 }
 
 impl IncomingFile {
-    /// The number of bytes between syncs. Syncing limits the sender to the card's speed, and stops the log's own syncs
-    /// from waiting too long.
+    /// The number of bytes written between syncs. Regular syncs slow the sender down to the SD card's speed, and keep
+    /// the log's syncs from waiting behind a lot of snapshot data.
     const SYNC_BYTES: usize = 2 << 20;
 
     pub(crate) fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<(), StoreError> {
@@ -444,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_is_due_once_the_log_reaches_half_its_size() {
+    fn snapshot_is_due_when_the_log_is_half_as_large_as_the_last_snapshot() {
         let disk = SimDisk::new();
         let snapshots = open(&disk);
         add_segment(&disk, 1, 512);
@@ -471,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_a_snapshot_before_it_is_read_is_not_a_storage_error() {
+    fn reading_a_replaced_snapshot_returns_none_instead_of_an_error() {
         let disk = SimDisk::new();
         let snapshots = open(&disk);
         snapshots.save(&up_to(1), &State::default()).unwrap();

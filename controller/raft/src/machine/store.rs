@@ -22,7 +22,8 @@ use crate::{
     types::{ApplyResult, Machine, MemberId, Types},
 };
 
-/// Maximum number of entries applied between two publications, so that readers are not blocked for long.
+/// The maximum number of entries applied in one batch. Readers of the state are blocked during a batch, so it must be
+/// short.
 const MAX_BATCH_ENTRIES: usize = 256;
 
 /// The applied state, and its snapshots.
@@ -50,7 +51,8 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
     pub fn open(disk: Arc<dyn Disk>, log: &Opened) -> Result<Self, StoreError> {
         let (snapshots, stored) = Snapshots::<M, N>::open(disk, log.purged.map_or(0, |index| index + 1))?;
         if stored.is_some() && log.fresh {
-            // The votes were lost with the log, so this member could vote twice in one term.
+            // A snapshot without a log means that the log was lost, including this member's votes. Refuse to start,
+            // because the member could vote twice in one term.
             return Err(StoreError::Missing {
                 file: "log-*".to_owned(),
             });
@@ -117,7 +119,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
             changed
         });
         if let Some(last) = applied {
-            // This is identical on all controllers, which the simulation checks.
+            // The simulation uses this trace to check that all controllers have the same state.
             trace!(
                 index = last.index,
                 term = last.leader_id.term,
@@ -136,11 +138,11 @@ pub struct SnapshotData<M: Machine, N: MemberId = api::NodeId>(pub(crate) Source
 
 /// The location of a snapshot's state.
 pub(crate) enum Source<M: Machine, N: MemberId = api::NodeId> {
-    /// In a file of this store, from which it is read when needed.
+    /// The state is in a snapshot file, which is read when needed.
     File { store: Arc<Snapshots<M, N>>, bytes: u64 },
     /// In memory only.
     Memory(Arc<M>),
-    /// In memory, and in the file that it arrived in.
+    /// The state is in memory, and also in the file received from the leader.
     Incoming(Arc<M>),
 }
 
@@ -171,8 +173,8 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
         Ok(())
     }
 
-    /// Declines on a full disk, where a failed snapshot would stop this controller, and if a large state has had only a
-    /// few changes.
+    /// Returns `None` to skip the snapshot if the disk is full, because a failed write would stop this controller. Also
+    /// skips it if the state is large and has changed only a little.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
         if force || self.snapshots.is_due() {
             Some(self.get_snapshot_builder().await)
@@ -220,8 +222,8 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
         Ok(())
     }
 
-    /// Reads nothing, because openraft calls this repeatedly while a member is unreachable, and applies no entries in
-    /// the meantime.
+    /// Returns a reference to the snapshot file without reading it. This must be fast, because openraft calls it
+    /// repeatedly while a member is unreachable, and applies no entries until it returns.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types<M, N>, Self::SnapshotData>>, io::Error> {
@@ -238,7 +240,7 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
     }
 }
 
-/// The state at one moment, to be written as a snapshot while the machine continues.
+/// A point-in-time copy of the state. It is written as a snapshot while the state machine keeps applying commands.
 pub struct SnapshotWriter<M: Machine, N: MemberId = api::NodeId> {
     meta: SnapshotMetaOf<Types<M, N>>,
     state: Arc<M>,

@@ -22,8 +22,8 @@ use crate::types::Machine;
 /// The minimum and maximum size of a chunk, in bytes.
 const CHUNK_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
-/// The target range for a chunk's transfer time, excluding the minimum round trip. Chunks grow below this range and
-/// shrink above it. Both limits are well below an election timeout.
+/// The target range for a chunk's transfer time, excluding the minimum round-trip time. The chunk size increases if
+/// transfers are faster than this, and decreases if they are slower. Both limits are well below an election timeout.
 const CHUNK_TIME: (Duration, Duration) = (Duration::from_millis(75), Duration::from_millis(200));
 
 /// The adaptive chunk size for one peer.
@@ -60,11 +60,11 @@ pub(crate) struct Transfers(Mutex<BTreeMap<NodeId, Progress>>);
 
 #[derive(Debug, Default)]
 struct Progress {
-    /// The size of the content being sent, and the most that the peer has received. Resending the same bytes does not
-    /// count as progress.
+    /// `total` is the size of the content being sent, and `furthest` is the highest offset that the peer has reached.
+    /// Resending the same bytes does not count as progress.
     total: u64,
     furthest: u64,
-    /// The number of chunks that made progress.
+    /// The number of chunks that delivered new bytes to the peer.
     chunks: u64,
 }
 
@@ -117,7 +117,8 @@ impl ChunkSender {
         self.size = ChunkSize::default();
     }
 
-    /// Sends one chunk. Returns the peer's final response, or advances `header` to the next chunk.
+    /// Sends one chunk. Returns the peer's final response if the transfer is complete. Otherwise advances `header` to
+    /// the next chunk and returns `None`.
     pub(super) async fn send<M: Machine>(
         &mut self,
         peer: &Peer,
@@ -125,7 +126,8 @@ impl ChunkSender {
         chunk: &[u8],
     ) -> Result<Option<ChunkResponse<M>>, RequestError> {
         let body = Bytes::from([&versioned::encode(header), &b"\n"[..], chunk].concat());
-        // The peer responds to the last chunk only once everything is stored.
+        // The last chunk gets a longer time limit, because the peer responds to it only after storing the whole
+        // content.
         let is_last = header.offset + chunk.len() as u64 == header.total;
         let time_limit = timeout_for(if is_last { header.total } else { chunk.len() as u64 });
         let started = Instant::now();
@@ -143,7 +145,8 @@ impl ChunkSender {
             }
             Err(error) => {
                 self.slow_down();
-                // A peer that restarts loses the chunks that it has received.
+                // Reset the progress, because an unreachable peer may be restarting, and then loses the chunks that it
+                // has received.
                 if error.was_not_delivered() {
                     self.transfers.reset(peer.id());
                 }

@@ -1,7 +1,7 @@
-//! The client side, which makes openraft's calls through [`Peers`].
+//! Sends openraft's RPCs to other controllers through [`Peers`].
 //!
-//! A peer that is unreachable, too slow or unreadable always produces an error. openraft treats any response to a pre-vote as
-//! granted, so an unreachable peer must never appear to have responded.
+//! An RPC always returns an error if the peer is unreachable or too slow, or if its response cannot be decoded.
+//! openraft treats any response to a pre-vote as granted, so an unreachable peer must never appear to have responded.
 
 use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 
@@ -34,14 +34,14 @@ use crate::{
     types::{Enveloped, Machine, Member, Types},
 };
 
-/// Time limit for storing a few entries on a peer. A card can stall for seconds, and a repeated call would write the
-/// same entries again. Heartbeats already show whether the peer is alive.
+/// The time limit for a peer to store a few entries. It is long, because an SD card can stall for seconds and a retry
+/// would write the same entries again. Dead peers are detected by heartbeats instead.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The slowest link or card that time limits allow for.
+/// The lowest network or SD card throughput that is assumed when computing time limits.
 const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
-/// Largest call that versions before 0.7 accept, in bytes.
+/// The largest RPC body that versions before 0.7 accept, in bytes.
 const OLD_MAX_CALL_BYTES: u64 = 64 << 20;
 
 /// Returns the time limit for sending `bytes` to a peer and storing them there.
@@ -54,14 +54,16 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Makes calls between controllers, over the transport's mutual-TLS client or a simulated network.
 pub trait Peers: Send + Sync + 'static {
-    /// Makes the call `rpc` (one of [`call`]) to `to`, and returns the response of its
-    /// [`RaftHandle::handle`](crate::RaftHandle::handle). An error means that no response arrived. The kind
-    /// [`io::ErrorKind::NotConnected`] means that `to` certainly did not receive the call, and
-    /// [`io::ErrorKind::ConnectionRefused`] also means that nothing is listening on its port. The caller applies the timeout.
+    /// Sends the RPC named `rpc` (see [`call`]) to node `to`, and returns the response from that node's
+    /// [`RaftHandle::handle`](crate::RaftHandle::handle). The caller applies the timeout.
+    ///
+    /// An error means that no response arrived. [`io::ErrorKind::NotConnected`] and
+    /// [`io::ErrorKind::ConnectionRefused`] both mean that the node certainly did not receive the request.
+    /// `ConnectionRefused` additionally means that nothing is listening on the node's port.
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>>;
 }
 
-/// One peer, as seen from this member.
+/// A client for sending RPCs to one other controller.
 pub(crate) struct Peer {
     peers: Arc<dyn Peers>,
     to: NodeId,
@@ -160,13 +162,13 @@ impl<M: Machine> From<RequestError> for RPCError<Types<M>> {
 }
 
 impl RequestError {
-    /// Returns whether the peer's version does not support the call. Released versions report this only in the text of their
-    /// response.
+    /// Returns whether the RPC failed because the peer's version does not support it. Released versions report this
+    /// only in their error text.
     fn is_unknown_call(&self) -> bool {
         matches!(self, Self::Unreachable { source, .. } if source.to_string().contains("knows no call"))
     }
 
-    /// Whether the peer certainly did not receive the call, so that a retry cannot repeat it.
+    /// Whether the peer certainly did not receive the request. If so, a retry cannot cause it to be handled twice.
     pub(crate) fn was_not_delivered(&self) -> bool {
         matches!(self, Self::Unreachable { source, .. } if
             matches!(source.kind(), io::ErrorKind::NotConnected | io::ErrorKind::ConnectionRefused))
@@ -192,7 +194,7 @@ impl<M: Machine> RaftNetworkFactory<Types<M>> for Network<M> {
     }
 }
 
-/// openraft's calls to one peer.
+/// Sends openraft's RPCs to one peer.
 pub(crate) struct PeerNetwork<M: Machine> {
     peer: Peer,
     chunks: ChunkSender,
@@ -237,7 +239,8 @@ impl<M: Machine> PeerNetwork<M> {
         }
     }
 
-    /// Sends the snapshot before entry `next_index`, whose file has `total` bytes; returns the peer's vote.
+    /// Sends the snapshot that ends just before entry `next_index`, and returns the peer's vote. `total` is the
+    /// snapshot file's size in bytes.
     async fn send_snapshot(
         &mut self,
         vote: VoteOf<Types<M>>,
@@ -259,7 +262,8 @@ impl<M: Machine> PeerNetwork<M> {
                 Ok(None) => store.mark_sending(),
                 Ok(Some(ChunkResponse::Installed { vote })) => return Ok(vote),
                 Ok(Some(_)) => {
-                    // If this copy is the damaged one, this controller has to stop and get a new one.
+                    // Check the local snapshot file. If it is the source of the damage, this controller must stop and
+                    // get a new snapshot.
                     let verified = store.on_disk(move |store| store.verify(next_index));
                     verified.await.map_err(unreadable)?;
                     return Err(retry("the snapshot arrived damaged").into());
@@ -275,7 +279,8 @@ impl<M: Machine> PeerNetwork<M> {
         let StoredSnapshot { meta, state } = stored.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
         let state = Enveloped(state);
         let body = versioned::encode(&SnapshotRequest { vote, meta, state });
-        // Allow an extra minute, because such a peer writes the snapshot only after receiving all of it.
+        // Allow an extra minute, because a peer without chunked transfers starts writing the snapshot only after
+        // receiving all of it.
         let time_limit = timeout_for(total) + Duration::from_secs(60);
         let response = self
             .peer

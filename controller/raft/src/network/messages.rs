@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Enveloped, Machine, Types};
 
-/// Largest call that a controller accepts, in bytes. Only versions before 0.7 come near it, because they send a whole state
-/// or 256 entries of any size at once.
+/// The largest RPC body that a controller accepts, in bytes. Only versions before 0.7 come near this limit, because
+/// they send a whole state or 256 entries of any size at once.
 pub const MAX_CALL_BYTES: usize = 256 << 20;
 
-/// The names of the calls, as used in paths and log lines.
+/// The RPC names, as used in URL paths and log lines.
 pub mod call {
     /// Append entries; also the leader's heartbeat.
     pub const APPEND: &str = "append";
@@ -26,18 +26,19 @@ pub mod call {
     pub const PRE_VOTE: &str = "pre_vote";
     /// Send one chunk of a snapshot or a large append request. Versions before 0.7 do not support this call.
     pub const CHUNK: &str = "piece";
-    /// Send the whole state at once; used only by and for versions before 0.7.
+    /// Send the whole state at once. Used only if the sender or receiver runs a version before 0.7.
     pub const SNAPSHOT: &str = "snapshot";
     /// Transfer leadership.
     pub const TRANSFER: &str = "transfer";
     /// Ask the leader to propose a command.
     pub const PROPOSE: &str = "propose";
-    /// Checks whether a process is listening. It has no body, and the error from a version before 0.6 serves the same purpose.
+    /// Check whether the peer's process is listening. The request has no body. Versions before 0.6 respond with an
+    /// error, which also shows that they are listening.
     pub const PING: &str = "ping";
 }
 
-/// Defines a named, versioned wrapper for an openraft message. The orphan rule prevents implementing the trait
-/// directly.
+/// Defines a wrapper type that implements `Versioned` for an openraft message. The orphan rule prevents implementing
+/// that trait on the message itself.
 macro_rules! message {
     ($(#[$doc:meta])* $type:ident($inner:ty), $name:literal) => {
         $(#[$doc])*
@@ -152,7 +153,8 @@ pub enum ChunkResponse<M: Machine> {
         /// The receiver's vote.
         vote: VoteOf<Types<M>>,
     },
-    /// The snapshot is complete but fails its checksum, so one of the two cards is at fault.
+    /// The snapshot is complete but fails its checksum, so either the sender's or the receiver's SD card has corrupted
+    /// it.
     Damaged,
 }
 

@@ -1,6 +1,6 @@
-//! Carries openraft's calls between controllers as versioned bodies, over any implementation of [`Peers`].
+//! Sends openraft's RPCs between controllers as versioned messages, over any implementation of [`Peers`].
 //!
-//! `messages` defines the bodies, `client` makes the calls, and `chunks` splits large ones.
+//! `messages` defines the messages, `client` sends them, and `chunks` splits large ones.
 //! [`RaftHandle::handle`](super::RaftHandle::handle) is the server side. Connections and certificates are managed by
 //! `transport`.
 

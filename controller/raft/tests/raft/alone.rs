@@ -31,7 +31,7 @@ async fn a_single_controller_leads_immediately_even_after_a_restart() {
 }
 
 #[tokio::test]
-async fn proposed_commands_are_applied_immediately_and_survive_a_restart() {
+async fn applied_commands_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let raft = start_single(dir.path()).await;
     for number in 0..20 {
@@ -52,7 +52,7 @@ async fn proposed_commands_are_applied_immediately_and_survive_a_restart() {
 }
 
 #[tokio::test]
-async fn the_state_is_restored_after_a_restart_without_a_new_command() {
+async fn restart_restores_the_state_before_any_new_command_is_proposed() {
     let dir = tempfile::tempdir().unwrap();
     let raft = start_single(dir.path()).await;
     for number in 0..20 {
@@ -75,7 +75,7 @@ async fn initializing_twice_changes_nothing() {
 }
 
 #[tokio::test]
-async fn proposal_without_members_fails_with_no_leader() {
+async fn proposing_before_initialization_returns_a_no_leader_error() {
     let disk = Arc::new(SimDisk::new());
     let raft = RaftHandle::<Numbers>::open_on(disk, ME, Timings::default(), Arc::new(NoPeers))
         .await
@@ -86,7 +86,7 @@ async fn proposal_without_members_fails_with_no_leader() {
 }
 
 #[tokio::test]
-async fn only_one_process_can_open_a_directory() {
+async fn store_directory_cannot_be_opened_twice() {
     let dir = tempfile::tempdir().unwrap();
     let raft = start_single(dir.path()).await;
     let config = RaftConfig {
@@ -112,7 +112,7 @@ async fn only_one_process_can_open_a_directory() {
 }
 
 #[tokio::test]
-async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
+async fn disk_error_fails_the_proposal_and_stops_the_controller() {
     let disk = SimDisk::new();
     let raft = start_single_on(disk.clone()).await;
     raft.propose(increment(1)).await.unwrap();
@@ -136,7 +136,7 @@ async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
 }
 
 #[tokio::test]
-async fn a_full_card_delays_the_snapshot_and_the_controller_keeps_running() {
+async fn snapshot_is_postponed_while_the_disk_is_full() {
     let disk = SimDisk::new();
     let raft = start_single_on(disk.clone()).await;
     raft.propose(increment(1)).await.unwrap();
@@ -174,7 +174,7 @@ async fn an_idle_controller_writes_nothing() {
 }
 
 #[tokio::test]
-async fn repeated_restarts_write_little() {
+async fn restarts_cause_few_disk_writes() {
     let dir = tempfile::tempdir().unwrap();
     let disk = CountingDisk::new(dir.path());
     let raft = start_single_on(disk.clone()).await;
@@ -231,7 +231,7 @@ async fn store_stays_small_after_100_000_commands() {
         let raft = raft.clone();
         tokio::spawn(async move {
             for number in 0..500 {
-                // A state as large as that of a busy bramble: a few hundred items.
+                // Use 500 distinct numbers, so that the state is about as large as a busy bramble's.
                 raft.propose(increment((proposer * 500 + number) % 500))
                     .await
                     .unwrap();
@@ -275,10 +275,10 @@ async fn store_stays_small_with_large_commands() {
     assert!(largest < 40 * 100_000 + (4 << 20), "{largest} bytes");
 }
 
-/// The environment variable that turns this executable into a controller to be killed. It contains the controller's
-/// directory.
+/// The environment variable that makes this executable act as the controller that the kill test terminates. It holds
+/// that controller's directory.
 const VICTIM: &str = "RAFT_TEST_VICTIM_DIR";
-/// The environment variable that holds the first number for that controller to propose.
+/// The environment variable that holds the first number that the kill test's child process proposes.
 const VICTIM_FROM: &str = "RAFT_TEST_VICTIM_FROM";
 
 /// Larger than any number that the killed controller proposes.
@@ -354,7 +354,8 @@ fn acknowledged_commands_survive_a_kill_at_any_moment() {
             raft.shutdown().await;
             state
         });
-        // Commands that were applied without being acknowledged are not proposed again.
+        // Continue after the highest applied number, so that no command is proposed twice even if it was never
+        // acknowledged.
         from = state
             .told
             .range(..SENTINEL)

@@ -1,5 +1,5 @@
-//! Tests how a member catches up with a large state: over slow and broken links, on full and damaged cards, and next to
-//! version 0.6. The clock is paused.
+//! Tests how a member catches up with a large state: over slow or broken links, with full or damaged SD cards, and when
+//! it runs version 0.6. The clock is paused.
 
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -41,7 +41,8 @@ impl Case {
     async fn far_behind() -> Self {
         let mut case = Self::new().await;
         case.bramble.kill(case.lagging);
-        // Each command makes a snapshot due as soon as it is in the log, before it is applied.
+        // Each command is large enough to trigger a snapshot as soon as it is logged. That snapshot is taken before the
+        // command is applied.
         for bytes in [STATE_BYTES - 1100 * KIB, 1100 * KIB] {
             case.add(bytes).await;
             sleep(Duration::from_secs(5)).await;
@@ -84,9 +85,9 @@ impl Case {
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_state_is_sent_in_chunks_over_a_slow_link_and_persisted() {
+async fn member_receives_a_large_state_in_chunks_over_a_slow_link() {
     let mut case = Case::far_behind().await;
-    // At this speed, the snapshot takes over a minute and the entry over five seconds.
+    // At this speed, sending the snapshot takes over a minute, and sending the large entry takes over five seconds.
     case.limit_link(25);
     case.bramble.start(case.lagging).await;
     case.until("the transfer to start", |case| case.received(call::CHUNK) > 0)
@@ -107,7 +108,7 @@ async fn large_state_is_sent_in_chunks_over_a_slow_link_and_persisted() {
         case.received(call::CHUNK) > STATE_BYTES / 2
     })
     .await;
-    // This would normally trigger a new snapshot, which would restart the transfer.
+    // Adding this much data would normally trigger a new snapshot, and so restart the transfer.
     case.add(STATE_BYTES * 2 / 3).await;
 
     case.wait_until_caught_up().await;
@@ -130,7 +131,7 @@ async fn large_state_is_sent_in_chunks_over_a_slow_link_and_persisted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn transfer_resumes_after_a_disconnect_and_restarts_after_a_power_cut() {
+async fn snapshot_transfer_recovers_from_a_power_cut_and_a_disconnect() {
     let mut case = Case::far_behind().await;
     case.limit_link(500);
     case.bramble.start(case.lagging).await;
@@ -158,14 +159,15 @@ async fn version_0_6_catches_up_without_chunked_transfers() {
     case.bramble.link(case.lagging).is_old.store(true, SeqCst);
     case.limit_link(100);
     case.bramble.start(case.lagging).await;
-    // The receiver actually runs this version, so this also shows that it accepts these calls from 0.6.
+    // The receiver only pretends to be 0.6, so this also shows that the current version accepts the unchunked RPCs that
+    // 0.6 sends.
     case.wait_until_caught_up().await;
     assert!(case.received(call::SNAPSHOT) > STATE_BYTES / 2);
     assert!(case.received(call::APPEND) > 1100 * KIB);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_append_carries_a_limited_number_of_bytes() {
+async fn append_requests_are_limited_in_size() {
     let mut case = Case::new().await;
     case.bramble.link(case.lagging).is_old.store(true, SeqCst);
     case.bramble.kill(case.lagging);
@@ -195,7 +197,7 @@ async fn snapshot_transfer_waits_until_the_receiver_has_disk_space() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leader_with_a_damaged_snapshot_stops_and_its_successor_sends_one() {
+async fn leader_with_a_damaged_snapshot_is_replaced() {
     let mut case = Case::far_behind().await;
     let disk = &case.bramble.disks[&case.leader];
     let names = disk.list().unwrap();

@@ -27,7 +27,7 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
     wait.until_async(what, async || condition()).await;
 }
 
-/// Stores the name in the log and in a snapshot, and then erases it from the state.
+/// Stores [`NAME`] in the log and in a snapshot, and then erases it from the state.
 async fn store_and_erase(disk: &SimDisk) -> RaftHandle<Numbers> {
     let raft = start_single_on(disk.clone()).await;
     let ballast = NAME.to_owned();

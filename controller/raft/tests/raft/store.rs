@@ -70,16 +70,16 @@ impl StoreBuilder<TestTypes, Log, Machine> for OnSimDisk {
 }
 
 #[tokio::test]
-async fn openrafts_own_suite_passes_on_a_real_disk() {
+async fn openraft_storage_tests_pass_on_a_real_disk() {
     Suite::test_all(OnRealDisk).await.unwrap();
 }
 
 #[tokio::test]
-async fn openrafts_own_suite_passes_on_a_simulated_disk() {
+async fn openraft_storage_tests_pass_on_a_simulated_disk() {
     Suite::test_all(OnSimDisk).await.unwrap();
 }
 
-/// A disk whose syncs block until they are released, and are counted.
+/// A disk that counts its syncs, and blocks them while the test keeps its gate closed.
 #[derive(Clone, Debug)]
 struct GatedDisk {
     disk: RealDisk,
@@ -152,8 +152,8 @@ impl Disk for GatedDisk {
     }
 }
 
-/// openraft's suite does not notice a log that returns before its entries can be read; a release build of openraft
-/// would then silently skip them.
+/// openraft's test suite does not check that entries are readable as soon as `append` returns. In release builds,
+/// openraft silently skips entries that are not.
 #[tokio::test]
 async fn entries_are_readable_immediately_but_acknowledged_once_durable() {
     let dir = tempfile::tempdir().unwrap();
@@ -176,7 +176,7 @@ async fn entries_are_readable_immediately_but_acknowledged_once_durable() {
 }
 
 #[tokio::test]
-async fn a_stalled_card_is_reported_until_it_responds() {
+async fn log_reports_being_busy_while_a_sync_is_stalled() {
     let dir = tempfile::tempdir().unwrap();
     let disk = GatedDisk::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
@@ -193,7 +193,7 @@ async fn a_stalled_card_is_reported_until_it_responds() {
 }
 
 #[tokio::test]
-async fn writes_that_arrive_during_a_sync_share_the_next_one() {
+async fn writes_that_arrive_during_a_sync_are_batched_together() {
     let dir = tempfile::tempdir().unwrap();
     let disk = GatedDisk::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
@@ -249,7 +249,7 @@ fn slow_disk() -> SimDisk {
 }
 
 #[tokio::test(start_paused = true)]
-async fn saving_a_vote_waits_for_a_sync_but_recording_a_win_does_not() {
+async fn marking_a_saved_vote_as_committed_does_not_wait_for_a_sync() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     let started = Instant::now();
@@ -260,7 +260,7 @@ async fn saving_a_vote_waits_for_a_sync_but_recording_a_win_does_not() {
     assert_eq!(started.elapsed(), took);
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 7)));
 
-    // The log does wait for a different vote, or for another candidate's victory.
+    // A vote for a different term or candidate does wait for a sync, even if it is already marked as committed.
     log.save_vote(&Vote::new_committed(5, 8)).await.unwrap();
     assert!(started.elapsed() >= SECOND * 2, "{:?}", started.elapsed());
     let (mut log, _) = open(disk.crash(1)).unwrap();
@@ -268,7 +268,7 @@ async fn saving_a_vote_waits_for_a_sync_but_recording_a_win_does_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn power_cut_after_an_election_win_keeps_the_uncommitted_vote() {
+async fn vote_survives_a_power_cut_that_loses_its_committed_flag() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -278,7 +278,7 @@ async fn power_cut_after_an_election_win_keeps_the_uncommitted_vote() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_election_win_is_written_with_the_next_entry() {
+async fn committed_flag_of_a_vote_is_written_with_the_next_entry() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -292,7 +292,7 @@ async fn an_election_win_is_written_with_the_next_entry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn truncation_is_durable_when_it_returns() {
+async fn completed_truncation_survives_a_power_cut() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.blocking_append((0..10).map(entry)).await.unwrap();
@@ -302,7 +302,7 @@ async fn truncation_is_durable_when_it_returns() {
 }
 
 #[tokio::test]
-async fn a_commit_mark_costs_no_write_and_is_stored_with_the_next_batch() {
+async fn commit_index_is_not_written_until_the_next_batch() {
     let disk = SimDisk::new();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.blocking_append([entry(0), entry(1)]).await.unwrap();
@@ -316,7 +316,7 @@ async fn a_commit_mark_costs_no_write_and_is_stored_with_the_next_batch() {
 }
 
 #[tokio::test]
-async fn a_failed_sync_is_reported_and_permanent() {
+async fn log_rejects_all_writes_after_a_failed_sync() {
     let disk = SimDisk::new();
     let (mut log, _) = open(disk.clone()).unwrap();
     disk.fail_after(0);
@@ -329,7 +329,7 @@ async fn a_failed_sync_is_reported_and_permanent() {
 }
 
 #[tokio::test]
-async fn a_disk_failure_is_reported_without_waiting_for_the_next_entry() {
+async fn disk_failure_during_a_purge_is_reported_immediately() {
     let disk = SimDisk::new();
     let (notify, mut events) = tokio::sync::mpsc::unbounded_channel();
     let notify = move |event| notify.send(event).unwrap();
@@ -355,7 +355,7 @@ async fn snapshot(machine: &mut Machine, from: u64, to: u64) {
 }
 
 #[tokio::test]
-async fn a_snapshot_survives_a_power_cut_and_older_ones_are_removed() {
+async fn newest_snapshot_is_restored_after_a_power_cut() {
     let disk = SimDisk::new();
     let (_, mut machine) = open(disk.clone()).unwrap();
     snapshot(&mut machine, 0, 10).await;
@@ -367,7 +367,7 @@ async fn a_snapshot_survives_a_power_cut_and_older_ones_are_removed() {
 }
 
 #[tokio::test]
-async fn torn_snapshot_falls_back_to_the_previous_snapshot() {
+async fn power_cut_during_a_snapshot_leaves_the_old_or_new_snapshot_intact() {
     let mut survived = 0;
     for seed in 0..50 {
         let disk = SimDisk::new();
@@ -393,7 +393,7 @@ async fn torn_snapshot_falls_back_to_the_previous_snapshot() {
 }
 
 #[tokio::test]
-async fn damaged_snapshot_is_reported_by_name_and_not_removed() {
+async fn damaged_snapshot_file_is_kept_and_named_in_the_error() {
     let disk = SimDisk::new();
     let (_, mut machine) = open(disk.clone()).unwrap();
     snapshot(&mut machine, 0, 10).await;

@@ -22,7 +22,8 @@ const SLOW: Latency = Latency {
 /// The duration of a sync on a good card.
 const QUICK: Duration = Duration::from_millis(5);
 
-/// How long to write to slow cards, on the paused clock. The benchmark covers a whole hour.
+/// How long the test keeps proposing commands with slow SD cards, in simulated time. The failover benchmark does the
+/// same for a whole hour.
 const WRITE_DURATION: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::test(start_paused = true)]
@@ -37,7 +38,7 @@ async fn slow_cards_do_not_trigger_an_election() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cards_that_take_five_seconds_delay_commands_but_not_heartbeats() {
+async fn five_second_disk_syncs_delay_commands_but_not_heartbeats() {
     for seed in 0..10 {
         let bramble = Bramble::new(3, Timings::default(), Some(SLOW), seed).await;
         let leader = bramble.settled().await;
@@ -77,7 +78,7 @@ async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
+async fn killed_leader_is_replaced_before_its_lease_expires() {
     for members in [3, 5] {
         let mut bramble = Bramble::new(members, Timings::default(), None, 7).await;
         let [_, worst] = median_and_worst(&mut bramble, Loss::Killed, 15).await;
@@ -86,7 +87,7 @@ async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failover_takes_a_few_syncs_longer_on_slow_cards() {
+async fn median_failover_takes_at_most_a_second_on_slow_cards() {
     let mut bramble = Bramble::new(3, Timings::default(), Some(SLOW), 7).await;
     let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 30).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
@@ -116,7 +117,7 @@ async fn with_follower_sync_times(syncs: [Duration; 2], seed: u64) -> (Bramble, 
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
+async fn election_finishes_in_one_round_even_if_cards_stall() {
     let stall = SLOW.stall;
     for seed in 0..5 {
         for syncs in [[stall, QUICK], [QUICK, stall], [stall, stall]] {
@@ -154,7 +155,7 @@ async fn candidate_does_not_lead_before_its_own_vote_is_durable() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn follower_blocked_from_the_leader_cannot_depose_it() {
+async fn follower_that_cannot_reach_the_leader_does_not_change_leadership() {
     for follower in 0..2 {
         let (bramble, leader, followers) = with_follower_sync_times([QUICK; 2], 7).await;
         let (before, calls) = (bramble.leaderships(), bramble.vote_requests());
@@ -166,8 +167,8 @@ async fn follower_blocked_from_the_leader_cannot_depose_it() {
         );
         assert_eq!(bramble.leaderships(), before);
 
-        // Nor does the first follower later vote for the second, when the second is blocked and has an equally long
-        // log.
+        // Now block the second follower instead. The first follower must not vote for it, even though their logs are
+        // equally long.
         bramble.block(leader, leader);
         sleep(Duration::from_secs(5)).await;
         bramble.block(leader, followers[1 - follower]);
@@ -190,7 +191,7 @@ async fn a_few_missed_heartbeats_do_not_trigger_an_election() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stall_of_all_members_does_not_trigger_an_election() {
+async fn pausing_all_members_at_once_does_not_trigger_an_election() {
     let (bramble, leader, _) = with_follower_sync_times([QUICK; 2], 7).await;
     let before = bramble.leaderships();
     for seconds in 1..6 {
@@ -207,7 +208,8 @@ async fn a_stall_of_all_members_does_not_trigger_an_election() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_also_works_with_the_real_clock() {
     let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
-    // Each round waits for the next commit. The tests on the paused clock check how long that takes.
+    // This checks only that a command commits after each failover. The tests on the paused clock check how long that
+    // takes.
     median_and_worst(&mut bramble, Loss::Killed, 5).await;
 }
 
@@ -232,7 +234,7 @@ async fn a_leadership_transfer_is_faster_than_an_election_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_proposal_made_just_after_the_leader_dies_waits_for_the_next_leader() {
+async fn proposal_succeeds_right_after_the_leader_is_killed() {
     let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
     for change in 0..5 {
         let leader = bramble.settled().await;
@@ -245,7 +247,7 @@ async fn a_proposal_made_just_after_the_leader_dies_waits_for_the_next_leader() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_proposal_to_a_silent_leader_soon_fails_with_an_unknown_outcome() {
+async fn proposal_to_a_disconnected_leader_fails_within_three_seconds() {
     let bramble = Bramble::new(3, Timings::default(), None, 7).await;
     let leader = bramble.settled().await;
     let other = bramble.ids().iter().find(|id| **id != leader).unwrap();

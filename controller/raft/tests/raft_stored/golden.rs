@@ -1,7 +1,7 @@
-//! Compares every stored format and message with a golden file, to check that it stays readable.
+//! Compares every stored format and message with a golden file, to check that existing data stays readable.
 //!
-//! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
-//! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` rewrites them.
+//! A golden file may change only if its format version changes too, or if it gains a field that has a default.
+//! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` rewrites the files.
 
 use std::collections::BTreeMap;
 
@@ -236,7 +236,7 @@ fn propose_messages_match_golden_files() {
 }
 
 #[test]
-fn released_data_round_trips_and_unknown_fields_are_ignored() {
+fn messages_from_a_past_release_decode_even_with_unknown_fields() {
     for (name, message) in released::messages(include_str!("../released/4e2c220.json")) {
         let read = match name.strip_prefix("raft-").unwrap() {
             "append-request" => released::read_back::<AppendRequest<Numbers>>,

@@ -78,7 +78,7 @@ fn written_records_survive_a_restart() {
 }
 
 #[test]
-fn truncated_entries_stay_removed_and_are_replaced() {
+fn truncated_entries_do_not_reappear_after_reopening_the_log() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();
@@ -92,7 +92,7 @@ fn truncated_entries_stay_removed_and_are_replaced() {
 }
 
 #[test]
-fn log_continues_after_a_purge_beyond_its_end() {
+fn entries_can_be_appended_after_purging_past_the_last_entry() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();
@@ -156,7 +156,7 @@ fn purging_removes_whole_segments_and_keeps_the_log_small() {
 }
 
 #[test]
-fn a_last_batch_truncated_at_any_byte_is_dropped_and_earlier_ones_survive() {
+fn truncating_the_last_batch_loses_only_that_batch() {
     let (_, ends) = five_batches();
     for length in ends[4]..ends[5] {
         let (disk, _) = five_batches();
@@ -178,7 +178,7 @@ fn a_last_batch_truncated_at_any_byte_is_dropped_and_earlier_ones_survive() {
 }
 
 #[test]
-fn a_last_batch_with_any_byte_flipped_is_dropped_and_earlier_ones_survive() {
+fn corrupting_the_last_batch_loses_only_that_batch() {
     let (_, ends) = five_batches();
     for at in ends[4]..ends[5] {
         let (disk, _) = five_batches();
@@ -228,7 +228,7 @@ fn three_segments() -> (SimDisk, u64) {
 }
 
 #[test]
-fn truncated_closed_segment_is_reported_as_damaged() {
+fn truncation_of_an_older_segment_is_reported_as_damage() {
     const SECOND: &str = "log-0000000000000002";
     let (disk, _) = three_segments();
     let content = disk.read(SECOND).unwrap();
@@ -242,7 +242,7 @@ fn truncated_closed_segment_is_reported_as_damaged() {
             "cut at {cut}: {error}"
         );
     }
-    // If the whole last batch is removed, only the next segment reveals the loss.
+    // A segment that loses its whole last batch looks intact. Only the next segment's first record reveals the loss.
     let (disk, _) = three_segments();
     let magic = br#"{"v":1,"#;
     let last = content
@@ -272,9 +272,9 @@ fn missing_segment_is_an_error_unless_it_was_fully_purged() {
 }
 
 #[test]
-fn a_newer_format_version_is_reported_and_nothing_is_lost() {
+fn log_in_a_newer_format_is_rejected_and_left_unchanged() {
     let (disk, ends) = five_batches();
-    // Changes the version's digit, and the checksum to match.
+    // Change the last frame's format version to 2, and update its checksum to match.
     disk.damage(FIRST, |file| {
         let frame = ends[4]..ends[5];
         file[frame.start + 8 + 5] = b'2';
@@ -308,7 +308,7 @@ fn a_disk_is_not_written_again_after_an_error() {
 }
 
 #[test]
-fn the_log_survives_a_power_cut_while_it_is_created_or_repaired() {
+fn log_reopens_after_a_power_cut_during_creation_or_repair() {
     for (syncs, seed) in (0..2).flat_map(|syncs| (0..20).map(move |seed| (syncs, seed))) {
         let disk = SimDisk::new();
         disk.fail_after(syncs);
@@ -328,8 +328,8 @@ fn the_log_survives_a_power_cut_while_it_is_created_or_repaired() {
 }
 
 #[test]
-fn a_full_card_has_room_for_votes_even_after_power_cuts() {
-    // This must hold however full the segment was.
+fn votes_can_be_written_to_a_full_disk_even_after_power_cuts() {
+    // Vary the number of entries, because votes must fit no matter how full the segment is.
     for entries in (0..70).step_by(5) {
         let mut disk = SimDisk::new();
         let (mut wal, _) = open(&disk).unwrap();
@@ -355,7 +355,7 @@ fn a_full_card_has_room_for_votes_even_after_power_cuts() {
 }
 
 #[test]
-fn no_segment_is_started_until_a_full_card_has_room_again() {
+fn new_segment_is_postponed_while_the_disk_is_full() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     let mut next = 0;
@@ -375,12 +375,12 @@ fn no_segment_is_started_until_a_full_card_has_room_again() {
     );
 }
 
-/// Runs four cycles. Each writes and purges at random until the power fails during a write, and then checks what is
-/// left. Returns the number of acknowledged entries, or a description of what is missing.
+/// Simulates four power cuts. Before each one, writes and purges entries at random, and afterwards checks which entries
+/// survived. Returns the number of acknowledged entries, or a description of the lost data.
 fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     let mut random = fastrand::Rng::with_seed(seed);
     let mut disk = SimDisk::new();
-    // Acknowledged so far: the entries from `first` up to `next`, and a vote in `term`.
+    // The log has acknowledged the entries `first..next`, and a vote in `term`.
     let (mut first, mut next, mut term) = (0, 0, 0);
     let mut acknowledged = 0;
     for cycle in 0..4 {
@@ -431,7 +431,7 @@ fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     Ok(acknowledged)
 }
 
-/// Returns an entry that is large enough for one cycle to span several segments.
+/// Returns a large entry, so that the writes between two power cuts span several segments.
 fn large_entry(index: u64) -> Record<TestTypes> {
     let command = raft_support::Increment {
         number: index,
@@ -454,7 +454,7 @@ fn acknowledged_writes_survive_a_power_cut_at_any_moment() {
 }
 
 #[test]
-fn a_disk_that_skips_syncs_is_detected() {
+fn power_cut_test_detects_data_loss_if_syncs_are_skipped() {
     let found = (0..20)
         .filter(|seed| run_power_cuts(*seed, true).is_err())
         .count();

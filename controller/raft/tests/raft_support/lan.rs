@@ -32,7 +32,7 @@ const MAX_LATENCY: Duration = Duration::from_millis(2);
 /// The interval at which clients poll for a new leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The running members, the cut cables, and the number of requests for votes.
+/// A simulated network. It tracks which members are running or disconnected, and counts vote requests.
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     cut: Mutex<BTreeSet<NodeId>>,
@@ -52,7 +52,7 @@ pub(crate) struct Link {
     pub(crate) is_old: AtomicBool,
     /// The name and size of each call that has arrived.
     pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
-    /// Serialises the calls on this link.
+    /// Ensures that this link carries only one RPC at a time.
     busy: tokio::sync::Mutex<()>,
 }
 
@@ -72,7 +72,7 @@ impl Link {
     }
 }
 
-/// The LAN as one member sees it, from one start to the next.
+/// One member's connection to the simulated network. The member gets a new one at each start.
 struct Port {
     lan: Arc<Lan>,
     me: NodeId,
@@ -92,7 +92,7 @@ impl Lan {
 }
 
 impl Port {
-    /// Carries a message in one direction. It is silently lost if the cable is cut.
+    /// Simulates the one-way delay of a message to `to`. Never returns if the link is cut, as if the message were lost.
     async fn deliver(&self, to: NodeId) {
         self.lan.delay().await;
         if self.lan.is_cut(self.me, to) || !self.powered.load(Ordering::SeqCst) {
@@ -205,7 +205,7 @@ impl Bramble {
 
     /// Proposes commands periodically for `duration`, and returns how many were accepted.
     ///
-    /// Panics if one is refused.
+    /// Panics if a command is refused.
     pub(crate) async fn write_for(&self, leader: NodeId, duration: Duration) -> u64 {
         let until = Instant::now() + duration;
         let mut number = 0;
@@ -238,7 +238,7 @@ impl Bramble {
         self.lan.running.lock().insert(id, raft);
     }
 
-    /// Kills a member's process, which may lose unsynced data.
+    /// Kills a member's process. Its unsynced data may be lost.
     pub(crate) fn kill(&mut self, id: NodeId) {
         self.powered[&id].store(false, Ordering::SeqCst);
         let raft = self.lan.running.lock().remove(&id).unwrap();
@@ -251,7 +251,8 @@ impl Bramble {
         self.lan.cut.lock().insert(id);
     }
 
-    /// Makes only these two members refuse each other's connections, as a firewall might.
+    /// Makes these two members refuse each other's connections, as a firewall might. Any previously blocked pair is
+    /// unblocked.
     pub(crate) fn block(&self, one: NodeId, other: NodeId) {
         *self.lan.blocked.lock() = [(one, other), (other, one)].into();
     }
@@ -274,7 +275,7 @@ impl Bramble {
                 {
                     let raft = self.member(leader);
                     let is_me = raft.leadership().borrow().is_me;
-                    // The leader's own progress is not part of its replication metrics.
+                    // Skip the leader, because its replication metrics cover only the other members.
                     if is_me
                         && self
                             .ids

@@ -29,7 +29,7 @@ pub(crate) struct Numbers {
     pub(crate) told: BTreeMap<u64, u64>,
     /// How many commands were applied.
     pub(crate) applied: u64,
-    /// The padding of the commands with the number [`KEEP`].
+    /// The padding strings saved from commands whose number is [`KEEP`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) ballast: Vec<String>,
 }
@@ -85,13 +85,13 @@ impl Machine for Numbers {
     }
 }
 
-/// Numbers are stored modulo this, so that the state stays as small as a bramble's.
+/// Numbers are stored modulo this value, so that the test state stays as small as a real bramble's state.
 pub(crate) const MAX_NUMBERS: u64 = 100_000;
 
-/// The number that marks commands whose padding is stored in the state.
+/// A command with this number stores its padding in the state.
 pub(crate) const KEEP: u64 = u64::MAX;
 
-/// The number of the command that erases all stored padding.
+/// A command with this number erases all stored padding.
 pub(crate) const ERASE: u64 = u64::MAX - 1;
 
 /// Raft types with integer member ids, which openraft's own test suite requires.
@@ -141,7 +141,7 @@ async fn become_leader(handle: RaftHandle<Numbers>) -> RaftHandle<Numbers> {
     handle
 }
 
-/// A real directory that counts its operations.
+/// A real disk, wrapped to count changes, bytes written and syncs.
 #[derive(Clone, Debug)]
 pub(crate) struct CountingDisk {
     disk: RealDisk,

@@ -2,10 +2,11 @@
 
 use http::{HeaderMap, header};
 
-/// The maximum length of the name of a program that is not a known browser, in characters.
+/// The maximum length of an unrecognised client's name, in characters.
 const MAX_NAME: usize = 40;
 
-/// Browsers and their `User-Agent` markers. Most also mention other browsers, so the order matters.
+/// `User-Agent` substrings and the browsers that they identify. The order matters, because most user agents also
+/// mention other browsers.
 const BROWSERS: [(&str, &str); 8] = [
     ("Edg", "Edge"),
     ("OPR/", "Opera"),

@@ -28,8 +28,8 @@ pub(super) enum Credentials {
 }
 
 impl Credentials {
-    /// Basic credentials and tokens take precedence over a session. An empty `Bearer` header, which `faas-cli` sends, is treated
-    /// as no credentials.
+    /// Reads the credentials from `headers`. Basic credentials and tokens take precedence over a session cookie.
+    /// `faas-cli` can send an empty `Bearer` header, which is treated as no credentials.
     pub(super) fn read(headers: &HeaderMap) -> Option<Self> {
         if let Some(value) = headers.get(header::AUTHORIZATION) {
             let text = value
@@ -61,7 +61,8 @@ impl Credentials {
     }
 }
 
-/// Returns the request's cookies that are valid text. Functions also set cookies, which may contain any bytes.
+/// Returns the request's cookies, skipping those that are not valid UTF-8. Cookies set by functions may contain
+/// arbitrary bytes.
 pub fn cookies(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let values = headers.get_all(header::COOKIE).iter();
     let all = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
@@ -84,7 +85,7 @@ pub(crate) fn is_same_origin(headers: &HeaderMap) -> bool {
 }
 
 /// Returns whether the request comes from a browser. A browser must not be asked for Basic credentials, because it
-/// would remember them and send them along with every request of a function's page.
+/// would remember them and also send them with requests from pages that functions serve.
 pub fn is_browser(headers: &HeaderMap) -> bool {
     let has = |name: &HeaderName, part: &str| {
         headers
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_portals_own_pages_count_as_same_origin() {
+    fn only_portal_pages_count_as_same_origin() {
         let host = ("host", "bramble.local");
         assert!(is_same_origin(&headers(&[
             host,
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_functions_binary_cookie_does_not_hide_the_session() {
+    fn session_cookie_is_found_next_to_a_non_utf8_cookie() {
         let value = http::HeaderValue::from_bytes(b"name=J\xfcrgen; bramble_session=abc").unwrap();
         let headers = HeaderMap::from_iter([(header::COOKIE, value)]);
         assert!(cookies(&headers).eq(["bramble_session=abc"]));

@@ -23,7 +23,7 @@ pub(super) fn bind(random: String, headers: &HeaderMap) -> String {
     }
 }
 
-/// Whether the token is bound to any key.
+/// Returns whether the session token includes the hash of a session key.
 pub(super) fn is_bound(token: &str) -> bool {
     token.contains('.')
 }
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_without_a_key_matches_nothing() {
+    fn unbound_token_does_not_match_a_missing_or_empty_key() {
         for headers in [HeaderMap::new(), with_key("")] {
             let token = bind("random".to_owned(), &headers);
             assert!(!is_bound(&token) && !matches(&token, &headers));

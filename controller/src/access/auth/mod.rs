@@ -45,14 +45,15 @@ pub use sessions::SessionToken;
 /// How often a streaming response rechecks its credentials.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Authenticates requests. Clones share everything.
+/// Authenticates requests. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Auth {
     bramble: Bramble,
     passwords: Arc<PasswordCheck>,
     sessions: Sessions,
-    /// Held while a user is changed, because each change writes the whole user and must not undo another. It is also
-    /// held while a session or token is created, because a new password must revoke those created with the old one.
+    /// Locked while a user is modified, because each change rewrites the whole user record and could undo a concurrent
+    /// change. Also locked while a session or token is created, so that a password change revokes everything created
+    /// with the old password.
     pub(crate) user_lock: Arc<Mutex<()>>,
 }
 
@@ -70,7 +71,8 @@ pub enum AuthError {
     LimitedToken,
     /// The session is valid, but the request was made by a page of another origin.
     CrossOrigin,
-    /// The session cookie came without its key, so an app may have sent it.
+    /// The request has a session cookie but not the matching session key. Apps also receive the cookie, so the request
+    /// may come from an app.
     NoSessionKey,
     /// Too many password checks are in progress.
     Busy,
@@ -117,8 +119,8 @@ pub(crate) fn new_token() -> String {
 }
 
 impl AuthError {
-    /// Converts the error to a response for a request with these headers. Only programs are asked for Basic credentials, because
-    /// browsers would remember them.
+    /// Converts the error to a response for a request with these headers. The response asks for Basic credentials only
+    /// if the client is not a browser, because browsers would remember them.
     pub(crate) fn for_request(self, headers: &HeaderMap) -> ApiError {
         let status = match self {
             Self::Invalid | Self::Token(_) | Self::PupilsToken | Self::NoSessionKey => {
@@ -167,8 +169,9 @@ impl Auth {
         hash.filter(|hash| !hash.is_empty())
     }
 
-    /// Returns the user who sent a request with these headers. If the request changes something, a session is accepted only from
-    /// the portal's own pages. Once the bramble has had an app, a session also needs its key.
+    /// Returns the user who sent a request with these headers. For a request that makes changes, a session cookie is
+    /// accepted only from the portal's own pages. If an app has ever been deployed, the cookie must also come with its
+    /// session key.
     ///
     /// # Errors
     /// [`AuthError`] if the credentials identify no user.
@@ -205,7 +208,8 @@ impl Auth {
         }
     }
 
-    /// Without apps, the key is optional, because programs written for earlier releases do not send one.
+    /// Checks the request's session key. The key is optional if no app has ever been deployed, because clients written
+    /// for earlier releases do not send one.
     fn check_key(&self, token: &str, headers: &HeaderMap) -> Result<(), AuthError> {
         if key::matches(token, headers) || !self.bramble.state().apps().have_existed() {
             Ok(())
@@ -234,8 +238,8 @@ impl Auth {
         }
     }
 
-    /// Returns the error for credentials that this controller does not recognise. Without a leader, it may have missed a new
-    /// user, password or token.
+    /// Returns the error for credentials that this controller does not recognise. While there is no leader, the
+    /// credentials may still be valid, because this controller may have missed a new user, password or token.
     fn unknown_credentials(&self) -> AuthError {
         match self.bramble.raft.leadership().borrow().leader {
             None if !self.bramble.standstill.is_active() => AuthError::NoLeader,
@@ -296,7 +300,8 @@ impl Auth {
         hash.await.map_err(|_| AuthError::Busy)
     }
 
-    /// Derives a key from a passphrase with `derive`. Passphrases that look identical give the same key.
+    /// Derives a key from a passphrase with `derive`. The passphrase is normalised first, so that passphrases that look
+    /// identical give the same key.
     pub(crate) async fn key(
         &self,
         passphrase: &str,
@@ -316,9 +321,9 @@ impl Auth {
         }
     }
 
-    /// Checks the password and opens a session for the browser that sent these headers. The session survives leader changes, and
-    /// lasts until it is closed or has been idle for a school day. A session opened during a standstill ends when the standstill
-    /// does.
+    /// Checks the password and opens a session for the browser that sent these headers. The session survives leader
+    /// changes, and lasts until it is closed or has been idle for a school day. A session opened during a loss of
+    /// quorum ends when quorum is restored.
     ///
     /// # Errors
     /// [`AuthError`] if the password is wrong, or there is no leader at the moment.
@@ -330,7 +335,7 @@ impl Auth {
     ) -> Result<SessionToken, AuthError> {
         let SignedIn { user } = self.check_password(user, password.clone()).await?;
         let _guard = self.user_lock.lock().await;
-        // The password may have changed in the meantime.
+        // Check again, because the password may have changed while this task waited for the lock.
         let SignedIn { user } = self.check_password(user, password).await?;
         match self.open_session(&user, headers).await {
             Err(AuthError::NoLeader) => self
@@ -356,8 +361,8 @@ impl Auth {
             .map_err(|_| AuthError::Invalid)
     }
 
-    /// Opens a session with an action that is built from the session's id and the name of the program that sent
-    /// `headers`.
+    /// Opens a session by proposing the action that `build_action` returns. `build_action` receives the new session's
+    /// id and the client name from `headers`.
     pub(crate) async fn open_session_with(
         &self,
         headers: &HeaderMap,
@@ -370,7 +375,7 @@ impl Auth {
     ///
     /// # Errors
     /// [`AuthError::NoLeader`] if the session stays open because there is no leader at the moment, and
-    /// [`AuthError::NoSessionKey`] if the request lacks its key.
+    /// [`AuthError::NoSessionKey`] if the request lacks the session key.
     pub async fn sign_out(&self, headers: &HeaderMap) -> Result<(), AuthError> {
         match Credentials::read(headers) {
             Some(Credentials::Session(token)) => {

@@ -13,8 +13,8 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of running and waiting checks. They run one at a time, and each takes 19 MiB for several hundred
-/// milliseconds.
+/// The maximum number of password checks that may be running or waiting. Checks run one at a time, and each uses 19 MiB
+/// for several hundred milliseconds.
 const MAX_CHECKS: usize = 8;
 
 /// Why a password could not be checked or hashed.
@@ -74,7 +74,8 @@ impl PasswordCheck {
             .is_some_and(|(mac, cached)| bool::from(mac.ct_eq(cached)))
     }
 
-    /// Caches verified credentials. The cache is cleared once removed users have made it too large.
+    /// Caches verified credentials. Entries for deleted users are not removed individually, so the whole cache is
+    /// cleared when it grows too large.
     fn add_to_cache(&self, user: String, mac: [u8; 32]) {
         let mut cache = self.cache.lock();
         if cache.len() > MAX_USERS {
@@ -107,8 +108,8 @@ impl PasswordCheck {
         Ok(hash.await.map_err(|_| password::HashError)??)
     }
 
-    /// Returns whether `password` matches the `hash` of `user`. An unknown user has no hash, but the check takes just
-    /// as long.
+    /// Returns whether `password` matches the `hash` of `user`. For an unknown user, `hash` is `None`. The check then
+    /// takes just as long, so its timing does not reveal which users exist.
     ///
     /// # Errors
     /// [`PasswordError::Busy`] if too many checks are in progress.
@@ -128,7 +129,8 @@ impl PasswordCheck {
             return Ok(true);
         }
         let (check, user) = (Arc::clone(self), user.to_owned());
-        // Keeps running if the client disconnects. Otherwise a client with a short timeout could never sign in on a busy Pi.
+        // The check finishes and its result is cached even if the client disconnects. Otherwise a client with a short
+        // timeout could never sign in on a busy Pi.
         let is_valid = tokio::task::spawn_blocking(move || {
             let _permits = permits;
             let Some(hash) = hash else {
@@ -154,7 +156,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_correct_password_is_accepted_repeatedly() {
+    async fn repeated_checks_accept_only_the_correct_password() {
         let check = Arc::<PasswordCheck>::default();
         let hash = password::hash("correct horse").unwrap();
         for _ in 0..2 {

@@ -19,7 +19,8 @@ use raft::ProposeError;
 use super::{AuthError, client, key};
 use crate::{http::SESSION_COOKIE, leader::Bramble};
 
-/// The maximum number of sessions opened here during a standstill, which is enough for a class.
+/// The maximum number of temporary sessions that this controller opens during a loss of quorum. The limit is high
+/// enough for a school class.
 const MAX_PROVISIONAL: usize = 64;
 
 /// Returns 32 random bytes in URL-safe base64.
@@ -51,14 +52,15 @@ impl std::fmt::Debug for SessionToken {
 #[derive(Clone, Debug)]
 pub(super) struct Sessions {
     pub(super) bramble: Bramble,
-    /// Sessions opened during a standstill, with the standstill's start time and their user. Only this controller knows them.
-    /// They end with the standstill, because this controller may have missed the removal of a user or a password change.
+    /// Temporary sessions opened during a loss of quorum, each with the time at which quorum was lost and the user's
+    /// name. Only this controller knows them. They end when quorum is restored, because this controller may have missed
+    /// a user's removal or a password change.
     pub(super) provisional: Arc<Mutex<BTreeMap<SessionId, (Moment, String)>>>,
 }
 
 impl Sessions {
-    /// Opens a session for the program that sent `headers`, with an action that is built from the session's id, and closes
-    /// some long-idle sessions.
+    /// Opens a session by proposing the action that `build_action` returns for the new session's id and client name.
+    /// May first close long-idle sessions to make room.
     pub(super) async fn open(
         &self,
         headers: &HeaderMap,
@@ -88,7 +90,7 @@ impl Sessions {
         Ok(outcome.into_result().map(|_| token))
     }
 
-    /// Opens a session that lasts until the current standstill ends. Returns `None` if there is no standstill.
+    /// Opens a temporary session that lasts until quorum is restored. Returns `None` if quorum has not been lost.
     pub(super) fn open_provisional(&self, user: String, headers: &HeaderMap) -> Option<SessionToken> {
         let started = self.bramble.standstill.current()?.since;
         let token = SessionToken(key::bind(random(), headers));
@@ -101,11 +103,11 @@ impl Sessions {
         Some(token)
     }
 
-    /// Returns the user of the session with this token. Only the leader can be sure that a session does not exist, but during a
-    /// standstill this controller relies on its own copy.
+    /// Returns the user of the session with this token. Only the leader can be sure that a session does not exist, but
+    /// during a loss of quorum this controller relies on its local state.
     pub(super) fn user(&self, token: &str) -> Result<String, AuthError> {
-        // Clone the state before locking the memory. Otherwise a task waiting to write the state would block access to
-        // both.
+        // Take a snapshot of the state before locking `memory()`. Otherwise a task waiting to write the state could
+        // block this one while it holds the `memory()` lock.
         let state = self.bramble.state();
         let id = SessionId::from_token(token);
         let is_leader = self.bramble.is_leader();
@@ -151,7 +153,7 @@ impl Sessions {
     async fn propose(&self, action: Action) -> Result<Outcome, ProposeError> {
         tokio::select! {
             biased;
-            // Fail immediately instead of keeping the user waiting for a commit that cannot happen.
+            // If quorum is lost, fail immediately instead of keeping the user waiting for a commit that cannot happen.
             () = self.bramble.standstill.wait_until_active() => Err(ProposeError::NoLeader),
             outcome = self.bramble.propose(action) => outcome,
         }

@@ -44,7 +44,7 @@ pub(crate) fn routes() -> Vec<Route<Access>> {
                     .optional_body()
                     .status(StatusCode::ACCEPTED)
             }),
-        // The official clients use the singular.
+        // The official OpenFaaS clients use the singular path, `/system/namespace/`.
         post("/system/namespace/", ChangeNamespaces, create)
             .doc(Tag::Namespaces, "Create a namespace")
             .describe(|op| op.json_body::<FunctionNamespace>().status(StatusCode::CREATED)),
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_can_be_in_the_path_or_the_body_but_they_must_not_conflict() {
+    fn namespace_names_in_the_path_and_body_must_not_conflict() {
         let name = |path: &str, body: &str| parse_request(path, body.as_bytes()).map(|request| request.name);
         for (path, body) in [
             ("lab", ""),

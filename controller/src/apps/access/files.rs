@@ -1,4 +1,4 @@
-//! The routes that list, download, upload and delete the files of an app or of kept volumes.
+//! The routes that list, download, upload and delete files, either in an app or in retained volumes that no app uses.
 
 use std::io;
 
@@ -67,7 +67,7 @@ struct Place {
     /// `VOLUME/PATH`, or an absolute path in a container. Listing an empty path shows the volumes.
     #[serde(default)]
     path: String,
-    /// The service whose container has an absolute path. It is optional if the app has only one.
+    /// The service whose container an absolute path refers to. Optional if the app has only one service.
     service: Option<String>,
 }
 
@@ -90,19 +90,20 @@ struct Packing {
 /// The options for extracting an archive.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Unpacking {
-    /// The archive holds one file or folder, which takes the path as its name unless that is an existing folder.
+    /// Treats the archive as a copy of one file or folder. If `path` is an existing folder, the copy is placed inside
+    /// it. Otherwise the copy is saved as `path`.
     #[serde(default)]
     as_copy: bool,
-    /// Uses the owners in the archive, instead of those of the destination.
+    /// Keeps the file owners recorded in the archive, instead of using the destination's owner.
     #[serde(default)]
     keep_owners: bool,
 }
 
-/// A file request, and the copy of the volumes that it applies to.
+/// A file operation, and the location of the app volumes that it applies to.
 #[derive(Debug)]
 struct Job {
     user: String,
-    /// The app that the copy belongs or belonged to.
+    /// The app that owns these volumes, or that last owned them.
     app: String,
     copy: Location,
     is_kept: bool,
@@ -119,7 +120,8 @@ impl Job {
             )));
         }
         let is_in_container = path.starts_with('/');
-        // An app's name has no dot, so it cannot be mistaken for an id.
+        // `name` is either an app's name or the id of retained volumes. They cannot be confused, because only an id
+        // contains a dot.
         let mut unused = state.apps().unused().filter(|copy| copy.fate != Fate::Discarded);
         let kept = unused.find(|copy| copy.location.generation.to_string() == name);
         let (app, copy, service) = match kept {
@@ -161,7 +163,8 @@ impl Job {
         )
     }
 
-    /// Returns the path for an event, with the service or the id of the kept volumes.
+    /// Formats the path for the activity list. Where needed, it is prefixed with the service name or the id of the
+    /// retained volumes.
     fn path(&self) -> String {
         let path = abbreviate(&self.request.path);
         match &self.request.service {
@@ -171,7 +174,8 @@ impl Job {
         }
     }
 
-    /// Streams the node's response. A download is an attachment that no browser interprets, whatever its name.
+    /// Streams the node's response. Downloads are sent as attachments, so that browsers never render or execute them,
+    /// whatever the file name.
     async fn read(self, apps: Apps, headers: HeaderMap) -> Result<Response, V1Error> {
         let permit = apps.admit(&self.user, self.copy.node)?;
         let response = apps.relay(self.copy.node, Request::post(self.url()), Body::empty());
@@ -207,7 +211,7 @@ impl Job {
                 }
             }
         }
-        // A download that is cut off must not look complete.
+        // End an interrupted download with an error, so that the client does not mistake it for a complete file.
         let cut_off = Box::pin(apps.until_cut_off(headers, permit));
         let chunks = stream::unfold(
             Some((Body::new(body).into_data_stream(), cut_off)),
@@ -222,7 +226,7 @@ impl Job {
         Ok((response_headers, Body::from_stream(chunks)).into_response())
     }
 
-    /// Records a change as an event, and only then forwards it to the node.
+    /// Records a write operation in the activity list, and only then forwards the operation to the node.
     async fn write(self, apps: Apps, headers: HeaderMap, body: Body) -> Result<StatusCode, V1Error> {
         let permit = apps.admit(&self.user, self.copy.node)?;
         let stopping = || {
@@ -247,7 +251,7 @@ impl Job {
             ),
         };
         apps.record(&self.user, self.copy.node, event).await?;
-        // A failure is recorded even if the client disconnects.
+        // Use a separate task, so that a failure is recorded even if the client disconnects.
         let task = tokio::spawn(async move {
             let result = tokio::select! {
                 response = apps.relay(self.copy.node, Request::post(self.url()), body) => response.map(drop),

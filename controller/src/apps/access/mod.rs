@@ -29,7 +29,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
     exec::routes().into_iter().chain(files::routes()).collect()
 }
 
-/// Returns the named service, or else the app's only one.
+/// Returns the requested service. If none is given, the app must have exactly one service, which is returned.
 fn choose_service(name: &str, app: &App, service: Option<String>) -> Result<String, ApiError> {
     let names = Vec::from_iter(app.outline.services.keys().map(String::as_str));
     match (service.filter(|service| !service.is_empty()), &names[..]) {
@@ -58,7 +58,7 @@ fn abbreviate(text: &str) -> String {
 }
 
 impl Apps {
-    /// Checks that `node` can serve the request, and counts it towards the user's limit.
+    /// Checks that `node` supports commands and file access, and reserves one of the user's concurrent sessions.
     fn admit(&self, user: &str, node: NodeId) -> Result<Permit, ApiError> {
         let state = self.bramble.state();
         if let Some(node) = state.node(node)
@@ -89,7 +89,7 @@ impl Apps {
         }
     }
 
-    /// Completes when the app begins to move.
+    /// Completes when the app starts moving to another node or disk.
     async fn until_moving(&self, name: &str) {
         while self
             .bramble
@@ -104,7 +104,8 @@ impl Apps {
     }
 
     async fn record(&self, user: &str, node: NodeId, event: Message) -> Result<(), ApiError> {
-        // This action records any event, and every release with apps can read it.
+        // Despite its name, `BackupAction::note` can record any event. It is used because every release that supports
+        // apps can read it.
         let action = BackupAction::note(event, Some(node), false);
         self.bramble.change(user, action).await.map(drop)
     }

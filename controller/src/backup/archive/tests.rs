@@ -57,7 +57,7 @@ async fn read_volumes(key: &PassphraseKey, mut file: &[u8]) -> Result<Vec<u8>, B
 }
 
 #[tokio::test]
-async fn a_stream_with_a_missing_part_is_damaged() {
+async fn missing_archive_part_is_reported_as_damage() {
     let key = key([7; 16], 1);
     let parts = [0, 2].map(|number| file(&part_path(STREAM, number), b"x", 0o600, AT).to_vec());
     let backup = encrypted(&key, &[&parts.concat()[..], &END].concat());
@@ -68,7 +68,7 @@ async fn a_stream_with_a_missing_part_is_damaged() {
 }
 
 #[tokio::test]
-async fn abandoned_stream_fails_without_affecting_the_next_stream() {
+async fn incomplete_stream_does_not_prevent_reading_the_next_stream() {
     let key = key([7; 16], 1);
     for length in [0, PART_BYTES] {
         let mut parts = Parts::new("apps/wiki/volumes.tar".to_owned(), AT);
@@ -86,7 +86,7 @@ async fn abandoned_stream_fails_without_affecting_the_next_stream() {
 }
 
 #[tokio::test]
-async fn an_archive_may_fill_its_last_chunk_exactly() {
+async fn archive_that_ends_on_a_chunk_boundary_is_readable() {
     let key = key([7; 16], 1);
     let volumes = volumes((64 << 10) - archive(&[]).len());
     let backup = encrypted(&key, &archive(&volumes));
@@ -121,7 +121,7 @@ async fn reading_volumes_fails_if_the_backup_is_truncated_or_modified() {
 }
 
 #[tokio::test]
-async fn a_wrong_passphrase_and_an_excessive_cost_are_reported() {
+async fn wrong_passphrase_or_excessive_scrypt_cost_is_rejected() {
     let mut file = encrypted(&key([7; 16], 1), &archive(b"x"));
     let wrong = read_volumes(&key([7; 16], 2), &file).await;
     assert!(matches!(wrong, Err(BadBackup::WrongPassphrase)));

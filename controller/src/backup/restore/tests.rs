@@ -4,7 +4,8 @@ use serde_json::Value;
 use super::*;
 use crate::backup::file::tests::key;
 
-/// A backup in the format of version 0.5, created by an independent program from the description in `file`.
+/// A backup in the format of version 0.5. An independent program created it from the format description in the `file`
+/// module.
 const SEALED: &[u8] = include_bytes!("../../../tests/golden/backup-1.bramble");
 
 /// The decrypted content of `SEALED`.
@@ -25,7 +26,7 @@ fn sealed(key: &PassphraseKey, lines: &str) -> File {
 }
 
 #[test]
-fn backup_from_version_0_5_is_read_unchanged() {
+fn backup_from_version_0_5_round_trips() {
     let (file, key) = (file(SEALED), key("otter paper violet engine"));
     let read: Vec<Record> = records(&file, &key)
         .unwrap()
@@ -42,7 +43,7 @@ fn backup_from_version_0_5_is_read_unchanged() {
 }
 
 #[test]
-fn records_added_in_version_0_6_are_read_unchanged() {
+fn record_types_added_in_version_0_6_round_trip() {
     let lines = include_str!("../../../tests/golden/backup-2.jsonl");
     let key = key("otter paper violet engine");
     let file = sealed(&key, lines);
@@ -55,7 +56,7 @@ fn records_added_in_version_0_6_are_read_unchanged() {
 }
 
 #[test]
-fn records_from_a_later_version_require_an_update() {
+fn unknown_records_are_reported_as_needing_a_newer_version() {
     let key = key("otter paper violet engine");
     let about = LINES.lines().next().unwrap();
     for line in [r#"{"v":1,"body":{"song":"la"}}"#, r#"{"v":2,"body":{}}"#] {
@@ -69,7 +70,7 @@ fn records_from_a_later_version_require_an_update() {
 }
 
 #[test]
-fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
+fn restore_is_refused_without_enough_free_disk_space() {
     let mb = |mb: u64| mb << 20;
     assert!(check_free_space(Some(mb(10)), mb(20)).is_ok());
     let error = check_free_space(Some(mb(10)), mb(19)).unwrap_err().to_string();
@@ -85,7 +86,7 @@ fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
 }
 
 #[test]
-fn a_large_backup_is_split_into_ordered_commands() {
+fn restored_items_are_batched_by_size_in_their_original_order() {
     let item = |seconds| Item::Setting(SavedSetting::Sleep(seconds));
     let sizes = [
         MAX_BATCH_BYTES / 2,
@@ -108,7 +109,7 @@ fn a_large_backup_is_split_into_ordered_commands() {
 }
 
 #[test]
-fn restoring_to_a_bramble_in_use_explains_the_consequences_first() {
+fn confirmation_prompt_lists_added_and_unchanged_items() {
     let state = State::default();
     let lights = Item::Setting(SavedSetting::Lights(LightSettings::default()));
     let mut changes = backup::changes(

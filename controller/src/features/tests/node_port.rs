@@ -22,7 +22,7 @@ async fn no_route_shadows_another() {
 }
 
 #[tokio::test]
-async fn requests_are_routed_by_path_and_body_limits_are_enforced() {
+async fn node_routes_return_the_expected_status_codes() {
     let folder = tempfile::tempdir().unwrap();
     let routes = open(folder.path()).await.node_routes();
     for (method, path, bytes, expected) in [

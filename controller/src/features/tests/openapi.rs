@@ -56,7 +56,7 @@ async fn every_request_body_and_response_is_described() {
 }
 
 #[tokio::test]
-async fn every_reference_resolves() {
+async fn every_schema_reference_resolves() {
     let document = document().await;
     let text = document.to_string();
     let references = text
@@ -71,7 +71,7 @@ async fn every_reference_resolves() {
 }
 
 #[tokio::test]
-async fn documented_enum_values_form_one_list() {
+async fn enum_with_documented_variants_has_a_flat_list_of_values() {
     let document = document().await;
     let phase = &document["components"]["schemas"]["NodePhase"];
     assert_eq!(phase["enum"], json!(["up", "down", "joining", "cordoned"]));

@@ -42,14 +42,14 @@ struct Config {
 /// A parsed build request.
 #[derive(Debug)]
 pub(super) struct BuildRequest {
-    /// The image's name, as users write it.
+    /// The image's name in its short form, such as `hello:latest`.
     pub(super) image: String,
     pub(super) args: BTreeMap<String, String>,
     /// The requested platforms. If empty, all of the bramble's platforms are built.
     pub(super) platforms: BTreeSet<Platform>,
     pub(super) dockerfile: Dockerfile,
-    /// The build context as a tar archive. Its chunks share the request's memory where possible, because they may be
-    /// large.
+    /// The build context as a tar archive. File contents may be large, so the chunks are slices of the request body
+    /// instead of copies where possible.
     pub(super) context: Vec<Bytes>,
 }
 
@@ -119,7 +119,8 @@ impl BuildRequest {
     }
 }
 
-/// Returns the platforms that the user chose. `linux/amd64` alone means none, because it is the default of `faas-cli`.
+/// Returns the platforms that the user chose. A list of only `linux/amd64` counts as no choice, because `faas-cli`
+/// sends that by default.
 fn parse_platforms(platforms: &[String]) -> Result<BTreeSet<Platform>, Message> {
     let platforms = platforms.iter().map(|text| text.trim());
     let platforms: Vec<&str> = platforms.filter(|text| !text.is_empty()).collect();
@@ -168,7 +169,7 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
                 let target = normalise_path(&target.unwrap_or_default())?;
                 Some(target.trim_start_matches("context/").to_owned())
             }
-            // Devices and other special files.
+            // Skip devices and other special files.
             _ => continue,
         };
         files.push(File {
@@ -229,7 +230,8 @@ fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
         header.set_uid(0);
         header.set_gid(0);
         header.set_size(u64::try_from(content.len()).unwrap_or(u64::MAX));
-        // Writes only the header. A long path needs several headers.
+        // Use the tar builder only for the header, because a long path needs several header blocks. The content is
+        // appended separately.
         let mut head = Builder::new(Vec::new());
         match &file.link {
             Some(target) => head.append_link(&mut header, &file.path, target)?,
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn archives_from_the_official_client_are_read() {
+    fn archive_created_by_faas_cli_is_parsed() {
         let long = format!("function/{}.js", "x".repeat(150));
         let mut archive = Builder::new(Vec::new());
         for (name, text) in [
@@ -326,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn archives_from_tar_and_from_windows_are_read() {
+    fn paths_with_a_leading_dot_or_backslashes_are_normalised() {
         let request = archive(&[
             (
                 "./com.openfaas.docker.config",
@@ -340,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn explicitly_chosen_platforms_are_used() {
+    fn requested_platforms_are_parsed_and_validated() {
         let chosen = |texts: &[&str]| {
             let texts: Vec<_> = texts.iter().map(|text| (*text).to_owned()).collect();
             parse_platforms(&texts).map(|platforms| platforms.len())

@@ -1,18 +1,22 @@
-//! Makes the classic builder treat directories as BuildKit does. Pure.
+//! Rewrites Dockerfile instructions so that Docker's classic builder treats directories as BuildKit does. Performs no
+//! I/O.
 //!
-//! - BuildKit gives the directories that `WORKDIR` creates to the current `USER`; the classic builder gives them to root.
-//!   Copying an empty directory with `--chown` creates a missing one for the user, leaves an existing one alone, and needs no
-//!   program in the image.
-//! - The classic builder copies several files only to a destination that ends with `/`.
+//! With BuildKit, directories that `WORKDIR` creates are owned by the current `USER`. With the classic builder, they
+//! are owned by root. The workaround is to copy an empty directory there with `--chown` first. This creates a missing
+//! directory with the right owner, leaves an existing one unchanged, and needs no program in the image.
+//!
+//! The classic builder also requires the destination to end with `/` when several files are copied.
 
 use std::collections::BTreeSet;
 
 use serde_json::json;
 
-/// The stage that provides the empty directory. It has to come first.
+/// A build stage with an empty directory, which later stages copy to create directories. It must be the Dockerfile's
+/// first stage.
 pub(super) const EMPTY_STAGE: &str = "FROM scratch AS bramble-workdir\nWORKDIR /empty\n";
 
-/// Each level of a path takes one step of the build, so only the deepest ones are created for the user.
+/// The maximum number of directories in a `WORKDIR` path that are created with the user as owner, counting from the
+/// deepest. Each one adds a build step.
 const MAX_LEVELS: usize = 6;
 
 /// The maximum length of `user:group`. Linux allows 32 characters for each part.
@@ -21,11 +25,11 @@ const MAX_USER_BYTES: usize = 65;
 /// The user that a stage's instructions run as.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum User {
-    /// Only the builder knows the user, because the base image or a variable sets it.
+    /// The user is unknown until build time, because the base image or a variable sets it.
     #[default]
     Unknown,
     Root,
-    /// Any other user, as an argument for `--chown`.
+    /// A user other than root, formatted as an argument for `--chown`.
     Other(String),
 }
 
@@ -45,8 +49,8 @@ impl User {
         match text.split(':').next() {
             Some("root" | "0") => Self::Root,
             _ if text.contains(':') || is_numeric(text) => Self::Other(text.to_owned()),
-            // Without a group, `--chown` requires one with the user's name, which `nobody` lacks on Debian. The directory's mode
-            // gives its group no more rights than everyone else.
+            // Use group 0. By default, `--chown` looks for a group with the user's name, and Debian has no group
+            // `nobody`. The choice is harmless, because the directory's mode gives its group no extra rights.
             _ => Self::Other(format!("{text}:0")),
         }
     }
@@ -61,19 +65,20 @@ pub(super) fn is_numeric(owner: &str) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Directories {
     absolute: BTreeSet<String>,
-    /// Paths that contain variables. They are valid until a variable changes.
+    /// Known directories whose paths contain variables. This set is cleared whenever a variable may have changed.
     with_variables: BTreeSet<String>,
 }
 
 impl Directories {
-    /// Records `WORKDIR path`. Returns the instructions that must precede it for `owner` to own the directories it creates.
+    /// Records a `WORKDIR path` instruction. Returns the instructions to insert before it, so that any new directories
+    /// belong to `owner`.
     pub(super) fn enter(&mut self, path: &str, owner: Option<&str>) -> String {
         let mut instructions = String::new();
         for level in levels(path.trim()) {
             let is_new = if level.contains('$') && level.starts_with(['/', '$']) {
                 self.with_variables.insert(level.to_owned())
             } else {
-                // A relative path refers to a different directory each time.
+                // Always treat a relative path as new, because it depends on the current working directory.
                 !level.starts_with('/') || self.absolute.insert(level.to_owned())
             };
             if is_new && let Some(owner) = owner {
@@ -116,7 +121,8 @@ impl Directories {
         match sources {
             _ if destination.ends_with('/') => false,
             [] => false,
-            // `COPY target/*.jar app.jar` renames its only match.
+            // A single wildcard source needs a slash only if the destination is a known directory. For example, `COPY
+            // target/*.jar app.jar` copies to a file.
             [source] => is_directory && source.as_ref().contains(['*', '?', '[', '$']),
             _ => true,
         }
@@ -126,7 +132,8 @@ impl Directories {
 /// Returns `path` and its parents, outermost first.
 fn levels(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches('/');
-    // A slash after a quote, an escape or the start of `${NAME:-/default}` may not separate anything.
+    // Stop splitting at the first quote, backslash or colon, because a later slash might not be a path separator, as in
+    // `${NAME:-/default}`.
     let plain = path.find(['"', '\'', '\\', ':']).unwrap_or(path.len());
     let parents = path[..plain].rmatch_indices('/').map(|(end, _)| &path[..end]);
     let levels = [path].into_iter().chain(parents);
@@ -141,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_valid_chown_arguments_become_owners() {
+    fn user_instruction_is_converted_to_a_chown_argument_if_valid() {
         for (text, owner) in [
             ("app", "app:0"),
             ("\"app\" ", "app:0"),
@@ -159,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_split_only_at_real_separators() {
+    fn path_is_not_split_inside_quotes_or_variable_defaults() {
         assert_eq!(levels("/home/app/"), ["/home", "/home/app"]);
         assert_eq!(levels("../a//b"), ["../a", "../a//b"]);
         assert_eq!(levels("${HOME}/x"), ["${HOME}", "${HOME}/x"]);

@@ -19,7 +19,7 @@ use super::{
     stages::{Stages, begins_stage},
 };
 
-/// The maximum size of a Dockerfile. Rewriting one takes many times its size in memory.
+/// The maximum size of a Dockerfile. Rewriting needs many times the file's size in memory.
 const MAX_BYTES: usize = 256 << 10;
 
 /// The build arguments that BuildKit sets automatically.
@@ -34,17 +34,18 @@ const PLATFORM_ARGS: [&str; 8] = [
     "BUILDVARIANT",
 ];
 
-/// A Dockerfile for the classic builder.
+/// A Dockerfile that has been rewritten for Docker's classic builder.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Dockerfile {
     /// The rewritten text, with one line per instruction. Blank lines preserve the line numbers, unless instructions
     /// are added.
     pub(super) text: String,
-    /// The referenced images, in the form that users write.
+    /// The images that the Dockerfile refers to, in their short form, such as `python:3`.
     pub(super) images: BTreeSet<String>,
     /// The [`PLATFORM_ARGS`] that the Dockerfile uses.
     pub(super) platform_args: BTreeSet<&'static str>,
-    /// Whether a `WORKDIR` may create a directory for root that BuildKit would create for another user.
+    /// Whether a directory created by `WORKDIR` may end up owned by root, although BuildKit would give it to another
+    /// user.
     pub(super) may_lack_workdir_owner: bool,
 }
 
@@ -62,10 +63,10 @@ pub(super) fn platform_arg(name: &str, platform: &Platform) -> String {
 }
 
 impl Dockerfile {
-    /// Reads and rewrites `text`.
+    /// Parses and rewrites the Dockerfile `text`.
     ///
     /// # Errors
-    /// A message with the line that needs BuildKit and a suggested fix.
+    /// If an instruction needs BuildKit. The message gives its line number and suggests a fix.
     pub(super) fn read(text: &str) -> Result<Self, Message> {
         if text.len() > MAX_BYTES {
             return Err(message!(
@@ -78,7 +79,7 @@ impl Dockerfile {
         let stages = Stages::read(instructions.iter().map(|instruction| instruction.text.as_str()));
         let needed = stages.needed();
         let mut dockerfile = Self::default();
-        // Arguments before the first stage apply to all stages.
+        // `stage` is `None` before the first `FROM`. `ARG` instructions there apply to all stages.
         let mut stage = None;
         let mut first_stage = None;
         let mut from_arguments = String::new();
@@ -93,7 +94,7 @@ impl Dockerfile {
                 first_stage.get_or_insert(dockerfile.text.len());
             }
             if text.is_empty() || stage.is_some_and(|stage| !needed.contains(&stage)) {
-                // Later stages keep their numbers.
+                // Replace an unneeded stage with an empty one, so that later stages keep their numbers.
                 dockerfile.text += if is_from { "FROM scratch" } else { "" };
                 dockerfile.text += &"\n".repeat(*lines);
                 continue;
@@ -171,7 +172,7 @@ impl Dockerfile {
         Ok(dockerfile)
     }
 
-    /// Records `image`, unless only the builder can resolve its name.
+    /// Adds `image` to the referenced images, unless it is `scratch` or its name is known only at build time.
     fn add_image(&mut self, image: Option<&str>) {
         let image = image.filter(|image| *image != "scratch");
         let reference = image.and_then(|image| image.parse::<Reference>().ok());
@@ -214,7 +215,7 @@ fn renumber_stage(instruction: &str) -> String {
     }
 }
 
-/// An instruction joined into one line. It is empty for a line without an instruction.
+/// A Dockerfile instruction with its continuation lines joined. `text` is empty for a blank line or a comment.
 struct Instruction {
     text: String,
     /// The line on which the instruction starts.
@@ -263,7 +264,7 @@ fn error_at_line(line: usize, reason: &Message) -> Message {
     )
 }
 
-/// Returns whether a line is not part of any instruction. Comments between an instruction's lines are skipped.
+/// Returns whether a line is blank or a comment. Such lines are skipped even in the middle of a multi-line instruction.
 fn is_blank_or_comment(line: &str) -> bool {
     let line = line.trim_start();
     line.is_empty() || line.starts_with('#')
@@ -366,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_portable_dockerfile_is_unchanged() {
+    fn dockerfile_without_buildkit_features_is_unchanged() {
         let text = "FROM bramble/sh\nCOPY --chown=app:app a\tb /x/\nHEALTHCHECK --interval=3s CMD [ -e /tmp/.lock ] || exit 1\n\
                     RUN [\"/bin/sh\", \"-c\", \"echo  $((1 << 3))\"]\nENV fprocess=\"tr a-z A-Z\"\nUSER app\n";
         let read = Dockerfile::read(text).unwrap();
@@ -374,9 +375,9 @@ mod tests {
         assert_eq!(images(&read), ["bramble/sh:latest"]);
     }
 
-    /// The beginning of OpenFaaS's template for Node.js, and parts of those for Go and PHP.
+    /// The input combines parts of the OpenFaaS templates for Node.js, Go and PHP.
     #[test]
-    fn the_official_templates_are_read() {
+    fn openfaas_templates_are_rewritten_for_the_classic_builder() {
         let text = "# syntax=docker/dockerfile:1\n\
                     FROM --platform=${TARGETPLATFORM:-linux/amd64} ghcr.io/openfaas/of-watchdog:0.12.4 AS watchdog\n\
                     FROM --platform=${BUILDPLATFORM:-linux/amd64} node:22-alpine as ship\n\n\
@@ -404,7 +405,8 @@ mod tests {
         assert_eq!(read.platform_args, ["TARGETARCH", "TARGETPLATFORM"].into());
     }
 
-    /// As in the Python template, whose tests run only on request and may need files that do not exist.
+    /// Modelled on the OpenFaaS Python template. Its test stage runs only on request, and may need files that do not
+    /// exist.
     #[test]
     fn stages_that_the_image_does_not_need_are_not_built() {
         let text = "FROM python:3 AS build\nFROM build AS test\nRUN --network=none \\\n tox\nCOPY --from=x:1 a b\n\nFROM build\n";
@@ -423,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_platform_argument_in_from_is_declared_before_it() {
+    fn platform_variable_in_a_base_image_name_is_declared_automatically() {
         let read = Dockerfile::read("# one\nFROM x/y:${TARGETARCH}\n").unwrap();
         assert_eq!(read.text, "\nARG TARGETARCH\nFROM x/y:${TARGETARCH}\n");
         assert_eq!(read.platform_args, ["TARGETARCH"].into());
@@ -431,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn buildkit_only_features_are_reported_with_their_line_and_a_fix() {
+    fn error_for_a_buildkit_feature_gives_the_line_number_and_a_fix() {
         for (instruction, fix) in [
             ("COPY --chmod=755 a /b", "RUN chmod"),
             ("RUN --mount=type=bind,target=/x make", "COPY"),
@@ -460,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn several_files_are_copied_to_a_destination_with_a_slash() {
+    fn multi_file_copy_gets_a_trailing_slash_on_its_destination() {
         let rewritten = |instruction: &str| {
             let read = Dockerfile::read(&format!("FROM x\nWORKDIR /app/\nWORKDIR $HOME\n{instruction}"));
             read.unwrap().text.lines().last().unwrap().to_owned()
@@ -489,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_working_directory_is_created_for_the_current_user() {
+    fn new_workdir_is_owned_by_the_current_user() {
         let text = "ARG V\nFROM x:$TARGETARCH AS base\nWORKDIR /home\nUSER app\n\
                     FROM base\nCOPY --from=0 /a /b\nWORKDIR /home/new\nWORKDIR /home\nUSER root\nWORKDIR /srv\n";
         assert_eq!(

@@ -35,7 +35,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The header with the signature of a request that has no user.
+/// The header that carries a request's HMAC signature. It is used if no user is signed in.
 const SIGNATURE: &str = "x-build-signature";
 
 /// The number of log lines buffered for the client.
@@ -90,8 +90,8 @@ impl From<Result<String, Message>> for BuildResult {
     }
 }
 
-/// Builds an image, and streams the log if the client supports that. Clients only display errors that are part of this response
-/// format, so everything except a missing permission is reported in it.
+/// Builds an image, and streams the log if the client supports that. Errors other than a missing permission are
+/// reported as a `BuildResult`, because clients display errors only in that format.
 async fn build_image(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -101,7 +101,7 @@ async fn build_image(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    // Check before the body is read and the nodes start work.
+    // Check permissions before reading the body or starting any work on the nodes.
     let secret = match &signed_in {
         Some(Extension(signed_in)) => {
             may_change_images(&bramble, &signed_in.user)?;
@@ -109,14 +109,14 @@ async fn build_image(
         }
         None => Some(payload_secret(&bramble, &vault)?),
     };
-    // All signed requests share one owner. No user can have an empty name.
+    // Requests authenticated by signature share one quota, under the empty name. No real user can have that name.
     let owner = signed_in
         .as_ref()
         .map_or("", |Extension(signed_in)| &signed_in.user);
     let archive = limits.budget.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
         let (headers, archive) = (headers.clone(), archive.clone());
-        // Hashing tens of megabytes takes about a second on a Pi.
+        // Verify the signature on a blocking thread, because hashing tens of megabytes takes about a second on a Pi.
         let is_signed = spawn_blocking(move || is_signed(&headers, &secret, &archive)).await;
         if !is_signed.unwrap_or(false) {
             return Err(unauthorized(message!(
@@ -125,7 +125,8 @@ async fn build_image(
             )));
         }
     }
-    // Join the queue only now, so that a slow or refused request does not delay others.
+    // Join the build queue only after the upload is verified, so that a slow or refused request does not delay other
+    // builds.
     let turn = limits.turns.next(owner).await?;
     let user = signed_in.map(|Extension(signed_in)| signed_in.user);
     let (log, mut lines) = mpsc::channel(BUFFERED_LINES);
@@ -169,7 +170,7 @@ async fn build_image(
     }
     let log = log_tail(&mut lines).await;
     let result = finished.await;
-    // Clients that do not stream the log check the status first.
+    // Report a failure in the HTTP status too, because clients that do not stream the log check it first.
     let status = if result.error.is_empty() {
         StatusCode::OK
     } else {
@@ -191,7 +192,8 @@ async fn log_tail(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
     log.into()
 }
 
-/// `faas-cli` requests this key if a function has build secrets, and displays the error.
+/// Always fails, because build secrets are unsupported. `faas-cli` requests the public key if a function has build
+/// secrets, and shows this error to the user.
 async fn public_key() -> ApiError {
     ApiError::with_status(StatusCode::NOT_IMPLEMENTED, secrets_unsupported())
 }
@@ -212,13 +214,14 @@ fn payload_secret(bramble: &Bramble, vault: &Vault) -> Result<Zeroizing<Vec<u8>>
         })
 }
 
-/// Verifies the signature of `archive` with `secret`. It consists of `sha256=` and the HMAC in hexadecimal.
+/// Returns whether `headers` contain a valid signature of `archive` for `secret`. A signature consists of `sha256=` and
+/// the HMAC in hexadecimal.
 fn is_signed(headers: &HeaderMap, secret: &[u8], archive: &[u8]) -> bool {
     let signature = headers
         .get(SIGNATURE)
         .and_then(|signature| signature.to_str().ok());
     let signature = signature.and_then(|signature| unhex(signature.strip_prefix("sha256=")?));
-    // Clients also trim their secret file.
+    // Trim whitespace from the secret, as clients do when they read it from a file.
     let secret = secret.trim_ascii();
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of any length");
     mac.update(archive);
@@ -230,8 +233,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_must_cover_the_whole_request_and_use_the_same_secret() {
-        // echo -n hello | openssl dgst -sha256 -hmac s3cret
+    fn signature_is_rejected_if_the_body_or_secret_differs() {
+        // Generated with `echo -n hello | openssl dgst -sha256 -hmac s3cret`.
         let signature = "sha256=e5a01537481fa0b2c697f787c7aff885412cf0760d08e08502259b39d2d6ae68";
         let headers = |signature: &str| {
             let mut headers = HeaderMap::new();

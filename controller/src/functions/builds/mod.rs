@@ -62,7 +62,8 @@ use upload::UploadBudget;
 const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
                             set USER to a name or number without variables, or create the directory with RUN mkdir and chown.";
 
-/// The maximum length of a line from a node, which is a fully escaped log line or an image's metadata.
+/// The maximum length of one JSON line from a building node. It must fit a fully escaped log line or an image's
+/// metadata.
 const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
 
 /// Limits how many builds run, and how much memory their uploads use. Clones share the limits.
@@ -72,8 +73,8 @@ pub(super) struct BuildLimits {
     budget: UploadBudget,
 }
 
-/// Builds the image in `archive` on suitable nodes, and sends their log lines to `log`. `user` is `None` for a signed request.
-/// Returns the image name that functions can be deployed with.
+/// Builds the image in `archive` on suitable nodes, and sends their log lines to `log`. `user` is `None` if the request
+/// was authenticated by a signature instead. Returns the image name to use when deploying functions.
 async fn build(
     bramble: &Bramble,
     bulk: &Client,
@@ -186,11 +187,11 @@ fn is_permission_error(line: &str) -> bool {
 }
 
 async fn write_log(log: &mpsc::Sender<String>, line: String) {
-    // If the reader is gone, the build is about to be cancelled anyway.
+    // A failed send means that the client has disconnected, so the build is about to be cancelled anyway.
     _ = log.send(line).await;
 }
 
-/// Returns the build order for a node with this platform.
+/// Returns the build instructions to send to a node with this platform.
 fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     let dockerfile = &request.dockerfile;
     let platform_args = dockerfile.platform_args.iter();
@@ -198,13 +199,13 @@ fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     let built_in = dockerfile.images.iter().filter(|image| built_in(image).is_some());
     BuildOrder {
         name: request.image.clone(),
-        // The user's arguments take precedence.
+        // The user's build arguments override the automatic platform arguments.
         args: platform_args.chain(request.args.clone()).collect(),
         built_in: built_in.cloned().collect(),
     }
 }
 
-/// Starts a build on `node`. Dropping the returned stream cancels it.
+/// Starts a build on `node`. Dropping the returned stream cancels the build.
 fn build_on_node(
     bulk: Client,
     node: NodeId,

@@ -1,5 +1,5 @@
-//! Finds the stages of a Dockerfile that its image depends on. BuildKit skips the others, such as tests, whereas the classic
-//! builder builds them all. Pure.
+//! Finds the Dockerfile stages that the final image depends on. BuildKit skips unneeded stages, such as tests, but the
+//! classic builder builds every stage. This module performs no I/O.
 
 use std::{collections::BTreeSet, iter};
 
@@ -47,7 +47,8 @@ impl Stages {
         self.0.len()
     }
 
-    /// Returns the stage before stage `number` that `source` refers to, by name or by number.
+    /// Returns the index of the stage that `source` refers to, by name or by number. Only stages before stage `number`
+    /// are searched.
     pub(super) fn find(&self, source: &str, number: usize) -> Option<usize> {
         (0..number).find(|earlier| self.matches_source(*earlier, source))
     }
@@ -66,7 +67,7 @@ impl Stages {
     /// Returns the numbers of the last stage and of all stages that it depends on.
     pub(super) fn needed(&self) -> BTreeSet<usize> {
         let mut needed: BTreeSet<_> = self.0.len().checked_sub(1).into_iter().collect();
-        // A stage refers to earlier ones only.
+        // One backward pass is enough, because a stage can refer only to earlier stages.
         for (number, stage) in self.0.iter().enumerate().rev() {
             if needed.contains(&number) {
                 // A variable could refer to any earlier stage.
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_needs_its_last_stage_and_that_stages_dependencies() {
+    fn only_the_last_stage_and_its_dependencies_are_needed() {
         let tested = "ARG V=3\nFROM w AS watchdog\nFROM --platform=x python:$V AS Build\nCOPY --from=watchdog /a /b\n\
                       FROM build AS test\nRUN tox\nFROM build AS ship\n";
         assert_eq!(needed(tested), [0, 1, 3]);

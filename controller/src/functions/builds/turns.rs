@@ -1,7 +1,7 @@
-//! Decides whose build runs next.
+//! Decides which user's build runs next.
 //!
-//! Only one build runs at a time, because memory and cards are small and a second build would just slow down the first. Users
-//! take turns, so one user's backlog delays another user by at most one build.
+//! Only one build runs at a time, because Pis have little memory and storage, and a second build would just slow down
+//! the first. Users take turns, so one user's backlog delays another user by at most one build.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +33,7 @@ const MAX_TOTAL: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct BuildTurns {
     slots: Permits,
-    /// Each user's own queue. Only the build at its head waits in the shared queue.
+    /// One queue per user. Only the first build in each user's queue waits in the shared queue.
     users: Arc<Mutex<BTreeMap<String, Weak<Line<()>>>>>,
     shared: Arc<Line<()>>,
 }
@@ -57,7 +57,7 @@ impl Default for BuildTurns {
 }
 
 impl BuildTurns {
-    /// Waits for the next turn of `user`.
+    /// Waits until `user` may start a build.
     pub(super) async fn next(&self, user: &str) -> Result<Turn, ApiError> {
         let refuse = |message| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message);
         let slot = self.slots.try_acquire(user, 1, MAX_PER_USER).ok_or_else(|| {
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn second_build_waits_for_the_first_with_a_timeout() {
+    async fn queued_build_times_out_unless_the_running_build_finishes() {
         let turns = BuildTurns::default();
         let first = turns.next("ada").await.unwrap();
         turns.next("ben").await.unwrap_err();
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn users_take_turns_and_each_has_a_limited_number_of_waiting_builds() {
+    async fn user_with_a_full_build_queue_does_not_block_other_users() {
         let turns = BuildTurns::default();
         let running = turns.next("ada").await.unwrap();
         let mut waiting: Vec<_> = (1..MAX_PER_USER).map(|_| Box::pin(turns.next("ada"))).collect();

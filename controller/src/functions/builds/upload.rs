@@ -17,11 +17,12 @@ use crate::{
 /// The maximum size of a request.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The memory for one user's requests, from their arrival until the nodes have them. It fits the largest request and a
-/// few ordinary ones.
+/// The memory budget for one user's uploads, which are held until the building nodes have received them. It fits one
+/// upload of the maximum size and a few of typical size.
 const USER_BYTES: usize = MAX_BYTES + (32 << 20);
 
-/// The memory for all users' requests. It leaves room for ordinary requests even if one user takes their full share.
+/// The memory budget for all users' uploads. It leaves room for uploads of typical size even if one user takes their
+/// full share.
 const TOTAL_BYTES: usize = USER_BYTES + (32 << 20);
 
 /// The time limit for an upload, which allows for a slow wireless network.
@@ -106,7 +107,8 @@ impl UploadBudget {
         timeout(UPLOAD_TIMEOUT, read_body)
             .await
             .map_err(|_| timed_out())??;
-        // A request of unknown length reserved memory for the maximum size.
+        // Release the unused part of the reservation. If the request's length was unknown, the maximum size was
+        // reserved.
         permit.shrink_to(bytes.len());
         Ok(Bytes::from_owner(Upload {
             bytes,
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn upload_reserves_its_size_until_the_last_slice_is_dropped() {
+    async fn upload_memory_stays_reserved_until_all_references_are_dropped() {
         let budget = UploadBudget::default();
         let received = budget
             .receive("ada", &HeaderMap::new(), Body::from("hello"))
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_users_uploads_leave_room_for_another_user() {
+    async fn single_user_cannot_exhaust_the_upload_budget() {
         let budget = UploadBudget::default();
         let _all = budget.0.try_acquire("ada", USER_BYTES, USER_BYTES).unwrap();
         let refused = budget

@@ -1,7 +1,7 @@
 //! Reads registry credentials from secrets in the format that `docker login` writes.
 //!
-//! The function's own secrets are searched first, then the secret [`SECRET`] in its namespace. The latter keeps the credentials
-//! hidden from the function's code.
+//! The function's own secrets are searched first, then the secret named [`SECRET`] in its namespace. Using the
+//! namespace's secret keeps the credentials hidden from the function's code.
 
 use api::{
     FunctionName,
@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use crate::leader::Vault;
 
-/// Name of the secret with the credentials for all functions of its namespace.
+/// The name of the secret that holds registry credentials for all functions in a namespace.
 pub(crate) const SECRET: &str = "registry";
 
 /// Decrypts secrets.
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_output_of_docker_login_is_read() {
+    fn credentials_are_read_from_a_docker_config_file() {
         let config = r#"{"auths":{"ghcr.io":{"auth":"YWRhOmxvdmU6bGFjZQ=="},
             "https://index.docker.io/v1/":{"username":"bob","password":"s"},
             "localhost:5000":{}},"credsStore":"x"}"#;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn other_formats_yield_no_credentials_and_never_panic() {
+    fn malformed_docker_config_yields_no_credentials() {
         for config in [
             "",
             "[]",

@@ -19,8 +19,8 @@ use transport::{Client, Peer};
 
 use crate::leader::Bramble;
 
-/// How long a deployment waits for the nodes. A busy Pi needs a few tenths of a second. If a node does not respond, its last
-/// report is used.
+/// How long a deployment waits for the nodes' image lists. A busy Pi needs a few tenths of a second. If a node does not
+/// respond, its last reported list is used.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Ensures that the leader knows which image the name `image` currently refers to on each node.
@@ -31,7 +31,7 @@ pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str
     let requests: FuturesUnordered<_> = {
         let state = bramble.state();
         let nodes = state.nodes().iter();
-        // The process engine runs only built-in images.
+        // Skip nodes that use the process engine, because it runs only built-in images.
         let eligible =
             nodes.filter(|(_, node)| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process);
         let peers = eligible.map(|(id, node)| Peer {

@@ -45,7 +45,8 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Refuses users who are restricted to certain namespaces, because all functions share the images.
+/// Checks that `user` may change images. Users who are restricted to certain namespaces may not, because images are
+/// shared by all namespaces.
 pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), ApiError> {
     permissions::allows(&bramble.state(), user, ChangeFunctions, None)?;
     Ok(())
@@ -106,7 +107,7 @@ struct Named {
     name: String,
 }
 
-/// Removes an image that Bramble installed from all nodes.
+/// Removes an image from every node on which Bramble installed it.
 async fn remove(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
@@ -114,7 +115,7 @@ async fn remove(
     Query(Named { name }): Query<Named>,
 ) -> Result<StatusCode, V1Error> {
     may_change_images(&bramble, &signed_in.user)?;
-    // Images that lost their name are listed, and removed, by id.
+    // An untagged image is identified by its `sha256:` id instead of a name.
     let name = match name.parse::<Reference>() {
         _ if name.starts_with("sha256:") => name,
         Ok(reference) => reference.to_string(),

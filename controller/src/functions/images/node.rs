@@ -31,7 +31,8 @@ async fn used(bramble: Bramble, _: NodeRequest) -> Vec<u8> {
     encode(&images::used(&bramble.state()))
 }
 
-/// Sends credentials only to a node that has to run the function or app, and only for the registry of its image.
+/// Returns registry credentials to a node. The node must be assigned the function or app, and gets only the credentials
+/// for the registry that hosts the image.
 async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -> Response {
     let (from, query) = (request.from, request.http.uri().query().unwrap_or_default());
     let value = |name: &str| {

@@ -1,7 +1,7 @@
-//! Resolves the images of functions before their replicas are placed.
+//! Resolves functions' image names before their replicas are placed.
 //!
-//! The loop is level-triggered, so each pass covers every function with an unresolved image. Images known to the bramble are
-//! checked every second, because that is cheap. Registries are queried with backoff.
+//! Each pass checks every function whose image is unresolved, instead of reacting to individual events. Images already
+//! in the bramble are checked every second, because that is cheap. Registries are queried with backoff.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -27,8 +27,8 @@ use crate::{
 /// The interval between passes while the state does not change.
 const TICK: Duration = Duration::from_secs(1);
 
-/// How long a new leader waits for nodes to report their images before it asks a registry for an image that one of
-/// them may have built.
+/// How long a new leader waits before it queries registries. This gives the nodes time to report their images,
+/// including ones that they built locally.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// The maximum number of concurrent registry requests. More would only slow each other down on a school's connection.
@@ -37,13 +37,14 @@ const MAX_CONCURRENT_LOOKUPS: usize = 4;
 /// The initial and maximum delay before a failed request is retried.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
 
-/// The longest pause that a registry may request. Docker Hub's rate limit uses a six-hour window.
+/// The longest retry delay that is honoured when a registry reports a rate limit. Docker Hub's rate limit uses a
+/// six-hour window.
 const MAX_REQUESTED_PAUSE: Duration = Duration::from_secs(6 * 3600);
 
 /// A function and its version.
 type FunctionVersion = (FunctionName, u64);
 
-/// The state of the look-up of one image.
+/// The retry state of one image's registry look-up.
 #[derive(Clone, Copy, Debug)]
 struct Attempt {
     /// Number of attempts.
@@ -55,12 +56,13 @@ struct Attempt {
 /// A registry's name and whether credentials are used. Authenticated requests have a separate rate limit.
 type RateLimitKey = (String, bool);
 
-/// The registries that have asked for a pause, with their display name and the end of the pause.
+/// The registries that are currently rate-limiting this bramble. Each value holds the registry's display name and the
+/// time at which requests may resume.
 #[derive(Default)]
 struct Pauses(BTreeMap<RateLimitKey, (String, Instant)>);
 
 impl Pauses {
-    /// Returns the error that the registry would give at `now`, if its pause has not ended.
+    /// Returns a rate-limit error if the retry delay that the registry requested has not expired at `now`.
     fn rate_limit_error(&mut self, key: &RateLimitKey, now: Instant) -> Option<RegistryError> {
         self.0.retain(|_, (_, until)| *until > now);
         let (registry, until) = self.0.get(key)?;
@@ -70,7 +72,7 @@ impl Pauses {
         })
     }
 
-    /// Starts a pause if the registry's response at `now` requested one.
+    /// Pauses requests to the registry if `error` is a rate-limit error with a retry delay.
     fn record_response(&mut self, key: RateLimitKey, error: &RegistryError, now: Instant) {
         let RegistryError::RateLimited {
             registry,
@@ -113,7 +115,7 @@ pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationTok
             _ = tick.tick() => resolver.resolved_below = 0,
             changed = state.changed() => if changed.is_err() { return },
             Some(lookup) = resolver.lookups.join_next() => {
-                // The task is aborted if another controller has become the leader.
+                // Ignore look-ups that were aborted because another controller became the leader.
                 if let Ok(lookup) = lookup {
                     resolver.finish_lookup(lookup).await;
                 }
@@ -136,9 +138,11 @@ struct Resolver<'a> {
     pauses: Pauses,
     lookups: JoinSet<LookupResult>,
     leader_since: Option<Instant>,
-    /// The state revision and the number of image reports when pinned images were last checked for new details.
+    /// The state revision and the count of image list changes at the last call of `pinned_image_updates`. That check is
+    /// skipped until one of them changes.
     learned_at: Option<(u64, u64)>,
-    /// Functions with a lower version had their images at the last pass, and are skipped until the next tick.
+    /// All functions with a version below this had a resolved image in the last pass, so they are skipped until the
+    /// next tick.
     resolved_below: u64,
 }
 
@@ -182,7 +186,7 @@ impl Resolver<'_> {
         actions
     }
 
-    /// Returns new details that nodes have reported about images that are already pinned.
+    /// Returns actions that store newly reported details about images that are already resolved.
     fn pinned_image_updates(&mut self, state: &State) -> Vec<Action> {
         let memory = self.bramble.memory();
         let at = (state.revision().0, memory.reports.holdings_changes());
@@ -256,7 +260,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Resolves an app's image once.
+/// Resolves an app's image, without retrying on failure.
 pub(crate) async fn find_image(
     bramble: &Bramble,
     vault: &Vault,
@@ -276,7 +280,8 @@ pub(crate) async fn find_image(
         } => {
             let credentials = credentials::for_apps(vault, &bramble.state(), &reference);
             match look_up(&reference, &known, credentials.as_ref(), at).await {
-                // The usual advice promises a retry, but an app's deployment is refused.
+                // The standard rate-limit message promises an automatic retry. App deployments are not retried, so they
+                // need a different message.
                 Err(error @ RegistryError::RateLimited { .. }) if otherwise.is_none() => {
                     return Err(message!(
                         "images.rate-limited",
@@ -370,8 +375,8 @@ fn problem(reference: &Reference, error: &RegistryError) -> Message {
     )
 }
 
-/// Returns the action that stores `facts`, or `None` if the function has changed or already has the same problem
-/// recorded.
+/// Returns the action that stores `facts` as the function's resolved image. Returns `None` if the function has changed
+/// since the look-up began, or if the same look-up error is already stored.
 fn pin(state: &State, target: &FunctionVersion, facts: ImageFacts) -> Option<Action> {
     let (name, version) = target;
     let function = state
@@ -400,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registrys_requested_pause_is_honoured() {
+    fn retry_delay_requested_by_a_registry_is_honoured() {
         let delay_secs = |attempts, seconds: Option<u64>| {
             let error = RegistryError::RateLimited {
                 registry: "Docker Hub".to_owned(),
@@ -415,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registrys_pause_applies_to_all_its_images() {
+    fn rate_limit_pauses_lookups_for_the_whole_registry() {
         let (now, second) = (Instant::now(), Duration::from_secs(1));
         let docker_hub = |with_credentials| ("docker.io".to_owned(), with_credentials);
         let rate_limited = |seconds| RegistryError::RateLimited {
@@ -437,7 +442,7 @@ mod tests {
         for other in [docker_hub(true), ("ghcr.io".to_owned(), false)] {
             assert_eq!(remaining(&mut pauses, other, later), None);
         }
-        // Other images that were requested at the same time do not extend the pause.
+        // Rate-limit responses to requests that were already in flight do not extend the pause.
         pauses.record_response(docker_hub(false), &rate_limited(60), later);
         assert_eq!(remaining(&mut pauses, docker_hub(false), now + 60 * second), None);
     }

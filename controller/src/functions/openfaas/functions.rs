@@ -38,13 +38,14 @@ use crate::{
 
 type NamespaceParam = Query<NamespaceQuery>;
 
-/// The label by which OpenFaaS recognises functions on Kubernetes. Every status has it, with the function's name as its
-/// value.
+/// The label by which OpenFaaS recognises functions on Kubernetes. Every function status response includes this label,
+/// with the function's name as its value.
 const FUNCTION_LABEL: &str = "faas_function";
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
     vec![
-        // Clients use this route to test a password, including an invoker's.
+        // OpenFaaS clients use this route to test a password, so users with the invoker role get an empty list instead
+        // of an error.
         get("/system/functions", Allow::OrEmpty(ViewFunctions), list)
             .doc(Tag::Functions, "List the functions in a namespace"),
         post("/system/functions", ChangeFunctions, create)
@@ -141,7 +142,7 @@ async fn save(
 ) -> Result<StatusCode, ApiError> {
     let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
     if let Some(labels) = &mut deployment.labels {
-        // Clients send this label back after reading it from a status, possibly that of another function.
+        // Drop this generated label. Clients copy it from a status response, so it may even name a different function.
         labels.remove(FUNCTION_LABEL);
     }
     let bramble = &functions.bramble;
@@ -176,7 +177,7 @@ pub(in crate::functions) async fn validate(
         let name = SecretName::new(namespace, secret);
         bramble.state().secret(&name).is_none()
     };
-    // OpenFaaS also reports a missing secret as an invalid deployment.
+    // A missing secret makes the deployment invalid (400), as it does in OpenFaaS.
     if let Some(missing) = spec.secrets.iter().find(missing) {
         return Err(ApiError::bad_request(message!(
             "secrets.missing-for-deployment",
@@ -193,7 +194,8 @@ pub(in crate::functions) async fn validate(
 
 fn invalid_deployment(error: &SpecError) -> ApiError {
     ApiError::bad_request(match error {
-        // The message imitates OpenFaaS and omits the cause, so append the cause to explain the fix.
+        // The main message copies the OpenFaaS wording, which does not say why the name is invalid, so append the
+        // reason.
         SpecError::Name(cause) => Message::join(": ", [error.message(), cause.message()]),
         _ => error.message(),
     })

@@ -1,4 +1,5 @@
-//! Reports the version and provider, which some OpenFaaS clients request first.
+//! Serves `/system/info`, which reports the version and provider. Some OpenFaaS clients request it before anything
+//! else.
 
 use api::functions::openfaas::{GatewayInfo, ProviderInfo, VersionInfo};
 use axum::{Json, extract::State};
@@ -35,7 +36,7 @@ async fn info(State(bramble): State<Bramble>) -> Json<GatewayInfo> {
     })
 }
 
-/// Returns this node's architecture by its Go name, which OpenFaaS clients use.
+/// Returns this node's CPU architecture as Go names it, because OpenFaaS clients expect those names.
 fn go_architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",

@@ -1,4 +1,5 @@
-//! Sorts the log lines of several replicas by timestamp. Pure: time is passed in.
+//! Sorts the log lines of several replicas by timestamp. This module performs no I/O, and the caller supplies the
+//! current time.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -7,7 +8,7 @@ use std::{
 
 use api::Timestamp;
 
-/// How long a line waits for earlier ones that may still arrive.
+/// How long a log line is buffered in case a line with an earlier timestamp arrives.
 const REORDER_WINDOW: Duration = Duration::from_millis(250);
 
 /// The maximum size of the waiting lines, in bytes. Beyond that, lines are sent out of order to limit memory use.
@@ -27,7 +28,7 @@ pub(crate) struct ReorderBuffer {
 }
 
 impl ReorderBuffer {
-    /// Adds a line with the timestamp `written` that arrived at `now`.
+    /// Adds a line. `written` is the line's timestamp, and `now` is its arrival time.
     pub(crate) fn push(&mut self, line: String, written: Timestamp, now: Instant) {
         let key = (written, self.count);
         self.count += 1;
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_waits_a_limited_time_for_earlier_ones() {
+    fn buffered_line_is_due_when_its_reorder_window_ends() {
         let mut buffer = ReorderBuffer::default();
         let started = Instant::now();
         let later = started + Duration::from_millis(100);
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_buffer_is_bounded() {
+    fn buffer_reports_full_when_it_exceeds_its_size_limit() {
         let mut buffer = ReorderBuffer::default();
         let mut written = 0;
         while !buffer.is_full() {

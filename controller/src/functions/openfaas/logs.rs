@@ -51,10 +51,11 @@ use crate::{
 /// The maximum length of a JSON line, which allows for a fully escaped log line and the other fields.
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
 
-/// How soon a client that follows the log receives lines from new or returning nodes.
+/// How often a log stream in follow mode checks for nodes that have joined or come back online.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The maximum number of open log streams, for one user and in total. Each one keeps a stream open to every node.
+/// The maximum number of open log streams, for one user and in total. Each client stream needs its own stream from
+/// every node.
 const STREAMS_PER_USER: usize = 64;
 pub(crate) const MAX_LOG_STREAMS: usize = 512;
 
@@ -196,7 +197,8 @@ struct LogCollector {
     bulk: Client,
     request: LogsRequest,
     streams: SelectAll<BoxStream<'static, NodeLines>>,
-    /// The nodes with an open stream. Unless the client follows the log, this includes those whose stream has ended.
+    /// The nodes whose logs have been requested. In follow mode, a node is removed when its stream ends, so that the
+    /// stream is reopened.
     requested: BTreeSet<NodeId>,
     /// The time of the last line received from each node, by the node's own clock.
     last_timestamps: BTreeMap<NodeId, Timestamp>,
@@ -212,7 +214,7 @@ enum NodeLines {
     End(NodeId),
 }
 
-/// The fields of a line by which it is sorted.
+/// The timestamp field of a JSON log line, parsed for sorting.
 #[derive(Deserialize)]
 struct LineTimestamp<'a> {
     timestamp: &'a str,
@@ -237,8 +239,8 @@ impl LogCollector {
         collector
     }
 
-    /// Opens a stream from every running node that does not have one yet, even if it currently has no replica. A
-    /// followed function may move, and a failed replica may be gone from the state while its last lines still exist.
+    /// Opens a log stream from every running node that does not have one yet. Nodes without a replica are included,
+    /// because the function may move there later, or they may still hold the logs of a failed replica.
     fn open_streams(&mut self) {
         let state = self.bramble.state();
         let up = state
@@ -255,7 +257,8 @@ impl LogCollector {
                 let after = |last: &Timestamp| last.after(Duration::from_millis(1));
                 let resume_at = self.last_timestamps.get(id).map(after);
                 request.since = resume_at.or(request.since);
-                // If the client wants no earlier lines, that applies to every node.
+                // Drop the `tail` limit for streams that open later. The exception is `tail = 0` (new lines only),
+                // which still applies to a node that has sent no lines yet.
                 request.tail = request.tail.filter(|tail| *tail == 0 && resume_at.is_none());
             }
             let peer = Peer {
@@ -358,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_from_official_clients_are_parsed() {
+    fn log_queries_from_openfaas_clients_are_parsed() {
         let request =
             read("name=env&namespace=&follow=1&tail=-1&since=2026-11-21T10%3A20%3A30%2B01%3A00").unwrap();
         assert_eq!(request.function.to_string(), "env.openfaas-fn");
@@ -379,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_parameters_are_reported_with_an_example() {
+    fn error_for_an_invalid_parameter_shows_the_expected_format() {
         assert!(error_for("follow=1").contains("name is missing"));
         assert!(error_for("name=env&tail=many").contains("such as 20"));
         assert!(error_for("name=env&since=yesterday").contains("RFC 3339"));

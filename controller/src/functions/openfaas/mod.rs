@@ -56,7 +56,8 @@ pub(crate) fn namespace<'a>(
     Ok(namespace)
 }
 
-/// Parses the name of an existing function; an invalid name is reported as a function that does not exist.
+/// Parses a name that should refer to an existing function. An invalid name gives the same 404 error as an unknown
+/// function.
 pub(crate) fn existing_name(name: &str, namespace: &str) -> Result<FunctionName, ApiError> {
     FunctionName::new(name, namespace).map_err(|_| no_such_function(name, namespace))
 }

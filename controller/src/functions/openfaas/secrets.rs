@@ -38,7 +38,8 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The maximum body size, which allows for the name and the largest value sent twice, as text and in base64.
+/// The maximum body size. It fits a secret's name and two copies of the largest value, because clients send the value
+/// both as text and in base64.
 const MAX_BODY_BYTES: usize = 4 * MAX_SECRET_BYTES;
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -68,7 +69,7 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Lists the names. Values are never returned.
+/// Lists the names of a namespace's secrets. Values are never returned.
 async fn list(
     State(bramble): State<Bramble>,
     Extension(signed_in): Extension<SignedIn>,
@@ -154,7 +155,7 @@ async fn save(
         )));
     }
     check_name(&secret.name).map_err(|error| ApiError::bad_request(error.message()))?;
-    // The official client sends both fields, and `rawValue` takes precedence.
+    // `faas-cli` sends both `value` and `rawValue`. `rawValue` takes precedence.
     let sent = if secret.raw_value.is_empty() {
         std::mem::take(&mut secret.value).into_bytes()
     } else {
@@ -187,7 +188,8 @@ async fn save(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Removes a secret even if functions use it. The response lists those functions and the consequences.
+/// Removes a secret even if functions still use it. The response names those functions and explains how they are
+/// affected.
 async fn remove(
     State(bramble): State<Bramble>,
     Extension(signed_in): Extension<SignedIn>,

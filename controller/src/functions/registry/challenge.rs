@@ -1,4 +1,4 @@
-//! Parses a registry's `WWW-Authenticate` challenges and the tokens it issues. Pure.
+//! Parses a registry's `WWW-Authenticate` challenges and token responses, without I/O.
 
 use serde::Deserialize;
 use url::Url;
@@ -8,7 +8,7 @@ use url::Url;
 pub(super) enum Challenge {
     /// A user name and password with every request.
     Basic,
-    /// A token.
+    /// A bearer token, obtained from `realm`.
     Bearer {
         /// The address that issues tokens.
         realm: String,
@@ -78,7 +78,7 @@ pub(super) fn repository(path: &str) -> Option<&str> {
     path.strip_suffix("/manifests").or(path.strip_suffix("/blobs"))
 }
 
-/// Returns the token in a realm's response.
+/// Extracts the token from the token server's JSON response.
 pub(super) fn token(json: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct TokenResponse {
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_challenge_provides_the_token_url() {
+    fn token_url_is_built_from_a_bearer_challenge() {
         let header =
             r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b c""#;
         let Some(Challenge::Bearer { realm, query }) = Challenge::parse(header) else {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn unusual_challenges_are_parsed_where_possible() {
+    fn challenge_parser_tolerates_lower_case_and_unquoted_values() {
         assert_eq!(Challenge::parse("basic realm=\"x\""), Some(Challenge::Basic));
         assert_eq!(Challenge::parse("Basic"), Some(Challenge::Basic));
         assert_eq!(Challenge::parse("Negotiate"), None);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn both_token_field_names_are_accepted() {
+    fn token_is_read_from_the_token_or_access_token_field() {
         assert_eq!(token(br#"{"token":"t"}"#).as_deref(), Some("t"));
         assert_eq!(token(br#"{"token":"","access_token":"a"}"#).as_deref(), Some("a"));
         assert_eq!(token(b"{}"), None);

@@ -1,9 +1,9 @@
-//! Parses the manifests, manifest lists and image configurations that registries return. Pure.
+//! Parses the manifests, manifest lists and image configurations that registries return. Does no I/O.
 
 use api::{Message, Platform, message};
 use serde::Deserialize;
 
-/// The content behind a tag or digest.
+/// The manifest that a registry returns for a tag or digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Manifest {
     /// One image.
@@ -63,7 +63,7 @@ struct RawPlatform {
 }
 
 impl RawPlatform {
-    /// Returns `None` for metadata entries such as attestations, whose platform is `unknown/unknown`.
+    /// Returns the platform, or `None` for metadata entries such as attestations, whose platform is `unknown/unknown`.
     fn read(&self) -> Option<Platform> {
         let known = |text: &str| !text.is_empty() && text != "unknown";
         (known(&self.os) && known(&self.architecture))
@@ -75,7 +75,7 @@ impl Manifest {
     /// Parses a manifest in the Docker or OCI format.
     ///
     /// # Errors
-    /// A clause that describes why the manifest is invalid.
+    /// If the manifest is invalid. The error gives the reason as a clause for use in a longer message.
     pub(super) fn parse(json: &[u8]) -> Result<Self, Message> {
         let raw: Raw = serde_json::from_slice(json)
             .map_err(|_| message!("images.manifest-invalid", "the manifest is not valid"))?;
@@ -111,7 +111,7 @@ impl Manifest {
 /// Reads the platform from an image's configuration.
 ///
 /// # Errors
-/// A clause that describes why the configuration is invalid.
+/// If the configuration is invalid. The error gives the reason as a clause for use in a longer message.
 pub(super) fn platform_of(config: &[u8]) -> Result<Platform, Message> {
     let raw: RawPlatform = serde_json::from_slice(config).map_err(|_| {
         message!(
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_provides_the_config_and_size() {
+    fn config_digest_and_image_size_are_read_from_the_manifest() {
         let manifest = br#"{"schemaVersion":2,"mediaType":"application/vnd.docker.distribution.manifest.v2+json",
             "config":{"mediaType":"c","digest":"sha256:c","size":7},
             "layers":[{"mediaType":"l","digest":"sha256:l","size":100},{"mediaType":"l","digest":"sha256:m","size":20}]}"#;
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_config_provides_the_platform() {
+    fn platform_is_read_from_the_image_config() {
         let config =
             br#"{"architecture":"arm","os":"linux","variant":"v6","rootfs":{"type":"layers","diff_ids":[]}}"#;
         assert_eq!(platform_of(config).unwrap().to_string(), "linux/arm/v6");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_manifest_is_refused_with_a_message_and_never_panics() {
+    fn invalid_manifests_are_rejected() {
         let old = Manifest::parse(br#"{"schemaVersion":1,"fsLayers":[]}"#).unwrap_err();
         assert!(old.contains("too old"), "{old}");
         let whole = br#"{"schemaVersion":2,"config":{"digest":"sha256:c"}}"#;

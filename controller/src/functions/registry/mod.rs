@@ -53,7 +53,7 @@ const DIGEST: &str = "docker-content-digest";
 /// Docker Hub's name in image references, and its actual host.
 const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 
-/// Why a look-up failed. The message is a clause for use in a sentence that names the image.
+/// Why a registry look-up failed. The message is a sentence fragment, which callers combine with the image's name.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum RegistryError {
@@ -80,14 +80,14 @@ pub(crate) enum RegistryError {
     RateLimited {
         /// The registry.
         registry: String,
-        /// The pause that the registry requested, if any.
+        /// How long the registry asked clients to wait before retrying, if it said.
         pause: Option<Duration>,
     },
     /// The response is not a valid registry response.
     InvalidResponse {
         /// The registry.
         registry: String,
-        /// The problem.
+        /// What is wrong with the response.
         what: Message,
     },
 }
@@ -227,7 +227,8 @@ impl Lookup<'_> {
                         };
                         (entry.platform, variant)
                     };
-                    // Engines use the first entry if several have the same platform.
+                    // Reverse the entries so that the first one wins if several have the same platform, as it does in
+                    // container engines.
                     entries.into_iter().rev().map(variant).collect()
                 }
             };
@@ -264,8 +265,8 @@ impl Lookup<'_> {
         Ok(response.body)
     }
 
-    /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself
-    /// can ask for the user's credentials. Requests to other servers are anonymous.
+    /// Requests `path`, follows redirects, and authenticates to each server that requires it. The user's credentials
+    /// are used only if the registry itself asks for them. Other servers are accessed anonymously.
     async fn request(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
         let mut url = self.url(path)?;
         let registry_origin = url.origin();
@@ -337,8 +338,8 @@ impl Lookup<'_> {
             })
     }
 
-    /// Returns the `Authorization` header, Bearer or Basic, that satisfies the challenge in the response `headers` from
-    /// `url`.
+    /// Returns a Bearer or Basic `Authorization` header value for `url`. `headers` are the response headers that
+    /// contain the server's authentication challenge.
     async fn authorize(
         &self,
         url: &Url,
@@ -377,7 +378,7 @@ impl Lookup<'_> {
         Ok(format!("Bearer {}", self.token(realm, basic.as_deref()).await?))
     }
 
-    /// Requests a token from `url`. The password in `basic` does not follow a redirect to another server.
+    /// Requests a token from `url`. The credentials in `basic` are not sent after a redirect to another server.
     async fn token(&self, mut url: Url, basic: Option<&str>) -> Result<String, RegistryError> {
         let realm = url.origin();
         let mut redirects = 0;

@@ -1,13 +1,14 @@
-//! Decides which redirects a lookup may follow, and where a password may be sent. Pure.
+//! Decides which redirects an image lookup may follow, and where a registry password may be sent. Does no I/O.
 
 use url::{Host, Url};
 
-/// Resolves a redirect from `from`. Returns `None` if it is invalid, or would downgrade to an unencrypted connection.
+/// Resolves a redirect's `location` relative to the URL `from`. Returns `None` if the location is invalid, or would
+/// downgrade to an unencrypted connection.
 pub(super) fn target(from: &Url, location: &str) -> Option<Url> {
     from.join(location).ok().filter(|to| is_allowed(from, to))
 }
 
-/// Whether a response from `from` may send the client to `to`.
+/// Returns whether the URL `from` may redirect the client to the URL `to`.
 pub(super) fn is_allowed(from: &Url, to: &Url) -> bool {
     matches!((from.scheme(), to.scheme()), (_, "https") | ("http", "http"))
 }

@@ -1,4 +1,5 @@
-//! Tests against a registry on loopback that speaks the real protocol: tokens, lists, redirects.
+//! Tests against a registry on loopback that implements the real protocol, including tokens, manifest lists and
+//! redirects.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -220,7 +221,7 @@ async fn a_rate_limited_registry_reports_how_long_to_wait() {
 }
 
 #[tokio::test]
-async fn a_single_images_platform_is_read_from_its_config_after_a_redirect() {
+async fn platform_is_read_from_the_config_if_there_is_no_manifest_list() {
     let registry = registry(AuthMode::Open).await;
     let facts = resolve(&registry, ":single", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.image));

@@ -88,21 +88,21 @@ async fn version(
     Ok(source.map(Json).ok_or_else(|| version_not_found(version))?)
 }
 
-/// The query of `…/changes`.
+/// The query parameters of the `…/changes` route.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Since {
     /// The version to compare with. The default is the previous version.
     since: Option<u64>,
 }
 
-/// Returns the difference from the previous version, or from the version in the query.
+/// Returns the diff between a version of the source code and the previous version, or the version given as `since`.
 async fn changes(
     State(bramble): State<Bramble>,
     Path((namespace, name, version)): Path<(String, String, u64)>,
     Query(Since { since }): Query<Since>,
 ) -> Result<String, V1Error> {
     let (state, name) = (bramble.state(), full_name(&namespace, &name)?);
-    // Comparing long files takes a moment on a Pi.
+    // Use a blocking thread, because comparing long files is slow on a Pi.
     let changes = tokio::task::spawn_blocking(move || views::source_changes(&state, &name, version, since));
     let changes = changes.await.unwrap_or_default();
     Ok(changes.ok_or_else(|| match since {

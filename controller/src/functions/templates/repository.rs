@@ -1,6 +1,6 @@
 //! Builds a git repository with a single commit, packed for transfer.
 //!
-//! The same files produce the same object ids on every node. Pure.
+//! The same files produce the same object ids on every node. This module does no I/O.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -20,7 +20,7 @@ pub(super) struct Repository {
 /// The id of an object: SHA-1 of its kind, length and content.
 type Id = Vec<u8>;
 
-/// Kinds of objects, with their numbers in a pack.
+/// The kinds of git object, with their type numbers in a pack file.
 #[derive(Clone, Copy)]
 enum Kind {
     Commit = 1,
@@ -128,7 +128,7 @@ mod tests {
         let files = [("b/c", "hi\n"), ("b.txt", "hi\n"), ("a", ""), ("b/d/e", &long)];
         let repository = Repository::new(&files);
         assert_eq!(repository.commit, "86faf36168d8caf0af3420c90c033eb53b6c5c8f");
-        // Three blobs, one of which occurs twice, three trees and the commit.
+        // The pack has seven objects: three blobs (two of the four files are identical), three trees and the commit.
         assert_eq!(repository.pack[..12], *b"PACK\0\0\0\x02\0\0\0\x07");
     }
 }

@@ -20,7 +20,8 @@ use operation::{Operation, error_response};
 pub(super) use operation::{Describe, Described};
 pub(crate) use tag::Tag;
 
-/// Returns the route of the document that describes `others` and itself.
+/// Returns the `/openapi.json` route. Its document describes the routes in `others` and the `/openapi.json` route
+/// itself.
 pub(super) fn route(others: &[Route]) -> Route {
     let route = get("/openapi.json", Allow::Public, document).doc(Tag::About, "Get this API description");
     let endpoints = others
@@ -31,7 +32,7 @@ pub(super) fn route(others: &[Route]) -> Route {
     bind(&endpoints, [vec![route]]).remove(0)
 }
 
-/// Generates the document for each request, because it is large and rarely needed.
+/// Generates the OpenAPI document. The document is not cached, because it is large and rarely needed.
 async fn document(State(endpoints): State<Arc<[Endpoint]>>, headers: HeaderMap) -> Json<Value> {
     let mut document = describe(&endpoints);
     document["servers"] = json!([{"url": base_url(&headers)}]);
@@ -137,7 +138,7 @@ fn invocations() -> Value {
     json!({"get": operation("get", "Invoke a function"), "post": post})
 }
 
-/// Describes how to start a job, which each node also serves itself.
+/// Describes the request that starts a job. It has no route here, because each node serves it directly.
 fn jobs() -> Value {
     let option = |name: &str, kind: &str, description: &str| json!({"name": name, "in": "query", "schema": {"type": kind}, "description": description});
     let lines = json!({"schema": {"type": "string"}});

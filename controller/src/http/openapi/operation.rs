@@ -24,7 +24,7 @@ pub(crate) struct Operation<'a> {
     /// The request body. It is null if the handler reads raw bytes and the route has not described them.
     body: Option<Value>,
     status: StatusCode,
-    /// The response by media type. It is null if the handler returns a raw response and the route has not described it.
+    /// The response schemas by media type. Null if the handler returns a raw response that the route has not described.
     content: Value,
 }
 
@@ -171,10 +171,11 @@ pub(super) fn error_response(schemas: &mut SchemaGenerator, description: &str) -
     }})
 }
 
-/// Adds details to a description.
+/// A function that adds details to an operation's description.
 pub(crate) type Describe = for<'a> fn(Operation<'a>) -> Operation<'a>;
 
-/// A handler whose types describe its operation. `T` are its parameters, as for [`axum::handler::Handler`].
+/// A handler whose OpenAPI operation can be derived from its signature. `T` lists the parameter types, as for
+/// [`axum::handler::Handler`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not described by its types",
     note = "derive `schemars::JsonSchema` for its JSON request and response types, or see `controller/src/http/openapi/operation.rs`"

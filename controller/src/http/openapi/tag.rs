@@ -34,7 +34,8 @@ impl Tag {
         Self::About,
     ];
 
-    /// Returns the name in the document. Generated clients derive class names from it, so it must not change.
+    /// Returns the tag's name in the OpenAPI document. The name must not change, because generated clients derive class
+    /// names from it.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Invocations => "Invocations",

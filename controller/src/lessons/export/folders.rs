@@ -1,4 +1,4 @@
-//! Lists the files of a class's ZIP export: a folder for each pupil, and the results. Pure.
+//! Lists the files of a class's ZIP export: a folder for each pupil, and `results.csv`. Does no I/O.
 
 use std::{collections::BTreeMap, io};
 
@@ -22,7 +22,8 @@ pub(super) struct Locale {
     pub(super) zone: jiff::tz::TimeZone,
 }
 
-/// Returns the work of the class `code`, in a folder named `title`. `progress` is keyed by namespace and function.
+/// Returns an archive with the pupils' work for the class `code`, in a folder named `title`. `progress` is keyed by
+/// namespace and function.
 pub(super) fn class_archive(
     state: &State,
     code: &str,
@@ -51,7 +52,7 @@ pub(super) fn class_archive(
         }
         folders.push((pupil, functions));
     }
-    // The results come first, so that no pupil's folder takes their name.
+    // Add `results.csv` first, so that no pupil's folder can take that name.
     archive.add(
         &format!("{root}/results.csv"),
         results::csv(rows, locale.separator, &locale.zone)?,

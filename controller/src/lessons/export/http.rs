@@ -48,7 +48,7 @@ enum Format {
     Zip,
 }
 
-/// The query of GET `/api/v1/lessons/{code}/export`.
+/// The query parameters of GET `/api/v1/lessons/{code}/export`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Exporting {
     #[serde(default)]
@@ -107,7 +107,7 @@ async fn tar(
     ];
     let data = stream::iter(data_files(&state, &code));
     let data = data.then(move |(path, sha256)| data_entry(packages.clone(), path, sha256, now));
-    // Thirty pupils may have written several megabytes.
+    // Build the archive on a blocking thread, because thirty pupils may have written several megabytes.
     let archive = spawn_blocking(move || archive(&state, &code, now)).await;
     let archive = archive.map_err(io::Error::other).flatten().map_err(failed)?;
     let body = Body::from_stream(data.chain(stream::iter([Ok(archive)])));

@@ -1,4 +1,4 @@
-//! Writes a class's results as a CSV file for spreadsheets. Pure.
+//! Writes a class's results as a CSV file for spreadsheets. Does no I/O.
 
 use std::io;
 
@@ -19,7 +19,7 @@ const COLUMNS: [&str; 9] = [
     "Line",
 ];
 
-/// Words that a spreadsheet in English or German reads as values.
+/// Words that English or German spreadsheets convert to Boolean values.
 const VALUES: [&str; 4] = ["true", "false", "wahr", "falsch"];
 
 /// A pupil's results for one function.
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_in_code_that_has_changed_is_left_out() {
+    fn run_error_is_omitted_if_the_code_has_changed_since() {
         let error = RunError {
             line: Some(2),
             ..Message::from("oops").into()
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_has_the_score_and_the_last_run() {
+    fn csv_row_contains_the_score_and_the_last_run() {
         let function = "greet.zoe".parse().unwrap();
         let row = Row {
             pupil: "Zoë",

@@ -1,5 +1,5 @@
-//! Exports and imports a task as a ZIP archive. It contains the task's folder and a stack file with its settings, which
-//! `bramble up` can also deploy. Pure.
+//! Exports and imports a task as a ZIP archive. The archive contains the task's folder and a stack file with the task's
+//! settings, so `bramble up` can also deploy the task. Does no I/O.
 
 #[cfg(test)]
 mod tests;
@@ -39,16 +39,19 @@ pub(super) const MAX_UNPACKED_BYTES: usize = MAX_DATA_BYTES + MAX_SOURCE_BYTES +
 /// The maximum number of entries, including folders and the files that are skipped.
 const MAX_ENTRIES: usize = 1000;
 
-/// Larger text files become data files, unless they are code, because each version of each copy stores all source code.
+/// Text files above this size are imported as data files, unless they are code. This saves space, because source files
+/// are stored again for every version of every pupil's copy.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 
-/// Files and folders that operating systems and tools add. Hidden ones are skipped too.
+/// Files and folders that are skipped on import, because operating systems and tools add them. Hidden files and folders
+/// are skipped too.
 const CLUTTER: [&str; 4] = ["__macosx", "__pycache__", "thumbs.db", "desktop.ini"];
 
 /// The contents of files, by path.
 pub(super) type Files = BTreeMap<String, Vec<u8>>;
 
-/// Lists the files of an exported task. The names of its secrets are left out, because another bramble does not have them.
+/// Lists the files of an exported task. The names of the task's secrets are left out, because those secrets do not
+/// exist on another bramble.
 pub(super) fn pack(task: Task<'_>) -> Archive {
     let (mut archive, mut spec) = (Archive::default(), task.spec.clone());
     spec.secrets.clear();
@@ -109,7 +112,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
     Ok(Unpacked { deployment, data })
 }
 
-/// Splits `path` into its folder, with the last slash, and its name.
+/// Splits `path` into the folder, including its trailing slash, and the file name.
 fn split(path: &str) -> (&str, &str) {
     path.split_at(path.rfind('/').map_or(0, |slash| slash + 1))
 }
@@ -159,7 +162,7 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
                 path
             ));
         }
-        // The size in the archive's directory may be wrong.
+        // Limit the bytes actually read, because the size that the archive declares may be wrong.
         let mut contents = Vec::new();
         entry
             .take(remaining as u64 + 1)
@@ -171,7 +174,7 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
     Ok(files)
 }
 
-/// Returns the outermost folder that has a handler, and its runtime.
+/// Returns the outermost folder that contains a handler file, and that handler's runtime.
 fn find_handler(files: &Files) -> Result<(String, Runtime), Message> {
     let handlers = files.keys().filter_map(|path| {
         let (folder, name) = split(path);
@@ -199,7 +202,7 @@ fn multiple_tasks_error() -> Message {
     )
 }
 
-/// Reads the only function of a stack file.
+/// Reads a function's settings from a stack file that defines exactly one function.
 fn settings(bytes: &[u8]) -> Result<FunctionDeployment, Message> {
     let stack = Stack::parse(&yaml::decode_leniently(bytes).0, Some(&|_| String::new()));
     let stack = stack.map_err(|error| message!("tasks.import-stack", "stack.yaml: {error}", error))?;

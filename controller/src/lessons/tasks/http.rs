@@ -1,4 +1,4 @@
-//! The routes for tasks. A task is handed out by copying it (`copies`).
+//! The routes for tasks. To hand out a task, clients use the copy route in the `copies` module.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -149,7 +149,7 @@ async fn export(
     Ok(archive.download(&name, packages, &bramble.clock.local(&state)))
 }
 
-/// The query of POST `/api/v1/tasks/import`.
+/// The query parameters of POST `/api/v1/tasks/import`.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Importing {
     /// The name of the new function, as `name` or `name.namespace`. The default is the name in the archive.
@@ -186,7 +186,7 @@ async fn import(
     packages.prepare(&user, &action).await?;
     bramble.change(&user, action).await?;
     if let Err(error) = add_data(&packages, &user, &name, data).await {
-        // A partly imported task would look complete, and would block another attempt.
+        // Remove the partly imported task, because it would look complete and would block another import.
         _ = bramble
             .change(&user, FunctionAction::RemoveFunction { name })
             .await;

@@ -1,4 +1,5 @@
-//! Turns a task's Markdown instructions into a tree of plain elements, because the portal never inserts HTML. Pure.
+//! Turns a task's Markdown instructions into a tree of plain elements, because the portal never inserts raw HTML. Does
+//! no I/O.
 
 use api::v1::{Markup, MarkupElement};
 use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag};
@@ -18,7 +19,8 @@ pub(super) struct Instructions {
     pub(super) body: Vec<Markup>,
 }
 
-/// Reads Markdown. Raw HTML stays text, a picture becomes its description, and only links to web pages are kept.
+/// Parses Markdown. Raw HTML is treated as text, images are replaced with their alt text, and only links to web pages
+/// are kept.
 pub(super) fn read(markdown: &str) -> Instructions {
     let mut tree = Tree::default();
     for event in Parser::new_ext(markdown, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH) {
@@ -64,7 +66,7 @@ struct Tree {
     open: Vec<MarkupElement>,
     /// The number of open elements beyond [`MAX_DEPTH`].
     skipped: usize,
-    /// Whether the current row of a table is its head.
+    /// Whether the current table row is the header row.
     is_in_head: bool,
 }
 
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn html_stays_text_and_only_web_links_are_kept() {
+    fn html_images_and_unsafe_links_become_plain_text() {
         let body = read("Use <b>x</b> [a](javascript:x)![b](http://c/d.png)[c](/ui/help)").body;
         let children = json!([
             "Use <b>x</b> ",

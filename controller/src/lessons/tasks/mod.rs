@@ -14,10 +14,11 @@ use cluster::{state::versions::controllers_without, tasks::plan};
 
 use crate::leader::{Bramble, LeaderTask};
 
-/// How long a join waits for the current task. A task that arrives later is announced in the editor.
+/// How long a join request waits for the pupil to receive the class's current task. If the task arrives later, the
+/// editor notifies the pupil.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Waits until a new pupil has their class's current task, if it has one, so that their editor can open it.
+/// Waits until a new pupil has received the class's current task, if any, so that the pupil's editor can open the task.
 pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
     let mut states = bramble.raft.watch();
     let delivered = states.wait_for(|state| {
@@ -28,7 +29,7 @@ pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
     _ = tokio::time::timeout(DELIVERY_TIMEOUT, delivered).await;
 }
 
-/// Gives tasks to pupils who joined after they were handed out, or who had no room for them at the time.
+/// Delivers tasks to pupils who missed the handout, because they joined later or had no room for the tasks at the time.
 #[derive(Debug)]
 pub(super) struct Latecomers {
     bramble: Bramble,
@@ -46,7 +47,7 @@ impl Latecomers {
 }
 
 impl LeaderTask for Latecomers {
-    /// Pupils who join within this time share one command.
+    /// Pupils who join within the same interval receive their tasks through a single command.
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn pass(&mut self) -> Option<Duration> {

@@ -17,8 +17,8 @@ use rustls::{
 };
 use x509_parser::{certificate::X509Certificate, parse_x509_certificate, x509::X509Version};
 
-/// Accepts known certificates regardless of their names and dates, because users create them by hand and a Pi may not
-/// know the time. For a certificate signed by one of them, the name and dates are checked.
+/// Accepts user-supplied certificates regardless of their names and dates, because users create them by hand and a Pi's
+/// clock may be wrong. If a server's certificate is only signed by a user-supplied one, its name and dates are checked.
 #[derive(Debug)]
 pub(super) struct KnownCertVerifier {
     known: Vec<CertificateDer<'static>>,
@@ -47,8 +47,8 @@ impl KnownCertVerifier {
         })
     }
 
-    /// Checks a certificate without alternative names: a known authority has signed it directly, it is valid now, and its common
-    /// name is the host's.
+    /// Verifies a certificate that has no subject alternative names. It must be signed directly by a known authority,
+    /// be valid now, and have the host name as its common name.
     fn verify_by_common_name(
         &self,
         certificate: &X509Certificate,

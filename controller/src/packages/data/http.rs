@@ -1,5 +1,5 @@
-//! The routes for a function's data files. Even reading needs the right to change the function, because its programs can
-//! write anything into them.
+//! The routes for a function's data files. Even reading a file requires permission to change the function, because the
+//! function's code may write anything into its files.
 
 use api::{
     FunctionName, ToMessage,
@@ -41,7 +41,7 @@ pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
     ]
 }
 
-/// A data file that a user may access. It need not exist.
+/// A data file that a user may access. The file may not exist yet.
 struct Target {
     user: String,
     function: FunctionName,
@@ -85,7 +85,7 @@ impl Target {
         packages: &Packages,
         contents: Option<Incoming>,
     ) -> Result<Json<v1::SourceSaved>, V1Error> {
-        // An upload can take long enough for the user's rights to change.
+        // Check access again, because the user's permissions may have changed during a long upload.
         check_access(&packages.bramble.state(), &self.user, &self.function)?;
         let file = contents.as_ref().map(|incoming| DataFile {
             sha256: incoming.sha256(),

@@ -1,7 +1,7 @@
 //! Stores functions' data files (docs/internals/architecture.md#runtimes).
 //!
-//! A change is checked, its contents are written to two controllers' cards, and only then does it reach the log.
-//! [`http`] serves users, and [`node`] serves the nodes that run the function.
+//! A change is first checked, then the files are written to two controllers' cards, and only then is the change added
+//! to the Raft log. [`http`] serves users, and [`node`] serves the nodes that run the function.
 
 pub(super) mod http;
 pub(super) mod node;
@@ -28,7 +28,7 @@ use crate::{
     http::ApiError,
 };
 
-/// The bytes that a namespace may write within [`GRACE`], which is how long replaced contents stay on the cards.
+/// The number of bytes that a namespace may write per [`GRACE`] period. Replaced files stay on the cards for that long.
 const WRITE_SHARE: usize = 256 << 20;
 
 /// The maximum number of retries for a change that conflicts with a concurrent save.
@@ -38,7 +38,7 @@ const RETRIES: usize = 3;
 #[derive(Debug)]
 pub(super) struct Limits {
     uploads: Permits,
-    /// Limits the number of runs whose files are in memory.
+    /// Limits how many console runs can have their output files in memory at once.
     runs: Semaphore,
     writes: Permits,
     recent_writes: Mutex<Vec<(Instant, Permit)>>,
@@ -87,8 +87,9 @@ fn check_access(state: &State, user: &str, name: &FunctionName) -> Result<(), De
 }
 
 impl Packages {
-    /// Makes the changes that `plan` derives from a function's current files, and returns the resulting version.
-    /// `contents` are the files that the store may lack. The caller must have checked the permissions of `user`.
+    /// Calls `plan` with a function's current files, applies the changes that it returns, and returns the new version
+    /// number. `contents` holds any files that may not be stored yet. The caller must have checked the permissions of
+    /// `user`.
     pub(crate) async fn change_files(
         &self,
         user: &str,
@@ -101,7 +102,7 @@ impl Packages {
             let current = state.current_source(name)?;
             let changes = plan(&state, current);
             data::admit(&state, name, current, &changes).map_err(ApiError::forbidden)?;
-            // A controller that is being updated may still roll back.
+            // A controller that is being updated may still roll back to a version that does not support data files.
             if !changes.is_empty()
                 && !state.uses_data_files()
                 && !self.bramble.all_controllers_have(Release::V0_8)

@@ -50,7 +50,8 @@ pub(in crate::packages) async fn save_run_files(
     request: NodeRequest,
 ) -> Result<(StatusCode, Vec<u8>), StatusCode> {
     const RETRY: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
-    // Waiting with an unread body would hold up the other requests on this connection.
+    // Ask the node to retry instead of waiting for a permit, because an unread body would block the other requests on
+    // this connection.
     let _turn = packages.data_limits.runs.try_acquire().map_err(|_| RETRY)?;
     if !packages.bramble.is_leader() {
         return Err(RETRY);
@@ -70,7 +71,8 @@ pub(in crate::packages) async fn save_run_files(
 }
 
 fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError> {
-    // Pausing a lesson ends its runs and removes its replicas, but must not cost pupils their files.
+    // Accept files while the lesson is paused. Pausing ends the pupils' runs and removes their replicas, but their
+    // files must not be lost.
     match check_access(state, &run.user, &run.function) {
         Ok(()) | Err(Denied::Paused { .. }) => {}
         Err(denied) => return Err(denied.into()),
@@ -94,7 +96,8 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError
 
 async fn store(packages: &Packages, from: NodeId, run: &RunFiles) -> Result<KeptFiles, ApiError> {
     check_run(&packages.bramble.state(), from, run)?;
-    // Each file stays open until it is stored. The limit leaves room for the text files.
+    // Limit the number of files, because each stays open until it is stored. The limit is twice `MAX_DATA_FILES`, to
+    // allow for text files as well.
     if run.changes.values().flatten().count() > 2 * MAX_DATA_FILES {
         return Err(ApiError::forbidden(too_much_data()));
     }

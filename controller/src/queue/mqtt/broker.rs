@@ -101,7 +101,8 @@ impl Broker {
         if let Some(accepted) = self.open(Version::Five, client, is_clean).await? {
             return Ok(accepted);
         }
-        // In version 3.1.1, a clean session ends with its connection, so a second one starts the persistent session.
+        // In MQTT 3.1.1, a clean session ends with its connection. So connect once to discard the old session, and
+        // again to start a persistent one.
         if is_clean && let Some((connection, _)) = self.open(Version::Three, client, true).await? {
             connection.close().await;
         }
@@ -178,7 +179,7 @@ impl Broker {
                 Ok(Some((connection, connection_info)))
             }
             Ok(Ok(Received::Refused(reason))) => Err(reason),
-            // Old brokers respond in their own version, or disconnect.
+            // A broker without support for this protocol version responds in an older version, or disconnects.
             _ => Ok(None),
         }
     }
@@ -220,7 +221,7 @@ pub(super) struct Connection {
     stream: Box<dyn Stream>,
     version: Version,
     unread: BytesMut,
-    /// The remaining bytes to skip of an oversized message.
+    /// The number of bytes of an oversized message that still have to be skipped.
     excess: usize,
     ping_period: Duration,
     last_ping: Instant,
@@ -328,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_brokers_address_may_have_a_login_and_a_port() {
+    fn broker_address_may_include_credentials_and_a_port() {
         let read = |text| Broker::read(text, None).map(|broker| (broker.host, broker.port, broker.login));
         let login = |user: &str, password: &str| Some((user.to_owned(), password.to_owned()));
         assert_eq!(
@@ -363,7 +364,7 @@ mod tests {
             let mut clients = Vec::new();
             loop {
                 let (mut client, _) = listener.accept().await.unwrap();
-                // Type, length, the name `MQTT` with its own length, and the version.
+                // Read the packet type, the packet length, the length-prefixed name `MQTT`, and the protocol version.
                 let mut header = [0; 9];
                 client.read_exact(&mut header).await.unwrap();
                 let mut rest = vec![0; usize::from(header[1]) - 7];
@@ -380,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_without_mqtt_5_is_retried_with_the_older_version() {
+    async fn client_falls_back_to_mqtt_3_if_the_broker_lacks_mqtt_5() {
         let refusals: [&'static [u8]; 3] = [&[0x20, 2, 0, 1], &[0x20, 3, 0, 0x84, 0], &[]];
         for refusal in refusals {
             let connection = old_broker(refusal).await.connect("bramble", false).await;

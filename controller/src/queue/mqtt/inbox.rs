@@ -21,8 +21,8 @@ const CONCURRENT_CALLS: usize = 4;
 /// The delay before retrying a call that could not be stored.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// The retry pause while the intake is busy, and how long to keep retrying. After that, the namespace must not delay the others
-/// any longer.
+/// The delay between retries while the queue is busy, and the time limit for those retries. The limit stops one
+/// namespace from delaying other namespaces any longer.
 const RETRY_BUSY: Duration = Duration::from_millis(100);
 const BUSY_LIMIT: Duration = Duration::from_secs(30);
 
@@ -32,9 +32,11 @@ pub(super) type Receipt = (u16, u64);
 /// The messages of one connection.
 pub(super) struct Inbox<'a> {
     queue: &'a Queue,
-    /// Brokers expect acknowledgements in the order of the messages.
+    /// The messages being queued. They are kept in arrival order, because brokers expect acknowledgements in that
+    /// order.
     pending: FuturesOrdered<BoxFuture<'a, Receipt>>,
-    /// Messages that were queued after the last connection had broken. The broker sends them again.
+    /// Messages whose calls were queued, but that could not be acknowledged because the previous connection had broken.
+    /// The broker will send these messages again.
     unacknowledged: BTreeSet<Receipt>,
 }
 
@@ -51,7 +53,8 @@ impl<'a> Inbox<'a> {
         self.pending.is_empty()
     }
 
-    /// Whether further messages have to wait. The broker does not limit QoS 0 messages, or any messages in MQTT 3.1.1.
+    /// Returns whether further messages have to wait. The inbox needs its own limit, because the broker's in-flight
+    /// limit does not apply to QoS 0 or to MQTT 3.1.1.
     pub(super) fn is_full(&self) -> bool {
         self.pending.len() >= MAX_IN_FLIGHT.into()
     }
@@ -89,8 +92,8 @@ impl<'a> Inbox<'a> {
     }
 }
 
-/// Queues one call. If a refusal affects only this function, the call is dropped, because waiting would delay every
-/// other function.
+/// Queues one call. If the queue refuses it for a reason specific to this function, the call is dropped, because
+/// retrying would delay every other function.
 async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth: Option<u8>) {
     let (started, clock) = (Instant::now(), queue.bramble.clock);
     let drop_call = |reason| {
@@ -104,7 +107,8 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth
         ));
     }
     loop {
-        // A schedule is measured from the recorded time, so a message must not move it.
+        // Do not update the last-run time of a function that also has a schedule, because its next scheduled run is
+        // calculated from that time.
         let has_schedule =
             |function: &cluster::functions::Function| function.spec.schedule_annotation().is_some();
         let fired = match queue.bramble.state().function(&function).map(has_schedule) {

@@ -1,7 +1,7 @@
 //! Parses MQTT PUBLISH packets, and converts a message's properties to request headers.
 //!
-//! `rumqttc` is not used for this packet. It misreads one with three or more subscription identifiers, and cannot skip one that is
-//! too long.
+//! `rumqttc` is not used here, because it misreads PUBLISH packets with three or more subscription identifiers, and
+//! cannot skip oversized packets.
 
 use bytes::{Buf, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_read_once_it_is_complete() {
+    fn message_is_parsed_only_when_the_whole_packet_has_arrived() {
         let plain = || Message {
             topic: "garden/3".to_owned(),
             payload: Bytes::from_static(b"12"),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn many_subscription_identifiers_do_not_spill_into_the_payload() {
+    fn many_subscription_identifiers_do_not_corrupt_the_payload() {
         let mut bytes = packet(v5::PublishProperties {
             subscription_identifiers: vec![(1 << 28) - 1, 300, 1, 2, 3],
             ..v5::PublishProperties::default()
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn no_damaged_packet_causes_a_panic() {
+    fn damaged_packets_do_not_cause_a_panic() {
         let packet = packet_with_properties();
         for index in 0..packet.len() {
             for value in 0..=u8::MAX {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_become_headers() {
+    fn mqtt_properties_become_request_headers() {
         let property = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let message = Message {
             topic: "garten/grün".to_owned(),

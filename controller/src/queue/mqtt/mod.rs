@@ -86,7 +86,8 @@ impl Client<'_> {
         while self.stop.run_until_cancelled(sleep(pause)).await.is_some() {
             pause = TICK;
             let is_leader = queue.bramble.is_leader_with_quorum();
-            // A new leader waits for a tick, so that its predecessor can acknowledge what it has queued.
+            // A new leader waits for one tick, so that the previous leader can acknowledge the messages that it has
+            // already queued.
             if !replace(&mut was_leader, is_leader) {
                 continue;
             }
@@ -143,7 +144,8 @@ impl Client<'_> {
         let mut inbox = Inbox::new(queue, take(&mut self.unacknowledged));
         let result = self.exchange(&broker, &mut connection, &mut inbox).await;
         queue.triggers().is_connected = false;
-        // The broker resends unacknowledged messages, which would run their functions twice.
+        // Acknowledge the remaining messages before closing. Otherwise the broker would resend them, and functions
+        // would be called twice.
         while let Ok(Some(receipt)) = timeout(DRAIN_TIMEOUT, inbox.next()).await {
             if result.is_err() || connection.acknowledge(receipt.0).await.is_err() {
                 self.unacknowledged.insert(receipt);
@@ -220,8 +222,8 @@ impl Client<'_> {
         }))
     }
 
-    /// Replicates the session's record if it has changed. Messages are still processed if this fails, and the next
-    /// leader then trusts less of the record.
+    /// Saves the MQTT session's record in the replicated state if the record has changed. If saving fails, messages are
+    /// still processed, but the next leader cannot rely on all of the saved record.
     async fn save(&self) {
         let queue = self.queue;
         let changed = with_session(queue, |session, state| {
@@ -234,7 +236,8 @@ impl Client<'_> {
             queue.bramble.state(),
             Action::Queue(QueueAction::RecordMqtt { record }),
         );
-        // A controller on trial may roll back to a version that cannot read the first record.
+        // Do not store the first session record during an update, because a controller may roll back to a version that
+        // cannot read it.
         let is_too_early = state.mqtt().is_none() && {
             let (members, now) = (queue.bramble.raft.members(), queue.bramble.clock.now());
             let update = updates::view(&state, &queue.bramble.memory().reports, &members, now);

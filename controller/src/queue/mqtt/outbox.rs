@@ -1,7 +1,8 @@
-//! Publishes the messages of functions, one at a time and with QoS 1.
+//! Publishes functions' MQTT messages, one at a time and with QoS 1.
 //!
-//! It opens a second connection while there are messages. The subscriber's connection is not read while its inbox is full,
-//! and a broker may close a connection over a single message.
+//! Publishing uses a separate connection, which is open only while there are messages. The subscriber's connection is
+//! unsuitable, because it is not read while the inbox is full, and because a single published message can make the
+//! broker disconnect.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,10 +24,11 @@ use crate::{http::ApiError, queue::Queue};
 /// before the function's call times out.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An unused connection is closed after one to two of these periods, before the broker expects a ping.
+/// A connection is closed once it has been idle for between one and two times this duration. That is before the broker
+/// expects a ping.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The state of publishing. Clones share it.
+/// The state of the MQTT publisher. Clones share it.
 #[derive(Clone, Default)]
 pub(in crate::queue) struct Outbox {
     published: Arc<Mutex<Published>>,
@@ -66,7 +68,8 @@ impl Outbox {
         }
     }
 
-    /// Sends a message, and returns the broker's reason if it rejects it. Cancelling this closes the connection.
+    /// Sends a message. If the broker rejects the message, returns the reason. Cancelling this future closes the
+    /// connection.
     async fn send(
         &self,
         broker: Broker,
@@ -96,8 +99,8 @@ impl Outbox {
 }
 
 impl Queue {
-    /// Publishes a message of `namespace`, and returns once the broker has acknowledged it. The calls that it triggers
-    /// have `depth`.
+    /// Publishes a message on behalf of `namespace`, and returns once the broker has acknowledged it. `depth` is the
+    /// call-chain depth of any calls that the message triggers.
     pub(crate) async fn publish(
         &self,
         namespace: &str,

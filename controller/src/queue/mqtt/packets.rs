@@ -29,10 +29,10 @@ const PUBLISH: u8 = 3;
 /// The packet identifier of every request. It can be fixed because only one request is in flight at a time.
 const REQUEST_ID: u16 = 1;
 
-/// Ends a connection and keeps the session. The same in both versions.
+/// The packet that ends a connection but keeps the session. It is the same in MQTT 5 and 3.1.1.
 pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
 
-/// Requests a ping response. It is the same in both versions, as is [`acknowledgement`].
+/// The ping request packet. Like [`acknowledgement`], it is the same in MQTT 5 and 3.1.1.
 pub(super) const PING: [u8; 2] = [0xC0, 0];
 
 /// Encodes the PUBACK packet that acknowledges a message.
@@ -124,7 +124,8 @@ impl Version {
         Ok(bytes)
     }
 
-    /// Encodes a request to subscribe to `filter`. Version 3.1.1 has no `id`, and always sends the `retained` messages.
+    /// Encodes a request to subscribe to `filter`. MQTT 3.1.1 ignores `id` and `retained`, because it has no
+    /// subscription identifiers and always sends retained messages.
     pub(super) fn subscribe(
         self,
         filter: &str,
@@ -306,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_subscription_is_recognised_in_both_versions() {
+    fn refused_subscription_is_recognised_in_mqtt_3_and_5() {
         for (version, packet, is_granted) in [
             (Version::Five, &[0x90, 4, 0, 1, 0, 1][..], true),
             (Version::Five, &[0x90, 4, 0, 1, 0, 0x87], false),
@@ -327,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_may_turn_identifiers_off_and_shorten_the_keep_alive() {
+    fn broker_can_disable_subscription_ids_and_shorten_the_keep_alive() {
         let mut bytes = BytesMut::from(&[0x20, 8, 1, 0, 5, 0x29, 0, 0x13, 0, 10][..]);
         let connection_info = ConnectionInfo {
             is_resumed: true,

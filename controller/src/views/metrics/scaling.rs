@@ -8,7 +8,7 @@ use cluster::{
 
 use crate::leader::Bramble;
 
-/// Writes the functions' limits and the leader's decisions.
+/// Writes metrics for the functions' scaling limits and the leader's scaling decisions.
 pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
     let name = "gateway_service_min";
     out.begin(

@@ -1,4 +1,5 @@
-//! Manages the projector's read-only links: one for each class, and one without a class. Visitors need only a link's code.
+//! Manages the projector's read-only links: one for each class, and a general link that is not tied to a class.
+//! Visitors need only a link's code.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +23,11 @@ use crate::{
 /// The projector's read-only links: `/ui/show?code=CODE`.
 #[derive(Serialize, JsonSchema)]
 struct ShowLink {
-    /// The code of the link without a class. It shows pupils only while a single class is open and that class is not
-    /// private. Omitted if there are no links.
+    /// The code of the general link, which is not tied to a class. That link shows pupils only while exactly one class
+    /// is open and that class is not private. Omitted if there are no links.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
-    /// The code of each class's link, by the class's own code.
+    /// The code of each class's projector link, keyed by the class's join code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     classes: BTreeMap<String, String>,
 }
@@ -81,15 +82,17 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Returns the code of a class's link. It is derived from the bramble's code, so revoking that code invalidates all
-/// links. The class is identified by its start time, because the link must reveal nothing about the join code.
+/// Returns the code of a class's projector link. It is derived from the general link's `code`, so revoking that code
+/// invalidates all links. The class is identified by its start time, because the link must reveal nothing about the
+/// join code.
 fn class_link(code: &str, lesson: &Lesson) -> String {
     let mut mac = Hmac::<Sha256>::new_from_slice(code.as_bytes()).expect("HMAC takes keys of any length");
     mac.update(json!(lesson.began).to_string().as_bytes());
     code_from(&mac.finalize().into_bytes())
 }
 
-/// Returns the class that the link with the code `typed` shows, if the link is valid.
+/// Looks up the projector link whose code is `typed`, and returns which class it shows. Returns `None` if the code is
+/// invalid.
 fn audience(state: &cluster::State, typed: &str) -> Option<Audience> {
     let code = state.show_code()?;
     if is_same_code(typed, code) {

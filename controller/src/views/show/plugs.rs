@@ -15,15 +15,16 @@ use crate::{
     views::Views,
 };
 
-/// The power plugs of all nodes, by node name. If available, they are attached to requests as an extension.
+/// Controls the simulated power plugs of the demo's nodes, by node name. The demo attaches an implementation to each
+/// request as an extension.
 pub trait Plugs: Debug + Send + Sync {
-    /// Returns whether `node` has a plug here and is plugged in.
+    /// Returns whether `node` has a simulated plug and is plugged in.
     fn is_plugged_in(&self, node: &str) -> bool;
 
     /// Unplugs `node` or plugs it back in.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] if the node has no plug here.
+    /// [`io::ErrorKind::NotFound`] if the node has no simulated plug.
     fn set(&self, node: &str, pulled: bool) -> io::Result<()>;
 }
 
@@ -46,7 +47,8 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
     ]
 }
 
-/// This works without a leader, because that is exactly when a Pi needs to be plugged back in.
+/// Unplugs a demo Pi or plugs it back in. This works without a leader, so that a user can restore the quorum by
+/// plugging a Pi back in.
 async fn set(
     State(bramble): State<Bramble>,
     plugs: Option<Extension<Arc<dyn Plugs>>>,

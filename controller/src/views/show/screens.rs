@@ -1,4 +1,4 @@
-//! Renders one scene for each class that is being projected, however many pages show it.
+//! Renders the projector's scene once per class, and shares it between all pages that show that class.
 
 use std::{collections::BTreeMap, env};
 
@@ -35,7 +35,8 @@ impl Screens {
         }
     }
 
-    /// Drops the scenes without listeners, so that a new listener never gets a stale one, and returns the rest.
+    /// Returns the scenes that have listeners. The other scenes are dropped, so that a new listener never gets a stale
+    /// scene.
     fn watched(&self) -> MutexGuard<'_, BTreeMap<Audience, watch::Sender<LatestRendering>>> {
         let mut scenes = self.0.lock();
         scenes.retain(|_, sender| !sender.is_closed());

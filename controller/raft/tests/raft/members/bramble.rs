@@ -1,4 +1,4 @@
-//! Three members in one process, over a network that can be cut.
+//! Runs three Raft members in one process, on a simulated network from which each can be unplugged.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,7 @@ pub(crate) const IDS: [NodeId; 3] = [
     NodeId::from_number(3),
 ];
 
-/// The running members, the cut connections, and the number of calls of each kind.
+/// A simulated network. It tracks which members are running or unplugged, and counts the RPCs of each kind.
 #[derive(Default)]
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
@@ -34,10 +34,10 @@ struct Lan {
     outdated: Mutex<BTreeSet<NodeId>>,
 }
 
-/// A command that only newer members support.
+/// A command with this number simulates one that only a newer version can decode.
 pub(crate) const NEW: u64 = 7777;
 
-/// The LAN as one member sees it.
+/// One member's connection to the simulated network.
 struct Port {
     lan: Arc<Lan>,
     me: NodeId,
@@ -101,7 +101,7 @@ impl Bramble {
         bramble
     }
 
-    /// Sets whether `member` lacks the update that supports [`NEW`].
+    /// Sets whether `member` acts as an older version that cannot decode the [`NEW`] command.
     pub(crate) fn set_outdated(&self, member: NodeId, is_outdated: bool) {
         let mut outdated = self.lan.outdated.lock();
         if is_outdated {
@@ -121,10 +121,11 @@ impl Bramble {
         .await;
     }
 
-    /// Makes `leader` start changing the voters to `voters`, and interrupts it before the second of the two entries.
+    /// Makes `leader` start changing the voters to `voters`. Such a change takes two log entries, and this interrupts
+    /// it after the first.
     pub(crate) async fn start_voter_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
         let others = || IDS.into_iter().filter(|id| *id != leader);
-        // No member confirms the first entry, so that the second one has to wait.
+        // Unplug the followers, so that the first membership entry cannot commit and the second is not written.
         others().for_each(|id| self.unplug(id));
         let raft = self.member(leader);
         let begun = wait::until_async("the change to begin", async || {
@@ -141,7 +142,7 @@ impl Bramble {
         .await;
     }
 
-    /// Runs the leader's loop until no change of the voters is unfinished.
+    /// Applies the leader's membership steps until the pending voter change is complete.
     pub(crate) async fn finish_voter_change(&self) -> Membership {
         let nodes = IDS.map(|id| ControllerCandidate {
             id,
@@ -198,14 +199,15 @@ impl Bramble {
         raft.shutdown().await;
     }
 
-    /// Replaces the log of `id`, which is stopped, by its successor.
+    /// Gives the stopped member `id` a new log, created with `create_successor`.
     pub(crate) fn replace_log(&mut self, id: NodeId, condition: StoreCondition) {
         let next = SimDisk::new();
         create_successor::<Numbers>(id, &self.disks[&id], condition, Arc::new(next.clone())).unwrap();
         self.disks.insert(id, next);
     }
 
-    /// Recovers the store of the stopped member `id` as a single-controller bramble in this era.
+    /// Recovers the store of the stopped member `id`, making that member the only voter. `era` is the recovery's era
+    /// number.
     pub(crate) fn recover(&mut self, id: NodeId, era: u64) {
         let next = SimDisk::new();
         let last = Arc::new(self.disks[&id].clone());
@@ -229,7 +231,7 @@ impl Bramble {
         self.lan.calls.lock().get(rpc).copied().unwrap_or(0)
     }
 
-    /// Waits until `member` follows a leader that also considers itself the leader, and returns its id.
+    /// Waits until `member` follows a leader that also considers itself the leader, and returns the leader's id.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
         wait::until_async("a leader", async || {
             let leader = self.member(member).leadership().borrow().leader?;
@@ -245,7 +247,7 @@ impl Bramble {
         (leader, followers.try_into().unwrap())
     }
 
-    /// Waits until `member` has applied `commands`, and returns its state.
+    /// Waits until `member` has applied at least the given number of commands, and returns its state.
     pub(crate) async fn applied(&self, member: NodeId, commands: u64) -> Arc<Numbers> {
         let mut watch = self.member(member).watch();
         let wait = watch.wait_for(|state| state.applied >= commands);

@@ -1,4 +1,4 @@
-//! Tests three controllers in one process, over a network that can be cut, on a paused clock.
+//! Tests three controllers in one process, with simulated network partitions and a paused clock.
 
 mod bramble;
 mod recovery;
@@ -65,7 +65,7 @@ async fn leadership_is_transferred_on_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_was_away_catches_up_from_the_log() {
+async fn briefly_offline_member_catches_up_without_a_snapshot() {
     let bramble = Bramble::of_three().await;
     let (leader, [offline, _]) = bramble.leader_and_followers().await;
     bramble.stop(offline).await;
@@ -85,7 +85,7 @@ async fn member_that_is_far_behind_receives_and_persists_a_snapshot() {
     bramble.stop(offline).await;
     let raft = bramble.member(leader);
     let mut commands = 0;
-    // The leader tries to send the state once its log no longer goes back far enough.
+    // The leader tries to send a snapshot once it has purged entries that the offline member needs.
     while bramble.calls(call::CHUNK) == 0 {
         join_all((commands..commands + 500).map(|number| raft.propose(increment(number)))).await;
         commands += 500;
@@ -108,7 +108,7 @@ async fn member_that_is_far_behind_receives_and_persists_a_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_update() {
+async fn unknown_command_halts_an_outdated_member_until_it_is_updated() {
     let bramble = Bramble::of_three().await;
     let (leader, [old, _]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();
@@ -127,7 +127,7 @@ async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_upd
         "the member should stop before the unknown command"
     );
 
-    // A restart without the update has the same result.
+    // If the member restarts without being updated, it stops at the same command.
     bramble.stop(old).await;
     bramble.start(old).await;
     let raft = bramble.member(old);
@@ -143,7 +143,7 @@ async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_upd
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_leader_is_replaced_and_rejoins() {
+async fn disconnected_leader_is_replaced_and_can_rejoin() {
     let bramble = Bramble::of_three().await;
     let (leader, [one, two]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();
@@ -201,7 +201,7 @@ async fn reconnected_member_does_not_trigger_an_election() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_power_cut_on_all_members_loses_nothing() {
+async fn committed_commands_survive_a_power_cut_on_all_members() {
     let mut bramble = Bramble::of_three().await;
     let mut commands = 0;
     for seed in 0..5 {
@@ -222,7 +222,7 @@ async fn a_power_cut_on_all_members_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn full_cards_still_allow_elections_and_commands_that_need_no_space() {
+async fn full_disks_block_only_commands_that_add_data() {
     let mut bramble = Bramble::of_three().await;
     bramble.member(IDS[0]).propose(increment(1)).await.unwrap();
     bramble.disks.values().for_each(|disk| disk.set_full(true));
@@ -241,7 +241,7 @@ async fn full_cards_still_allow_elections_and_commands_that_need_no_space() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn committed_entries_survive_the_loss_of_a_members_log() {
+async fn committed_entries_survive_when_a_member_loses_its_log() {
     for condition in [StoreCondition::Intact, StoreCondition::Damaged] {
         let mut bramble = Bramble::of_three().await;
         let (leader, [wiped, behind]) = bramble.leader_and_followers().await;
@@ -300,7 +300,7 @@ async fn leader_resends_entries_that_a_follower_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_damaged_store_still_shows_whether_other_members_have_its_data() {
+async fn voter_list_can_be_read_from_a_damaged_store() {
     let bramble = Bramble::of_three().await;
     let (leader, _) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();
@@ -330,7 +330,7 @@ async fn idle_members_send_heartbeats_but_write_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_cannot_act_on_behalf_of_another() {
+async fn rpcs_from_an_impostor_are_rejected() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
     // A heartbeat that claims to be from the leader, but is sent by another node.
@@ -366,7 +366,7 @@ async fn a_member_cannot_act_on_behalf_of_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn invalid_calls_are_refused_with_a_message() {
+async fn unknown_or_undecodable_rpcs_are_rejected() {
     let bramble = Bramble::of_three().await;
     let unknown = bramble
         .member(IDS[0])

@@ -1,4 +1,4 @@
-//! Tests recovery from one controller's copy, and the late return of the others.
+//! Tests recovering a bramble from one controller's store, and what happens when the lost controllers return.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
+async fn recovered_member_is_unaffected_when_the_lost_members_return() {
     let mut bramble = Bramble::of_three().await;
     let (leader, [survivor, other]) = bramble.leader_and_followers().await;
     for number in 0..20 {
@@ -26,7 +26,7 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
     bramble.member(survivor).propose(increment(20)).await.unwrap();
     let leadership = *bramble.member(survivor).leadership().borrow();
 
-    // Two of the three return and elect a leader, because they do not know about the recovery.
+    // The two lost members return and elect their own leader, because they do not know about the recovery.
     bramble.start(leader).await;
     bramble.start(other).await;
     let stale_leader = bramble.leader_seen_by(other).await;
@@ -40,7 +40,7 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
         "{state:?}"
     );
 
-    // A member that is added again detects that its log is obsolete, and starts a new one.
+    // When a lost member is added again, it detects that its log is obsolete and starts a new log.
     bramble.member(survivor).add_learner(other).await.unwrap();
     wait::until_async("the member to detect the recovery", async || {
         bramble.member(other).is_left_behind()
@@ -69,7 +69,7 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_survey_reports_which_members_can_vote_and_which_are_ahead() {
+async fn survey_reports_reachable_voters_and_members_with_longer_logs() {
     let bramble = Bramble::of_three().await;
     let (leader, [behind, other]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();

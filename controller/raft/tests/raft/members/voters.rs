@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn founder_rejoins_without_taking_over_leadership() {
+async fn founding_member_rejoins_without_taking_over_leadership() {
     let mut bramble = Bramble::with_members(&IDS[..1]).await;
     let [founder, successor, other] = IDS;
     bramble.leader_seen_by(founder).await;
@@ -35,7 +35,7 @@ async fn founder_rejoins_without_taking_over_leadership() {
     bramble.stop(founder).await;
     bramble.replace_log(founder, StoreCondition::Intact);
 
-    // The founder first receives old entries that list it as the only voter.
+    // While catching up, the founding member first receives old entries that list it as the only voter.
     bramble.start(founder).await;
     let before = *leadership.borrow();
     bramble.add_learner(successor, founder).await;
@@ -49,7 +49,7 @@ async fn founder_rejoins_without_taking_over_leadership() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cluster_grown_to_three_members_survives_losing_its_founder() {
+async fn cluster_survives_losing_its_first_member_after_growing_to_three() {
     let bramble = Bramble::with_members(&IDS[..1]).await;
     let first = bramble.leader_seen_by(IDS[0]).await;
     for number in 0..100 {
@@ -73,7 +73,7 @@ async fn cluster_grown_to_three_members_survives_losing_its_founder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
+async fn interrupted_voter_change_completes_after_the_leader_restarts() {
     // Covers adding, replacing and removing voters. Each case lists the initial voters, and the final voters besides
     // the leader.
     for (initial, target) in [(&IDS[..1], &IDS[..]), (&IDS[..2], &IDS[2..]), (&IDS[..], &[][..])] {
@@ -139,7 +139,7 @@ async fn a_removed_voter_no_longer_counts_towards_the_majority() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_departing_leader_transfers_leadership_before_it_leaves() {
+async fn leader_can_be_removed_after_transferring_leadership() {
     let bramble = Bramble::of_three().await;
     let (leader, [successor, other]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();
@@ -166,7 +166,7 @@ async fn a_departing_leader_transfers_leadership_before_it_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_changes_the_membership_and_invalid_changes_are_refused() {
+async fn membership_change_is_rejected_if_invalid_or_made_by_a_follower() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();

@@ -1,4 +1,4 @@
-//! Redirects between two servers on different ports of the same host.
+//! Tests for redirects between two servers on different ports of the same host.
 
 use super::*;
 
@@ -72,7 +72,7 @@ async fn redirecting_to(mirror: &Server) -> Server {
 }
 
 #[tokio::test]
-async fn the_target_of_a_redirect_gets_its_own_token_and_never_the_password() {
+async fn redirect_target_gets_its_own_token_instead_of_the_password() {
     for (scope, requested) in [
         (r#",scope="repository:other:pull""#, "repository%3Aother%3Apull"),
         ("", "repository%3Amirror%2Fhello%3Apull"),
@@ -92,7 +92,7 @@ async fn the_target_of_a_redirect_gets_its_own_token_and_never_the_password() {
 }
 
 #[tokio::test]
-async fn redirect_target_gets_no_password_and_is_named_in_the_error() {
+async fn lookup_fails_if_the_redirect_target_requires_a_password() {
     let mirror = Server::start(|_, _, _| challenge("Basic")).await;
     let error = redirecting_to(&mirror).await.look_up().await.unwrap_err();
     let expected = format!("{} denied access without credentials", mirror.address);
@@ -101,7 +101,7 @@ async fn redirect_target_gets_no_password_and_is_named_in_the_error() {
 }
 
 #[tokio::test]
-async fn the_password_follows_a_realms_redirect_only_on_the_same_server() {
+async fn token_request_drops_the_password_when_redirected_to_another_server() {
     let other = Server::start(|_, _, _| issue("public")).await;
     let location = format!("http://{}/token", other.address);
     let registry = Server::start(move |own, path, authorization| match authorization {

@@ -59,7 +59,7 @@ fn folders_zipped_on_windows_and_macos_are_read() {
 }
 
 #[test]
-fn an_unusable_archive_is_refused_with_the_reason() {
+fn invalid_archives_are_rejected_with_an_explanation() {
     let large = vec![0; MAX_UNPACKED_BYTES + 1];
     let secret = b"provider: {name: openfaas}\nfunctions: {a: {secrets: [key]}}";
     for (other, contents, expected) in [

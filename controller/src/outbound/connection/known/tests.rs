@@ -45,7 +45,8 @@ impl Files {
         KnownCertVerifier::read(&self.read(name), Arc::new(ring::default_provider())).unwrap()
     }
 
-    /// Whether a client that trusts the file `trusted` accepts a server with the broker's certificate that signs with `key`.
+    /// Returns whether a TLS handshake succeeds when the client trusts the file `trusted`, and the server uses the
+    /// broker's certificate with the private key `key`.
     async fn connects(&self, version: &'static SupportedProtocolVersion, trusted: &str, key: &str) -> bool {
         let provider = Arc::new(ring::default_provider());
         let key = PrivateKeyDer::from_pem_slice(&self.read(key)).unwrap();
@@ -68,7 +69,7 @@ impl Files {
 }
 
 #[tokio::test]
-async fn a_certificate_without_extensions_needs_a_known_signer_and_its_own_key() {
+async fn v1_certificate_must_be_trusted_and_match_the_server_key() {
     let files = Files::new();
     for version in [&TLS12, &TLS13] {
         for trusted in ["broker.crt", "ca.crt"] {
@@ -80,7 +81,7 @@ async fn a_certificate_without_extensions_needs_a_known_signer_and_its_own_key()
 }
 
 #[test]
-fn name_and_dates_are_checked_unless_the_certificate_itself_is_known() {
+fn only_directly_trusted_certificates_skip_name_and_date_checks() {
     let files = Files::new();
     let now = UnixTime::now().as_secs();
     for (host, time) in [("elsewhere", now), ("broker", 0), ("broker", now + 2 * 86_400)] {
