@@ -1,7 +1,8 @@
-//! Measures the leader's time and memory with 1000 nodes and 30,000 replicas, a third of which are lost at once.
+//! Measures the leader's time and memory use with 1000 nodes and 30,000 replicas, including when a third of the nodes
+//! fail at once.
 //!
-//! It covers only the leader's decisions (reports, orders, plans and the state) and the JSON of reports and orders, not
-//! Raft, TLS or sending routes. Every function is being called through the first node.
+//! The benchmark covers the leader's decisions (reports, orders, plans and the state) and the JSON encoding of reports
+//! and orders. It does not cover Raft, TLS or sending routes. Every function receives calls through the first node.
 
 #![expect(
     clippy::disallowed_methods,

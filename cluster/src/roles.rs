@@ -1,4 +1,4 @@
-//! Roles, and the permissions that each role has. Every feature uses them to declare who may perform its actions.
+//! Roles, and the permissions that each role has. Each feature module declares which permission its actions require.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -41,7 +41,7 @@ pub enum Permission {
     ViewNodes,
     /// Admit, cordon and remove nodes.
     ChangeNodes,
-    /// See versions and the API's provider.
+    /// See version and provider information.
     ViewInfo,
     /// Add and remove users, change passwords and roles.
     ChangeUsers,

@@ -50,8 +50,8 @@ pub(crate) fn facts(number: u128, mib: u32) -> NodeFacts {
     }
 }
 
-/// Parses `text` as a spec. It is a name with an optional namespace, or the fields of a deployment that follow
-/// `"service":`.
+/// Parses `text` as a function spec. The format is `name` or `name.namespace`, optionally followed by a comma and
+/// further JSON fields of a deployment.
 pub(crate) fn spec(text: &str) -> Arc<FunctionSpec> {
     let (name, rest) = text.split_once(',').unwrap_or((text, ""));
     let (service, namespace) = name.split_once('.').unwrap_or((name, ""));
@@ -70,7 +70,7 @@ pub(crate) fn spec(text: &str) -> Arc<FunctionSpec> {
     Arc::new(FunctionSpec::check(&deployment, namespace).unwrap())
 }
 
-/// Builds a state.
+/// A builder for the state of a test bramble.
 pub(crate) struct World {
     pub(crate) state: State,
     clock: u64,
@@ -157,7 +157,7 @@ impl World {
         })
     }
 
-    /// Adds a node with `mib` for replicas, on top of what the system reserves.
+    /// Adds a node with `mib` MiB of memory for replicas, on top of what the system reserves.
     pub(crate) fn node(self, number: u128, mib: u32) -> Self {
         let reserve = if mib + 150 <= 640 { 150 } else { 200 };
         self.node_with(number, mib + reserve, |_| ())
@@ -221,7 +221,7 @@ impl World {
         self.does(NodeAction::DrainNode { id: pi(number) })
     }
 
-    /// Orders these Pis to shut down, using the same incarnation as [`report`].
+    /// Orders these Pis to shut down. The order applies to the same process incarnation that [`report`] sends.
     pub(crate) fn ordered_off(self, numbers: &[u128]) -> Self {
         self.does(NodeAction::Power {
             action: PowerAction::Shutdown,
@@ -248,7 +248,8 @@ impl World {
         self.image_found_with(function, platforms, |_| ())
     }
 
-    /// Resolves the image of `function`, for `platforms`; its digest is `sha256:` and the name.
+    /// Marks the image of `function` as found for `platforms`. The image's digest is `sha256:` followed by the
+    /// function's name.
     pub(crate) fn image_found_with(
         self,
         function: &str,
@@ -328,7 +329,7 @@ impl World {
         plan(&self.state, &observed)
     }
 
-    /// Plans and applies until there is nothing to do, without reports from nodes.
+    /// Runs the planner and applies its actions until there is nothing left to do. Nodes send no reports in between.
     pub(crate) fn planned(mut self) -> Self {
         for _ in 0..50 {
             let actions = self.plan().actions;
@@ -343,7 +344,7 @@ impl World {
         panic!("planning does not terminate: {:?}", self.plan().actions);
     }
 
-    /// Plans and applies once, for `function` alone.
+    /// Runs the planner once, and applies only the actions for `function`.
     pub(crate) fn planned_only(mut self, function: &str) -> Self {
         for action in self.plan().actions {
             let is_for_function =
@@ -380,7 +381,7 @@ impl World {
         self
     }
 
-    /// Plans, and lets all nodes follow their orders, until nothing changes.
+    /// Alternates between running the planner and reporting its replicas as ready, until nothing changes.
     pub(crate) fn settled(mut self) -> Self {
         for _ in 0..50 {
             self = self.planned().reported(Phase::Ready);

@@ -8,14 +8,14 @@ use api::Timestamp;
 /// clock.
 pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
 
-/// Whether `wait` has passed since `then`. Setting the clock back by that much counts too, so that it cannot delay
-/// anything for months.
+/// Whether `wait` has passed since `then`. This is also true if `now` is at least `wait` before `then`, so that setting
+/// the clock back cannot delay anything for months.
 pub(crate) fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
     now.since(then).max(then.since(now)) >= wait
 }
 
-/// A point on the caller's monotonic clock: the time since an arbitrary start, which never goes back. Moments compare
-/// only within one process.
+/// A point on the caller's monotonic clock, measured from an arbitrary start. Moments can be compared only within one
+/// process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(Duration);
 

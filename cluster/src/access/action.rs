@@ -22,7 +22,7 @@ pub enum AccessAction {
         /// The code.
         code: String,
     },
-    /// Create a user, or change their password or role. This is the form that earlier versions used.
+    /// Create a user, or change their password or role. Earlier versions used this action instead of `SaveUser`.
     PutUser {
         /// The name they sign in with.
         name: String,
@@ -37,7 +37,7 @@ pub enum AccessAction {
         id: SessionId,
         /// The session's user.
         user: String,
-        /// The client that opens it, such as "Firefox on Android".
+        /// The client that opens the session, such as "Firefox on Android".
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<String>,
     },
@@ -79,7 +79,7 @@ pub enum AccessAction {
     },
     /// Remove tokens.
     RemoveTokens {
-        /// Their hashes.
+        /// The hashes of the tokens to remove.
         ids: BTreeSet<SessionId>,
     },
     /// Create or change a namespace. Replicas whose egress changes restart immediately.

@@ -27,7 +27,7 @@ impl Change<'_> {
         }
     }
 
-    /// Revokes the user's sessions and tokens, even if the password is unchanged.
+    /// Creates or replaces a user. Always revokes the user's sessions and tokens, even if the password is unchanged.
     pub(crate) fn put_user(&mut self, name: String, password_hash: String, role: Role) {
         self.sign_out(&name);
         let user = User {
@@ -38,8 +38,8 @@ impl Change<'_> {
         self.store_user(name, user);
     }
 
-    /// Ignores a password that was used before. The node reads its card at every start, even after the password has
-    /// been changed again.
+    /// Resets an admin's password to the one on a node's card, unless that password was used for a reset before. A node
+    /// reads its card at every start, and must not undo a later password change.
     pub(crate) fn apply_card_password(&mut self, node: NodeId, name: String, password_hash: String) {
         if self.state.is_card_password_used(&password_hash) {
             return;
@@ -60,18 +60,20 @@ impl Change<'_> {
         self.record(None, Some(node), text);
     }
 
-    /// Changing the password signs out all of the user's sessions and tokens.
+    /// Creates or changes a user. Changing the password revokes all of the user's sessions and tokens.
     pub(crate) fn save_user(&mut self, name: String, user: User, expect: Expect) -> Result<(), Refusal> {
         let before = self.state.users.get(&name).cloned();
         let is_own = matches!(self.actor, Actor::User(actor) if *actor == name);
         let user = match &before {
-            // An admin may have changed the other fields since the user requested the new password.
+            // Update only the password, because an admin may have changed the other fields since the user sent this
+            // request.
             Some(before) if is_own && before.role != Role::Admin => User {
                 password_hash: user.password_hash,
                 ..before.clone()
             },
             _ => User {
-                // Other roles can make changes either everywhere or nowhere.
+                // Only deployers can be restricted to namespaces. Other roles can make changes either everywhere or
+                // nowhere.
                 namespaces: user.namespaces.filter(|_| user.role == Role::Deployer),
                 ..user
             },
@@ -194,8 +196,8 @@ impl Change<'_> {
         self.state.tokens.retain(|_, token| token.user != name);
     }
 
-    /// Sessions are not added to the activity list, where they would push out other events. The proposer has already
-    /// made room, but the limit is enforced here too.
+    /// Stores a new session. No event is added to the activity list, because sign-ins would push out other events. The
+    /// session limit is enforced here too, although the proposing controller has already made room.
     pub(crate) fn open_session(
         &mut self,
         id: SessionId,
@@ -221,7 +223,7 @@ impl Change<'_> {
         let session = Session {
             user,
             opened: Revision(self.revision),
-            // Versions that record no client record no time either.
+            // Store the time only if a client is given, to match older versions, which recorded neither.
             at: client.is_some().then_some(self.at),
             client: client.unwrap_or_default(),
         };

@@ -22,7 +22,7 @@ pub const MAX_NAMESPACES: usize = 512;
 /// A namespace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Namespace {
-    /// When it was created.
+    /// When the namespace was created.
     pub created: Timestamp,
     /// Labels, as OpenFaaS clients send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -30,20 +30,20 @@ pub struct Namespace {
     /// Annotations, as OpenFaaS clients send them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Limits on the combined usage of its functions.
+    /// Limits on the combined usage of the namespace's functions.
     #[serde(default)]
     pub quota: Quota,
-    /// The shares that an admin has set; the others have their defaults.
+    /// The resource shares that an admin has set. Resources that are not listed use their default share.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: Shares,
-    /// The egress of functions without the annotation [`api::access::namespaces::ANNOTATION`].
+    /// The default egress rules, for functions without the annotation [`api::access::namespaces::ANNOTATION`].
     pub egress: Egress,
-    /// The widest egress that the annotation can request.
+    /// The most permissive egress rules that a function can request with its egress annotation.
     pub egress_allowed: Egress,
-    /// The MQTT topics that its functions may publish to, each with its subtopics.
+    /// The MQTT topics that the namespace's functions may publish to, including all subtopics.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub publish_prefixes: BTreeSet<String>,
-    /// Whether all of its functions require credentials.
+    /// Whether calls to every function in the namespace require credentials.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_required: bool,
     /// The pupil who owns the namespace, if it belongs to a lesson.
@@ -70,12 +70,12 @@ impl Default for Namespace {
 }
 
 impl Namespace {
-    /// Whether it has settings that controllers before 0.7 would lose.
+    /// Whether the namespace has settings that controllers before 0.7 would lose.
     pub(crate) fn needs_0_7(&self) -> bool {
         !self.shares.is_empty() || !self.publish_prefixes.is_empty()
     }
 
-    /// Returns the widest egress that any of its functions can have.
+    /// Returns the most permissive egress rules that a function in this namespace can have.
     pub(crate) fn max_egress(&self) -> Egress {
         self.egress.union(&self.egress_allowed)
     }
@@ -96,8 +96,9 @@ impl State {
         all
     }
 
-    /// Returns the egress of new replicas with `spec`, or `None` for the open network. Protected functions never run
-    /// there, because their neighbours could bypass the gateway.
+    /// Returns the egress rules for new replicas with `spec`, or `None` if they run on the unrestricted network.
+    /// Protected functions never run on that network, because other containers there could call them without going
+    /// through the gateway.
     pub fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
         self.egress_limit(spec)
             .or_else(|| self.is_protected(spec).then(Egress::isolated))
@@ -114,12 +115,14 @@ impl State {
     }
 }
 
-/// Returns the action that stores the default namespace, once one of its functions has restricted egress.
+/// Returns the action that stores the default namespace in the state, if one of its functions has restricted egress.
 ///
-/// Versions 0.6 and 0.7 ignore a function's egress until its namespace is stored. Storing it makes nodes restart the
-/// replicas that those versions started on the open network, and keeps the rules in force if one of them leads again.
+/// Versions 0.6 and 0.7 ignore a function's egress rules until its namespace is stored. Storing the namespace makes
+/// nodes restart the replicas that those versions started without restrictions. It also keeps the rules in force if a
+/// 0.6 or 0.7 controller becomes the leader again.
 ///
-/// The action would undo an admin's change of that namespace, so it must not be proposed while any is in progress.
+/// Do not propose the action while a user's change is in progress, because it could overwrite an admin's change to the
+/// default namespace.
 pub fn enforce_default_egress(state: &State) -> Option<Action> {
     if state.namespaces.contains_key(DEFAULT_NAMESPACE) {
         return None;

@@ -12,7 +12,7 @@ use crate::{
     state::{State, action::Action, outcome::Refusal},
 };
 
-/// The reason why a user cannot make a change. The message names what is missing and who can help.
+/// The reason why a user cannot make a change. The message names the missing permission and whom to ask.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Denied {
     /// The user was removed.
@@ -40,7 +40,7 @@ pub enum Denied {
     },
     /// A pupil tried to make a function public.
     PublicFunction,
-    /// A pupil tried to give a function devices.
+    /// A pupil tried to give a function access to hardware devices.
     Devices,
     /// A pupil tried to subscribe a function to MQTT topics.
     Topics,
@@ -100,7 +100,7 @@ impl fmt::Display for Denied {
 
 impl std::error::Error for Denied {}
 
-/// Lists `roles` as alternatives.
+/// Joins the names of `roles` with "or".
 fn any_of(roles: &[Role]) -> Message {
     let names = roles.iter().map(|role| Message::from(role.to_string()));
     names
@@ -165,8 +165,8 @@ pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
         .map_or(Ok(()), |spec| check_pupil_deployment(state, spec))
 }
 
-/// Keeps pupils from making a function public, giving it devices or subscribing it to MQTT topics, because anyone with
-/// the lesson's code can become a pupil. Anything that a teacher has already set is allowed.
+/// Prevents pupils from making a function public, giving it access to devices or subscribing it to MQTT topics, because
+/// anyone with the lesson's code can become a pupil. Pupils may keep any such setting that a teacher has already made.
 fn check_pupil_deployment(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
     let namespace = state.namespace(spec.name.namespace());
     if namespace.is_none_or(|namespace| namespace.pupil.is_none()) {
@@ -186,7 +186,7 @@ fn check_pupil_deployment(state: &State, spec: &FunctionSpec) -> Result<(), Deni
     }
 }
 
-/// Checks that `user` has `permission` in `namespace`, or in the whole bramble if that is `None`.
+/// Checks that `user` has `permission` in `namespace`, or in the whole bramble if `namespace` is `None`.
 ///
 /// # Errors
 /// [`Denied`] with the reason.

@@ -12,12 +12,12 @@ use crate::state::State;
 /// A namespace's usage: functions, replicas, requested memory and requested CPU.
 type Usage = [u64; 4];
 
-/// The minimum charge per replica, so that requesting nothing does not allow unlimited replicas. No runtime requests
-/// less.
+/// The minimum memory and CPU that each replica counts towards a quota. Without it, a request of zero would allow
+/// unlimited replicas. No runtime requests less than this.
 const MIN_CHARGE: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 
-/// The most memory that a replica can use without requesting it, if the namespace has a memory quota. It is the limit
-/// of a replica that runs source code, of which each pupil can have ten.
+/// In a namespace with a memory quota, a replica whose memory limit is above this value must request its whole limit.
+/// The value equals the limit for replicas that run source code, so that each pupil can have ten such replicas.
 const MAX_UNREQUESTED_MEMORY: Memory = Memory::from_mib(128);
 
 fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
@@ -95,8 +95,8 @@ impl State {
         }
     }
 
-    /// Adjusts `spec` for a namespace with a memory quota. The quota covers only requests, so a replica with a high
-    /// limit must request all of it, and no replica can use a whole node's memory.
+    /// Adjusts the memory request and limit in `spec` if its namespace has a memory quota. The quota counts only
+    /// requests, so a high limit must be requested in full. This stops a replica from using a whole node's memory.
     pub(crate) fn with_memory_bounds(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
         let namespace = self.namespaces.get(spec.name.namespace());
         if namespace.is_none_or(|namespace| namespace.quota.memory.is_none()) {
@@ -150,8 +150,8 @@ impl State {
         })
     }
 
-    /// Returns the maximum number of replicas that the namespace's quota allows for this function. It leaves room
-    /// to wake a pupil's sleeping functions.
+    /// Returns the maximum number of replicas that the namespace's quota allows for this function. In a pupil's
+    /// namespace, enough quota is held back to wake the sleeping functions.
     pub(crate) fn max_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
         let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);

@@ -22,16 +22,16 @@ use crate::{
 /// The idle time after which a session expires: one school day.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
 
-/// The age at which a session no longer gets a full [`IDLE_TIMEOUT`] from a new leader. Without this limit, sessions
-/// would never expire on a bramble that is switched off after each lesson.
+/// A new leader restarts the [`IDLE_TIMEOUT`] only for sessions younger than this. Without this limit, sessions would
+/// never expire on a bramble that is switched off after each lesson.
 const OLD_SESSION_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How long a new leader waits for a session older than [`OLD_SESSION_AGE`] to be used. An open page reconnects within
 /// seconds.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The maximum number of sessions, enough for several classes with two devices per pupil. [`SessionActivity`] chooses
-/// which one to evict.
+/// The maximum number of sessions, enough for several classes with two devices per pupil. At the limit,
+/// [`SessionActivity`] chooses a session to evict.
 pub const MAX_SESSIONS: usize = 256;
 
 /// A portal session.
@@ -39,12 +39,12 @@ pub const MAX_SESSIONS: usize = 256;
 pub struct Session {
     /// The user.
     pub user: String,
-    /// The revision at which it was opened. A revision is used because controllers have no shared clock.
+    /// The revision at which the session was opened. A revision is used because controllers have no shared clock.
     pub opened: Revision,
-    /// The client that opened it, such as "Firefox on Android".
+    /// The client that opened the session, such as "Firefox on Android".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client: String,
-    /// The time when it was opened. `None` if it was opened before this was recorded.
+    /// When the session was opened. `None` for sessions from older versions, which did not record the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }
@@ -59,7 +59,7 @@ impl State {
 /// When each session was last used.
 #[derive(Clone, Debug)]
 pub struct SessionActivity {
-    /// The start of this record, which is treated as the last use of all older sessions.
+    /// When tracking started. Sessions that have not been used since then count as last used at this time.
     since: Moment,
     at: BTreeMap<SessionId, Moment>,
     /// The sessions that had expired at the last call of [`Self::close_expired`].
@@ -74,7 +74,7 @@ pub fn signed_in(state: &State, id: SessionId) -> Option<&str> {
 }
 
 impl SessionActivity {
-    /// Creates the record for a leader elected at `now`.
+    /// Starts tracking session activity for a leader that was elected at `now`.
     pub(crate) fn new(now: Moment) -> Self {
         Self {
             since: now,
@@ -96,9 +96,9 @@ impl SessionActivity {
         Some(user)
     }
 
-    /// Returns the sessions to close before another is opened. These are the expired ones or, at the limit, the least
-    /// recently used session of the user who has the most. This stops a browser that repeatedly joins a lesson from
-    /// signing everyone else out.
+    /// Returns the sessions to close before a new session is opened. These are the expired sessions or, at the session
+    /// limit, the least recently used session of the user with the most sessions. This stops a browser that repeatedly
+    /// joins a lesson from signing everyone else out.
     pub fn make_room(&mut self, state: &State, now: Moment) -> BTreeSet<SessionId> {
         self.at.retain(|id, _| state.sessions().contains_key(id));
         let sessions = || state.sessions().keys().copied();
@@ -119,8 +119,8 @@ impl SessionActivity {
 
     /// Returns the action that closes expired sessions, so that the next leader does not accept them again.
     ///
-    /// Two consecutive calls must find a session expired, because this record briefly lags behind an election or a
-    /// sign-in.
+    /// A session is closed only if two consecutive calls find it expired, because the last-use times are briefly out of
+    /// date after an election or a sign-in.
     pub fn close_expired(&mut self, state: &State, now: Moment, wall: Timestamp) -> Option<AccessAction> {
         let sessions = state.sessions().iter().filter(|(id, session)| {
             let is_old = session
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_belongs_to_its_user_until_it_is_closed() {
+    fn only_open_sessions_identify_a_user() {
         let world = world();
         let mut uses = SessionActivity::new(hour(0));
         assert_eq!(uses.user(&world.state, id("token"), hour(0)), Some("admin"));
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_keeps_sessions_and_measures_idle_time_from_its_election() {
+    fn session_idle_time_restarts_when_a_new_leader_is_elected() {
         let world = world();
         let mut uses = SessionActivity::new(hour(100));
         assert_eq!(uses.make_room(&world.state, hour(107)), BTreeSet::new());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_do_not_grow_without_bound() {
+    fn least_recently_used_session_is_evicted_at_the_limit() {
         let mut world = world();
         let mut uses = SessionActivity::new(hour(0));
         for number in 1..MAX_SESSIONS {

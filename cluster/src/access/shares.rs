@@ -1,10 +1,11 @@
-//! Each namespace's share of the common resources, so that no user can exhaust one for the others.
+//! Limits each namespace to a share of the common resources, so that no user can exhaust a resource for everyone else.
 //!
-//! `openfaas-fn` has a pool to itself. All other namespaces draw on a second pool of the same size, each up to its share. When that
-//! pool is full, a namespace can still use a small reserve.
+//! `openfaas-fn` has a pool to itself. All other namespaces draw on a second pool of the same size, each up to its
+//! share. When that pool is full, a namespace can still use a small reserve.
 //!
-//! The leader checks shares before it proposes a change, and `apply` does not. Old log entries therefore replay with their original
-//! result, and data that exceeds a share stays: only growth is refused (docs/internals/architecture.md#access).
+//! Shares are checked by the leader before it proposes a change, not by `apply`. Old log entries therefore replay with
+//! their original result. Existing data that exceeds a share is kept, and only growth is refused
+//! (docs/internals/architecture.md#access).
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +31,7 @@ pub enum Tier {
     Default,
     /// A namespace that an admin created.
     Ordinary,
-    /// A pupil's namespace, or one that does not exist.
+    /// A pupil's namespace. Namespaces that do not exist also get this tier.
     Pupil,
 }
 
@@ -45,7 +46,8 @@ impl Tier {
     }
 }
 
-/// Returns the size of each of the two pools, which is also the largest share that an admin can set.
+/// Returns the size of a pool of `resource`. `openfaas-fn` has one pool, and all other namespaces share another. This
+/// is also the largest share that an admin can set.
 pub const fn pool(resource: Resource) -> u64 {
     match resource {
         Resource::QueuedCalls => 10_000,
@@ -58,7 +60,8 @@ pub const fn pool(resource: Resource) -> u64 {
     }
 }
 
-/// Returns the share of `namespace`. Only the logs of `openfaas-fn` have no limit by default, which is `u64::MAX`.
+/// Returns how much of `resource` the `namespace` may use. `u64::MAX` means unlimited, which is the default only for
+/// the logs of `openfaas-fn`.
 pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
     let stored = state.namespaces.get(namespace);
     let custom = stored.and_then(|stored| stored.shares.get(&resource).copied());
@@ -66,15 +69,15 @@ pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
         (Tier::Default, Resource::Logs) => u64::MAX,
         (Tier::Default, _) => pool(resource),
         (Tier::Ordinary, _) => pool(resource) / 4,
-        // One replica runs four queued calls at a time.
+        // Four callbacks, because one replica runs four queued calls at a time.
         (Tier::Pupil, Resource::Callbacks) => 4,
-        // A whole class fits, even if every pupil uses their full share.
+        // With 1/32 each, a whole class fits in the pool even if every pupil uses their full share.
         (Tier::Pupil, _) => pool(resource) / 32,
     })
 }
 
-/// Whether the data that `other` stores uses up the pool of `namespace`. A closed class keeps its data outside the
-/// pool, so that it never blocks the open one.
+/// Whether data in the namespace `other` counts towards the pool that `namespace` uses. Data of closed classes does not
+/// count, so that it never takes space from an open class.
 pub fn shares_pool(state: &State, namespace: &str, other: &str) -> bool {
     let is_same_pool = (other == DEFAULT_NAMESPACE) == (namespace == DEFAULT_NAMESPACE);
     other == namespace || is_same_pool && !state.is_in_closed_class(other)
@@ -85,7 +88,8 @@ pub fn shares_pool(state: &State, namespace: &str, other: &str) -> bool {
 /// # Errors
 /// A message with the allowed range.
 pub fn check(resource: Resource, share: u64) -> Result<(), Message> {
-    // Callbacks and logs wait instead of being refused, so a share of zero would block functions for ever.
+    // When their share is full, callbacks and log writes wait instead of failing. A share of zero would therefore block
+    // functions for ever.
     let least = match resource {
         Resource::Callbacks => 1,
         Resource::Logs => 16 << 10,
@@ -112,7 +116,7 @@ pub struct Overview<'a> {
 }
 
 impl<'a> Overview<'a> {
-    /// Counts everything in `state`.
+    /// Computes the usage of every resource from `state`.
     pub fn of(state: &'a State) -> Self {
         let usages = Resource::ALL.map(|resource| Usage::of(state, resource));
         Self { state, usages }
@@ -137,7 +141,7 @@ impl<'a> Overview<'a> {
     }
 }
 
-/// A refusal because a share, or the pool behind it, is full.
+/// The error returned when a namespace's share of a resource, or the common pool, is full.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exhausted {
     /// The resource.

@@ -24,7 +24,7 @@ use crate::{
 /// The untouched default namespace, a new namespace and a pupil's namespace.
 const NAMESPACES: [&str; 3] = ["openfaas-fn", "shop", "zoe"];
 
-/// Returns a bramble with [`NAMESPACES`], and one node whose devices are not allowed yet.
+/// Returns a bramble with [`NAMESPACES`] and one node. Functions may not use the node's devices yet.
 fn world() -> World {
     let world = bramble().node_with(1, 924, |facts| {
         env!("CARGO_PKG_VERSION").clone_into(&mut facts.version);
@@ -50,7 +50,7 @@ fn ordered(world: &World) -> Vec<DesiredReplica> {
 }
 
 #[test]
-fn restrictions_of_a_function_reach_nodes_and_gateways_in_every_namespace() {
+fn nodes_and_gateways_receive_function_limits_in_every_namespace() {
     type Predicate = fn(&DesiredReplica, &FunctionRoute) -> bool;
     let cases: [(&str, Predicate); 12] = [
         (r#""annotations":{"bramble.egress":"none"}"#, |replica, _| {
@@ -100,7 +100,7 @@ fn restrictions_of_a_function_reach_nodes_and_gateways_in_every_namespace() {
 }
 
 #[test]
-fn the_maximum_and_constraints_limit_replicas_in_every_namespace() {
+fn scale_max_and_placement_constraints_apply_in_every_namespace() {
     for namespace in NAMESPACES {
         for (fields, expected) in [
             (r#""labels":{}"#, 3),
@@ -117,7 +117,7 @@ fn the_maximum_and_constraints_limit_replicas_in_every_namespace() {
 }
 
 #[test]
-fn devices_must_be_requested_and_allowed_in_every_namespace() {
+fn functions_get_only_requested_and_allowed_devices() {
     for namespace in NAMESPACES {
         let blink = format!(r#"blink.{namespace},"annotations":{{"bramble.devices":"gpio"}}"#);
         let world = world().deployed(&blink).settled();
@@ -134,7 +134,7 @@ fn devices_must_be_requested_and_allowed_in_every_namespace() {
 }
 
 #[test]
-fn a_function_gets_only_the_secrets_that_it_names_from_its_own_namespace() {
+fn function_gets_only_listed_secrets_from_its_own_namespace() {
     let secret = |namespace: &str, name: &str| FunctionAction::PutSecret {
         name: SecretName::new(namespace, name),
         value: Sealed::default(),
@@ -217,7 +217,7 @@ fn quotas_apply_in_every_namespace() {
 }
 
 #[test]
-fn the_egress_of_a_namespace_applies_in_every_namespace() {
+fn egress_settings_apply_in_every_kind_of_namespace() {
     let closed: Egress = "none".parse().unwrap();
     for namespace in NAMESPACES {
         let mut world = changed(namespace, |settings| {
@@ -237,7 +237,7 @@ fn the_egress_of_a_namespace_applies_in_every_namespace() {
 }
 
 #[test]
-fn publishing_needs_a_prefix_in_every_namespace() {
+fn mqtt_publishing_requires_an_allowed_topic_prefix() {
     for namespace in NAMESPACES {
         let may_publish = |world: &World, topic| publish::check(&world.state, namespace, topic).is_ok();
         assert!(!may_publish(&world(), "garden/pump"), "{namespace}");

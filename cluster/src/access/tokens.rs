@@ -1,7 +1,7 @@
 //! API tokens and their expiry.
 //!
-//! A Pi has no battery-backed clock, so its time may be wrong by decades until it is set. Expiring tokens are rejected
-//! during that period, so that an expired one never becomes valid again.
+//! A Pi has no battery-backed clock, so its time may be wrong by decades until the clock is set. Until then, all tokens
+//! with an expiry date are rejected, so that an expired token never becomes valid again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,12 +31,12 @@ pub struct Token {
     pub user: String,
     /// The token's purpose, as entered by its user.
     pub name: String,
-    /// When it was created.
+    /// When the token was created.
     pub created: Timestamp,
     /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
-    /// The only functions that the token can call. If empty, it has all the rights of its user.
+    /// The only functions that the token can call. If the set is empty, the token has all the rights of its user.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<FunctionName>,
 }
@@ -89,9 +89,10 @@ pub fn check(token: &Token, now: Timestamp) -> Result<(), InvalidToken> {
     }
 }
 
-/// Returns the token to remove before `user` creates another. At the limit, that is the one that expired first.
+/// If `user` has reached the token limit, returns the token that expired first, so that it can be removed to make room.
 ///
-/// Expired tokens stay until then, because they are valid again if the clock turns out to have been ahead.
+/// Expired tokens are kept until the limit is reached, because they become valid again if the clock turns out to have
+/// been ahead.
 pub fn displaced(state: &State, user: &str, now: Timestamp) -> Option<SessionId> {
     let own = || state.tokens.iter().filter(|(_, token)| token.user == user);
     let (expiry, id) = own()
@@ -100,7 +101,7 @@ pub fn displaced(state: &State, user: &str, now: Timestamp) -> Option<SessionId>
     (expiry <= now && own().count() >= MAX_TOKENS).then_some(id)
 }
 
-/// Returns the period in which [`check`] accepts a token that expires.
+/// Returns the period in which [`check`] accepts `token`, or `None` if the token never expires.
 pub(crate) fn validity(token: &Token) -> Option<(Timestamp, Timestamp)> {
     let start = token
         .created

@@ -10,7 +10,7 @@ use crate::{access::permissions::Role, state::State};
 /// The maximum number of users, enough for a school's classes.
 pub const MAX_USERS: usize = 512;
 
-/// The number of used reset passwords that are remembered, so that none works twice.
+/// How many password resets from SD cards are remembered, so that the same reset password is not applied twice.
 pub const MAX_CARD_PASSWORDS: usize = 64;
 
 /// A user.

@@ -1,16 +1,16 @@
-//! Decides who may see inside a namespace or a function: its code, settings, errors, logs, events and data.
+//! Decides who may view the details of a namespace or function: its code, settings, errors, logs, events and data.
 //!
-//! Everything is open to the roles that can view functions, with two exceptions: pupils' work in a private class, and
-//! tasks, which hold a model answer. Only users who may change those can see inside them. Their names stay visible
-//! within a class, so that pupils can call each other's functions.
+//! Roles that can view functions see all details, with two exceptions: pupils' work in a private class, and tasks,
+//! which hold a model answer. Those details are visible only to users who may change the function. Function names stay
+//! visible within a class, so that pupils can call each other's functions.
 //!
-//! These rules add to the role that a route requires, and do not check it again.
+//! These rules apply in addition to each route's role check, and do not repeat that check.
 
 use api::{FunctionName, Message, ToMessage, message};
 
 use crate::{access::permissions::allows, roles::Permission, state::State};
 
-/// The error for a user who may not see inside a namespace or function.
+/// The error for a user who may not view the details of a namespace or function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Private;
 
@@ -28,7 +28,7 @@ pub fn is_private_namespace(state: &State, namespace: &str) -> bool {
     state.lesson_of(namespace).is_some_and(|lesson| lesson.is_private)
 }
 
-/// Whether only users who may change the function `name` can see inside it.
+/// Whether the details of the function `name` are hidden from users who may not change the function.
 pub fn is_private_function(state: &State, name: &FunctionName) -> bool {
     is_private_namespace(state, name.namespace())
         || state
@@ -47,23 +47,24 @@ pub fn manages_namespace(state: &State, user: &str, namespace: &str) -> bool {
     })
 }
 
-/// Whether `user` may see inside `namespace`.
+/// Whether `user` may view the contents of `namespace`.
 pub fn may_view_namespace(state: &State, user: &str, namespace: &str) -> bool {
     manages_namespace(state, user, namespace) || !is_private_namespace(state, namespace)
 }
 
-/// Whether `user` may see inside the function `name`, which need not exist any more.
+/// Whether `user` may view the details of the function `name`. The function may already have been removed.
 pub fn may_view_function(state: &State, user: &str, name: &FunctionName) -> bool {
     manages_namespace(state, user, name.namespace()) || !is_private_function(state, name)
 }
 
-/// Whether `user` may see inside the function that a list calls `name`. Other entries, such as apps, are not restricted.
+/// Whether `user` may view the details of the list entry `name`. Entries that are not functions, such as apps, are not
+/// restricted.
 pub fn may_view_listed(state: &State, user: &str, name: &str) -> bool {
     let function = name.parse().ok();
     function.is_none_or(|function| may_view_function(state, user, &function))
 }
 
-/// The users for whom an entry of a list is meant. It records the rule as it was when the list was built.
+/// The users who may see a list entry, according to the privacy settings at the time the list was built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Audience {
     /// Everyone who may read the list.

@@ -28,7 +28,7 @@ pub enum AppAction {
         outline: Outline,
         /// The resolved images.
         images: Images,
-        /// The namespaces whose functions may connect to it.
+        /// The namespaces whose functions may connect to the app.
         namespaces: BTreeSet<String>,
         /// The node and disk for a new app, unless it reuses a removed app's volumes.
         place: Place,
@@ -44,14 +44,14 @@ pub enum AppAction {
         /// The change.
         change: AppChange,
     },
-    /// Order the deletion of volumes that were kept.
+    /// Ask a node to delete unused volumes that were kept.
     DeleteVolumes {
-        /// The copy to delete.
+        /// The volume copy to delete.
         generation: Generation,
     },
-    /// Forget copies that their nodes have deleted.
+    /// Remove the records of volume copies that their nodes have deleted.
     ForgetCopies {
-        /// The copies.
+        /// The deleted volume copies.
         generations: BTreeSet<Generation>,
     },
 }
@@ -68,17 +68,17 @@ pub enum AppChange {
     Allow(BTreeSet<String>),
     /// Remove the app.
     Remove {
-        /// Whether to delete its volumes too.
+        /// Whether to delete the app's volumes too.
         volumes: bool,
     },
-    /// Store images that were missing.
+    /// Store the lookup results for images that had not been resolved yet.
     PinImages {
         /// The app version that needs the images.
         version: u64,
         /// The images.
         images: Images,
     },
-    /// Record that the app's home copy exists.
+    /// Record that the volumes that the app runs on now exist.
     Ready(Generation),
     /// Start moving the app.
     Move(Place),
@@ -86,35 +86,35 @@ pub enum AppChange {
     Copy,
     /// Finish a step of the transfer.
     Advance {
-        /// The transfer's new copy.
+        /// The volume copy that the transfer is creating.
         to: Generation,
         /// The step that is complete.
         done: Step,
     },
     /// Abandon the transfer.
     Cancel {
-        /// The transfer's new copy.
+        /// The volume copy that the transfer is creating.
         to: Generation,
-        /// The cause, unless an admin cancelled it.
+        /// Why the transfer failed, or `None` if an admin cancelled it.
         failure: Option<Reason>,
     },
     /// Update the app, or roll it back.
     Update(Update),
-    /// Keep a standby copy.
+    /// Keep a standby copy of the app's volumes on another node.
     Standby {
         /// The node and disk for the standby copy.
         place: Place,
-        /// The time between copies.
+        /// The interval at which the standby copy is refreshed.
         every_minutes: u32,
     },
     /// Delete the standby copy, and stop creating new ones.
     NoStandby,
-    /// Continue from the standby copy, because the app's node is lost.
+    /// Restart the app on its standby volume copy, because the app's node is lost.
     Recover {
-        /// The home copy to leave behind.
+        /// The volume copy on the lost node, which the app stops using.
         from: Generation,
-        /// The [epoch](crate::nodes::Node::epoch) of its node, unless that was removed. If this has changed, the node may have
-        /// been back and renewed its lease.
+        /// The [epoch](crate::nodes::Node::epoch) of the lost node, or `None` if the node was removed. A changed epoch
+        /// means that the node may have come back and renewed its lease.
         node_epoch: Option<u64>,
     },
 }

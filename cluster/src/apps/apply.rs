@@ -29,7 +29,8 @@ pub(super) fn changed_meanwhile(name: &str) -> Refusal {
     ))
 }
 
-/// The side effects of a change to one app. They are collected first, because a refusal must leave the state untouched.
+/// The side effects of a change to one app. They are collected and applied at the end, because a refused change must
+/// leave the state untouched.
 #[derive(Default)]
 pub(super) struct Effects {
     pub(super) event: Option<Message>,
@@ -101,7 +102,8 @@ impl Change<'_> {
             }
             AppAction::ChangeApp { name, change } => self.change_app(&name, change),
             AppAction::DeleteVolumes { generation } => {
-                // Remove the rollback too, so that the earlier images never run on newer data unexpectedly.
+                // If these are an app's rollback volumes, remove the rollback version too. Otherwise a rollback would
+                // unexpectedly run the earlier images on newer data.
                 if let Some(name) = self.state.apps.rolls_back_to(generation).map(str::to_owned) {
                     return self.change_app(&name, AppChange::Update(Update::Forget));
                 }
@@ -295,7 +297,7 @@ impl Change<'_> {
             self.forget_earlier(&mut app, &mut effects);
         }
         let is_kept = !volumes && app.content == Content::Ready;
-        // The standby copy may be the only one left, even if the app's node is up.
+        // Keep the standby copy too. It may be the only remaining copy of the data, even if the app's node is up.
         if is_kept {
             let copy = app.standby.take().and_then(|standby| standby.copy);
             effects
@@ -371,7 +373,8 @@ impl Change<'_> {
         let transfer = app
             .transfer
             .take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
-        // The last step gives up the older copy, so the new one must not have been lost since it was reported.
+        // The last step discards the older volume copy. Check that the target node is still up, in case it was lost
+        // after reporting the new copy.
         let transfer = transfer.filter(|transfer| plan::is_up(self.state, transfer.to.node));
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         let next = match done {
@@ -396,7 +399,8 @@ impl Change<'_> {
         }
         let old = std::mem::replace(&mut app.home, transfer.to);
         match &mut app.standby {
-            // The two nodes swap roles, and the copy that was just moved is the most recent one.
+            // The app has moved to its standby node, so the two nodes swap roles. The volumes left on the old node are
+            // up to date, and become the standby copy.
             Some(standby) if standby.place.node == app.home.node => {
                 standby.place = old.place();
                 let older = standby.copy.replace((old, transfer.since));
@@ -443,7 +447,7 @@ impl Change<'_> {
                 name
             ),
         };
-        // This also keeps a drain from restarting the move at once.
+        // Recording the failure also prevents the move from restarting immediately if the node is being drained.
         app.failure = Some(Failure {
             reason: event.clone().into(),
             at: self.at,
@@ -483,8 +487,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Stores or removes an app. Functions learn the names of apps when their replicas start, so those that need a new name
-    /// or address are replaced.
+    /// Stores or removes an app. A function replica receives the apps' host names only when it starts, so replicas that
+    /// need a new name or address are replaced.
     fn store_app(&mut self, name: &str, app: Option<App>, effects: Effects) {
         let namespaces = app.iter().flat_map(|app| &app.namespaces);
         let before: BTreeMap<_, _> = namespaces
@@ -522,12 +526,14 @@ impl Change<'_> {
         }
     }
 
-    /// Repeats the leader's check, because a move can finish while the node's removal is being committed.
+    /// Refuses to remove a node that holds app volumes. The leader has already checked this, but an app's move may
+    /// finish while the node's removal is being committed.
     pub(crate) fn check_no_volumes_on(&self, node: NodeId) -> Result<(), Refusal> {
         plan::check_removal(self.state, node).map_err(refused)
     }
 
-    /// Assigns the copies on a Pi's USB disks to the node that runs from its new card.
+    /// Reassigns the volume copies on a Pi's USB disks from its `old` node id to its `new` one, after the Pi has been
+    /// given a new card.
     pub(crate) fn hand_over_disks(&mut self, old: NodeId, new: NodeId) {
         let hand_over = |node: &mut NodeId, disk: &Option<String>| {
             if *node == old && disk.is_some() {
@@ -557,7 +563,7 @@ impl Change<'_> {
         }
     }
 
-    /// Ends the standby copies on a node that has left the bramble, so that nobody relies on them.
+    /// Turns off the standby copies that were stored on a removed node, so that nobody relies on them.
     pub(crate) fn end_standbys_on(&mut self, node: NodeId) {
         let has_standby_on_node = |app: &App| {
             app.standby
@@ -571,13 +577,14 @@ impl Change<'_> {
         }
     }
 
-    /// Refuses a port for public functions that an app publishes.
+    /// Refuses gateway settings whose port for public functions is already published by an app.
     pub(crate) fn check_public_port(&self, settings: &GatewaySettings) -> Result<(), Refusal> {
         let check = |port| ports::check_unpublished(self.state, port).map_err(refused);
         settings.public_port.map_or(Ok(()), check)
     }
 
-    /// Revokes a removed namespace's access, so that a later one with the same name does not inherit it.
+    /// Revokes a removed namespace's access to apps, so that a new namespace with the same name does not inherit the
+    /// access.
     pub(crate) fn revoke_app_access(&mut self, namespace: &str) {
         for app in self
             .state

@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Apps {
-    /// Returns the oldest version of the state's format that can hold the apps' exclusions.
+    /// Returns the oldest state format version that can store the apps' backup exclusions.
     pub(crate) fn exclusions_version(&self) -> u32 {
         if self.iter().all(|(_, app)| app.exclusions.is_empty()) {
             1
@@ -38,7 +38,7 @@ pub(super) fn check_not_emptied(name: &str, app: &App) -> Result<(), Message> {
     ))
 }
 
-/// Returns the volumes of all apps, and any exclusions whose volumes no longer exist.
+/// Returns the volumes of all apps, including volumes that no longer exist but are still excluded from backups.
 pub fn volumes(nodes: Nodes<'_>) -> Vec<v1::BackupVolume> {
     let mut volumes = Vec::new();
     for (name, app) in nodes.state.apps.iter() {
@@ -55,7 +55,7 @@ pub fn volumes(nodes: Nodes<'_>) -> Vec<v1::BackupVolume> {
     volumes
 }
 
-/// Checks that a backup can exclude a volume, and returns its size, or 0 if that is unknown.
+/// Checks that a volume can be excluded from backups. Returns the volume's size, or 0 if the size is unknown.
 ///
 /// # Errors
 /// Fails if there is no such volume, if it is a file, or if its node would ignore the exclusion.
@@ -68,7 +68,7 @@ pub fn check_exclusion(
 ) -> Result<u64, Message> {
     let measured = nodes.apps.copy(&app.home).map(|report| &report.volumes);
     let usage = measured.and_then(|sizes| sizes.get(volume));
-    // Only a measurement reveals the volumes that an image declares.
+    // Volumes that only an image declares are unknown until the node has reported the volume sizes.
     let may_exist = measured.is_none_or(|sizes| sizes.is_empty()) && app.exclusions.always.contains(volume);
     let declared = model.volumes.get(volume);
     if declared.is_none() && usage.is_none() && !may_exist {

@@ -51,10 +51,11 @@ pub use action::{AppAction, AppChange};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Apps {
-    /// Never reset, because a portal cookie that an app has received stays valid after the app is removed.
+    /// Whether an app has ever been deployed, after which portal sessions also need their session key. Never reset,
+    /// because a portal cookie that an app has received stays valid after the app is removed.
     have_existed: bool,
     apps: BTreeMap<String, Arc<App>>,
-    /// The copies that no app uses.
+    /// The volume copies that no app uses.
     unused: BTreeMap<Generation, UnusedCopy>,
 }
 
@@ -78,24 +79,24 @@ impl Apps {
         self.apps.iter().map(|(name, app)| (name.as_str(), app.as_ref()))
     }
 
-    /// The copies that no app uses.
+    /// The volume copies that no app uses.
     pub fn unused(&self) -> impl Iterator<Item = &UnusedCopy> {
         self.unused.values()
     }
 
-    /// Returns the copy with this generation, if no app uses it and it is not being deleted.
+    /// Returns the volume copy with this generation, if the copy is unused and is not being deleted.
     fn unused_copy(&self, generation: Generation) -> Option<&Location> {
         let copy = self.unused.get(&generation)?;
         (copy.fate != Fate::Discarded).then_some(&copy.location)
     }
 
-    /// Returns the app that would use this copy after a rollback.
+    /// Returns the app that would use this volume copy after a rollback.
     fn rolls_back_to(&self, generation: Generation) -> Option<&str> {
         let owns_copy = |app: &App| app.updates.earlier_copy() == Some(generation);
         self.iter().find(|(_, app)| owns_copy(app)).map(|(name, _)| name)
     }
 
-    /// Whether any app has data about updates, which 0.7 would lose.
+    /// Whether any app has update or rollback state, which version 0.7 would lose.
     pub(crate) fn have_updates(&self) -> bool {
         self.apps.values().any(|app| !app.updates.is_unused())
     }
@@ -106,7 +107,8 @@ impl Apps {
         kept.find(|copy| copy.app == name).map(|copy| &copy.location)
     }
 
-    /// Returns the memory that apps reserve, by node. An app that is moving reserves it on both nodes.
+    /// Returns the memory that apps reserve, by node. A moving app reserves memory on both the source and the target
+    /// node.
     pub(crate) fn reservations(&self) -> impl Iterator<Item = (NodeId, Memory)> {
         let running = self.apps.values().filter(|app| !app.stopped);
         running.flat_map(|app| {
@@ -144,36 +146,36 @@ impl State {
 pub struct App {
     /// The revision at which the app was last deployed.
     pub version: u64,
-    /// Distinguishes its services' virtual addresses from those of other apps.
+    /// A unique number that forms part of the virtual IP addresses of this app's services.
     pub number: u8,
     /// The encrypted [`api::apps::Definition`].
     pub definition: Sealed,
-    /// The part of its definition that the leader needs.
+    /// The part of the app's definition that the leader needs.
     pub outline: Outline,
-    /// The volumes that its previous version used, and this one does not.
+    /// The volumes that the app's previous version used but the current version does not.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dropped_volumes: BTreeSet<String>,
-    /// How backups treat its volumes.
+    /// The app's volumes that are excluded from backups or were restored empty.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub exclusions: Exclusions,
-    /// The images that have been found, by name.
+    /// The app's images that have been resolved so far, by name.
     pub images: Images,
-    /// The namespaces whose functions may connect to it.
+    /// The namespaces whose functions may connect to the app.
     pub namespaces: BTreeSet<String>,
     /// Whether an admin has stopped the app.
     pub stopped: bool,
     /// The copy of the volumes that the app runs on.
     pub home: Location,
-    /// Whether the home copy exists yet.
+    /// Whether the volumes at `home` exist yet.
     pub content: Content,
-    /// The move or standby copy in progress.
+    /// The volume transfer in progress, which either moves the app or creates a standby copy.
     pub transfer: Option<Transfer>,
     /// The update in progress, and the version that a rollback restores.
     #[serde(default, skip_serializing_if = "update::Updates::is_unused")]
     pub updates: update::Updates,
     /// The last failed transfer, unless one has succeeded since.
     pub failure: Option<Failure>,
-    /// The standby copy, if one is configured.
+    /// The standby copy of the app's volumes on another node, if one is configured.
     pub standby: Option<Standby>,
 }
 
@@ -183,7 +185,7 @@ impl App {
         self.transfer.as_ref().filter(|transfer| transfer.is_move)
     }
 
-    /// The images that have not been found yet.
+    /// The names of the app's images that have not been resolved yet.
     pub fn missing_images(&self) -> impl Iterator<Item = &str> {
         self.outline
             .images()
@@ -199,7 +201,7 @@ pub type Images = BTreeMap<String, Arc<ImageFacts>>;
 pub struct Outline {
     /// The services, by name.
     pub services: BTreeMap<String, ServiceOutline>,
-    /// The names of its volumes.
+    /// The names of the app's volumes.
     pub volumes: BTreeSet<String>,
     /// The memory that the app reserves.
     pub memory: Memory,
@@ -238,7 +240,7 @@ impl Outline {
         outline
     }
 
-    /// The images that must be looked up. Every node has the built-in ones.
+    /// The images that must be looked up. Built-in images are left out, because every node has them.
     pub fn images(&self) -> impl Iterator<Item = &str> {
         let images = self.services.values().map(|service| service.image.as_str());
         images.filter(|image| built_in(image).is_none())
@@ -261,7 +263,7 @@ pub struct Place {
 /// One copy of an app's volumes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Location {
-    /// Identifies the copy.
+    /// The unique id of this volume copy.
     pub generation: Generation,
     /// The node that stores the copy.
     pub node: NodeId,
@@ -279,25 +281,25 @@ impl Location {
     }
 }
 
-/// Whether an app's home copy exists. The app starts only after [`Self::Ready`] is committed, so a node that later lacks
-/// the copy knows that it must not create another.
+/// Whether the volumes that an app runs on exist yet. The app starts only after [`Self::Ready`] is committed. If the
+/// volumes are missing after that, the node therefore knows that it must not create new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
-    /// The node must create the copy.
+    /// The node must create the volumes.
     New,
-    /// The copy will be restored from a backup.
+    /// The volumes will be restored from a backup.
     Restoring,
-    /// The copy exists.
+    /// The volumes exist.
     Ready,
 }
 
-/// A transfer of an app's volumes from its home copy to a new copy.
+/// A transfer that copies an app's active volumes to a new location.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Transfer {
-    /// The new copy.
+    /// The location of the new volume copy.
     pub to: Location,
-    /// Whether the new copy becomes the home, rather than the standby copy.
+    /// Whether the app moves to the new volume copy. Otherwise, the new copy becomes the standby copy.
     pub is_move: bool,
     /// The current step.
     pub step: Step,
@@ -309,11 +311,11 @@ pub struct Transfer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    /// The target fetches the images, while the app keeps running.
+    /// The target node fetches the images, while the app keeps running.
     Preparing,
-    /// The app is being stopped. A standby copy skips this step.
+    /// The app is being stopped. This step is skipped when creating a standby copy.
     Stopping,
-    /// The target receives the volumes.
+    /// The target node receives the volumes.
     Copying,
 }
 
@@ -322,32 +324,34 @@ pub enum Step {
 pub struct Failure {
     /// The cause.
     pub reason: Reason,
-    /// When it failed.
+    /// When the transfer failed.
     pub at: Timestamp,
-    /// Whether it was a move, rather than a standby copy.
+    /// Whether the transfer was moving the app, rather than creating a standby copy.
     pub is_move: bool,
 }
 
-/// A recent copy of an app's volumes on a second node. The app's node sends a copy only while it runs the app under a
-/// lease, so an app with a standby copy always stops when its node is cut off.
+/// A recent copy of an app's volumes on a second node.
+///
+/// The app's node sends copies only while it runs the app under a time-limited lease from the leader. An app with a
+/// standby copy therefore always stops when its node is cut off.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standby {
     /// The node and disk that store the copy.
     pub place: Place,
-    /// The time between copies.
+    /// The interval at which the standby copy is refreshed.
     pub every_minutes: u32,
-    /// The latest complete copy, and when it was started.
+    /// The latest complete volume copy, and the time at which copying started.
     pub copy: Option<(Location, Timestamp)>,
 }
 
-/// A copy that no app uses.
+/// A volume copy that no app uses.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UnusedCopy {
-    /// The app that it belonged to.
+    /// The app that the volumes belonged to.
     pub app: String,
-    /// The copy.
+    /// Where the volumes are stored.
     pub location: Location,
-    /// Whether it is kept or deleted.
+    /// Whether the volumes are kept or deleted.
     pub fate: Fate,
 }
 
@@ -355,13 +359,13 @@ pub struct UnusedCopy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// The copy is kept for the next app with the same name.
+    /// The volumes are kept for the next app with the same name.
     Kept,
-    /// The copy was replaced, was created for an update, or was a removed app's standby copy. It may hold data that
-    /// exists nowhere else, so it is kept until an admin deletes it. Only a rollback copy is replaced automatically by
-    /// the next one.
+    /// The volume copy was replaced, was created for an update, or was a removed app's standby copy. It may hold data
+    /// that exists nowhere else, so it is kept until an admin deletes it. The exception is an app's rollback copy,
+    /// which the next rollback copy replaces automatically.
     Superseded,
-    /// The node must delete the copy.
+    /// The node must delete the volume copy.
     Discarded,
 }
 
@@ -369,9 +373,10 @@ pub enum Fate {
 #[derive(Clone, Debug)]
 pub struct AppReports {
     reports: BTreeMap<NodeId, Report>,
-    /// When this leader was elected. Its predecessors granted no lease after that.
+    /// When this leader was elected. Earlier leaders cannot have renewed any node's lease after this time.
     elected_at: Moment,
-    /// When each node was last sent orders. Removed nodes stay, because their leases do.
+    /// When each node's lease was last renewed by sending it orders. Entries for removed nodes are kept, because
+    /// removing a node does not end its lease.
     leases: BTreeMap<NodeId, Moment>,
 }
 
@@ -384,12 +389,13 @@ impl AppReports {
         }
     }
 
-    /// Records that `node` is being sent orders, which renews its lease.
+    /// Records that the leader is sending orders to `node`, which renews the node's lease to run apps.
     pub fn renew_lease(&mut self, node: NodeId, now: Moment) {
         self.leases.insert(node, now);
     }
 
-    /// Returns the time since the last possible renewal of the lease of `node`.
+    /// Returns the time since the lease of `node` was last renewed, or since the election if this leader has not
+    /// renewed it.
     fn lease_age(&self, node: NodeId, now: Moment) -> Duration {
         now.since(self.leases.get(&node).copied().unwrap_or(self.elected_at))
     }
@@ -398,7 +404,8 @@ impl AppReports {
     pub fn record(&mut self, state: &State, node: NodeId, report: Report) {
         self.reports.insert(node, report);
         self.reports.retain(|id, _| state.node(*id).is_some());
-        // A removed node's lease still matters while an app waits to be recovered from it.
+        // Keep a removed node's lease while an app is still assigned to that node, because recovering the app must wait
+        // for the lease to expire.
         let is_home = |id: NodeId| state.apps.iter().any(|(_, app)| app.home.node == id);
         self.leases
             .retain(|id, _| state.node(*id).is_some() || is_home(*id));
@@ -409,7 +416,7 @@ impl AppReports {
         self.reports.get(&location.node)?.copies.get(&location.generation)
     }
 
-    /// Returns the size of a copy, once it has been measured.
+    /// Returns the size of a volume copy, or `None` if it has not been measured yet.
     pub fn bytes(&self, location: &Location) -> Option<u64> {
         let volumes = &self.copy(location)?.volumes;
         let sizes = volumes.values().map(|volume| volume.bytes);
@@ -433,8 +440,8 @@ impl AppReports {
         self.copy(&app.home).is_some_and(|copy| copy.services.is_empty())
     }
 
-    /// Whether the app has no containers, and its node has the current orders. A report from before the order to stop would
-    /// not rule out a later start.
+    /// Whether the app has no containers, and its node has received the leader's current orders. A node that has not
+    /// yet received the order to stop could still start the app.
     pub(crate) fn has_stopped(&self, state: &State, app: &App) -> bool {
         let is_current =
             |report: &Report| report.digest == orders::digest(&orders::orders(state, app.home.node));

@@ -11,13 +11,14 @@ use api::{
 use super::{App, place::Nodes};
 use crate::state::State;
 
-/// Returns the names that no app can have.
+/// Returns the names of all nodes. No app can use these as its host name.
 pub(super) fn node_names(state: &State) -> BTreeSet<String> {
     let nodes = state.nodes().values();
     nodes.map(|node| node.facts.name.clone()).collect()
 }
 
-/// Returns the bramble's name and HTTP port on the node that most likely publishes apps' names, if any node does.
+/// Returns the bramble's `.local` name and HTTP port, as reported by the node that is most likely to publish the apps'
+/// names. Returns `None` if no node publishes them.
 fn publisher(nodes: Nodes<'_>) -> Option<(&str, u16)> {
     let (state, reports) = (nodes.state, nodes.reports);
     let published_by = |node: NodeId| {
@@ -30,7 +31,7 @@ fn publisher(nodes: Nodes<'_>) -> Option<(&str, u16)> {
     candidates.find_map(published_by)
 }
 
-/// Returns the app's web interface if it has one, and the reason if that has no name.
+/// Returns the app's web interface, if it has one. Also returns an explanation if the interface has no `.local` name.
 pub(super) fn web(nodes: Nodes<'_>, name: &str, app: &App) -> (Option<AppWeb>, Option<Message>) {
     let services = app.outline.services.iter();
     let Some((service, port)) = web_port(name, services.map(|(service, outline)| (service, &outline.ports)))
@@ -52,7 +53,7 @@ pub(super) fn web(nodes: Nodes<'_>, name: &str, app: &App) -> (Option<AppWeb>, O
     (Some(web), url.and_then(Result::err))
 }
 
-/// Returns the app whose name is `name.local`.
+/// Returns the app that uses the host name `name.local`.
 pub fn owner<'a>(nodes: Nodes<'a>, name: &str) -> Option<&'a str> {
     let (bramble, _) = publisher(nodes)?;
     let (app_name, app) = nodes

@@ -1,4 +1,4 @@
-//! Derives each node's orders from the state.
+//! Derives from the state what each node must do with its apps and volumes (the node's *orders*).
 
 use api::{
     NodeId,
@@ -10,7 +10,8 @@ use sha2::{Digest as _, Sha256};
 use super::{App, Content, Fate, Location, Step, ports};
 use crate::state::State;
 
-/// Returns the orders for `node`. The controller adds the models, which only it can decrypt.
+/// Returns the app orders for `node`, without the apps' Compose models. The controller adds the models, because only
+/// the controller can decrypt them.
 pub fn orders(state: &State, node: NodeId) -> Orders {
     let mut orders = Orders::default();
     let mut add = |location: &Location, order: Order| {
@@ -97,7 +98,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
     orders
 }
 
-/// Returns the task for the app's home copy.
+/// Returns what the app's node must do with the app's active volume copy.
 pub(super) fn home_task(state: &State, app: &App) -> Task {
     let is_moving = app
         .moving()
@@ -135,7 +136,7 @@ fn route(app: &App) -> Route {
     }
 }
 
-/// Returns a value that changes whenever `orders` do.
+/// Returns a hash of `orders`, for detecting changes.
 pub fn digest(orders: &Orders) -> String {
     let json = serde_json::to_vec(orders).expect("our own types have string keys");
     hex(&Sha256::digest(json)[..16])

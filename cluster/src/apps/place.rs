@@ -16,11 +16,11 @@ use crate::{
 pub struct Needs<'a> {
     /// The app's services and devices.
     pub outline: &'a Outline,
-    /// The resolved images. Any that are missing are assumed to suit every node.
+    /// The resolved images. Images that are not resolved yet are assumed to run on every node.
     pub images: &'a Images,
-    /// The size of its volumes.
+    /// The total size of the app's volumes.
     pub bytes: u64,
-    /// The memory that it has already reserved, and where.
+    /// The node on which the app has already reserved memory, and the amount.
     pub reserved: Option<(NodeId, Memory)>,
 }
 
@@ -29,7 +29,7 @@ pub struct Needs<'a> {
 pub struct Nodes<'a> {
     /// The replicated state.
     pub state: &'a State,
-    /// The nodes' vitals and images.
+    /// The nodes' reported resource usage and images.
     pub reports: &'a Reports,
     /// The nodes' volume copies and disks.
     pub apps: &'a AppReports,
@@ -50,10 +50,11 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// Returns the SD card of the suitable node with the most unreserved memory, ignoring `except`.
+    /// Chooses the suitable node with the most unreserved memory, other than `except`, and returns its SD card as the
+    /// app's location.
     ///
     /// # Errors
-    /// Returns each node's reason if none is suitable.
+    /// If no node is suitable. The message gives the reason for each node.
     pub fn choose(self, needs: Needs<'_>, except: Option<NodeId>) -> Result<Place, Message> {
         let others = self.state.nodes().keys().filter(|node| Some(**node) != except);
         let places = others.map(|node| Place {

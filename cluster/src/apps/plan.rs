@@ -21,8 +21,8 @@ use crate::{
 /// The pause before a failed transfer is retried automatically.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(600);
 
-/// How long a node must have been silent before its apps may continue elsewhere. By then, its lease has ended and it has
-/// killed their containers, even if its process was restarted just before that.
+/// How long a node must have been silent before its apps may restart on another node. By then, the node's lease has
+/// expired and the node has killed the apps' containers, even if its process restarted just before the expiry.
 pub const FENCE_DELAY: Duration = LEASE.saturating_mul(2);
 
 /// Returns the actions to propose. Each carries a precondition, so it is refused if the app has changed in the
@@ -115,7 +115,7 @@ pub(super) fn is_available(state: &State, id: NodeId) -> bool {
             .is_some_and(|node| node.phase == NodePhase::Up && node.power.is_none())
 }
 
-/// Returns whether the transfer's step is complete, or the reason to give up.
+/// Returns whether the transfer's current step is complete, or an error if the transfer must be abandoned.
 fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Message> {
     let state = nodes.state;
     let target = nodes.apps.copy(&transfer.to);
@@ -154,7 +154,7 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
     })
 }
 
-/// If the app's node is being drained, returns its destination or the reason why it stays.
+/// If the app's node is being drained, returns where to move the app, or the reason why the app cannot move.
 pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message>> {
     nodes.state.node(app.home.node).filter(|node| node.drained)?;
     Some(if app.home.disk.is_none() && app.outline.devices.is_empty() {
@@ -167,10 +167,10 @@ pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message
     })
 }
 
-/// Checks that removing a node leaves no volumes behind that could still be saved.
+/// Checks that removing a node would not lose any volumes that could still be saved.
 ///
 /// # Errors
-/// Fails with the names of their apps.
+/// Fails with the names of the apps that have volumes on the node.
 pub fn check_removal(state: &State, id: NodeId) -> Result<(), Message> {
     let copies = orders(state, id).copies.into_values();
     let apps = copies
@@ -211,7 +211,7 @@ pub fn check_source(nodes: Nodes<'_>, app: &App) -> Result<(), Message> {
     ))
 }
 
-/// Returns the change that continues the app from its standby copy.
+/// Returns the change that restarts the app on its standby volume copy.
 ///
 /// # Errors
 /// Fails if there is no usable copy, or if the app could still be running.
@@ -258,10 +258,11 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
     })
 }
 
-/// Returns the action that starts a stopped app, or the exited services of any other.
+/// Returns the action that starts a stopped app. If the app is not stopped, the action restarts any services that have
+/// exited.
 ///
 /// # Errors
-/// If its node can no longer run it. Functions may have taken its memory while it was stopped.
+/// If the node can no longer run the app. For example, functions may have taken the memory while the app was stopped.
 pub fn start(nodes: Nodes<'_>, name: &str, app: &App) -> Result<AppAction, Message> {
     nodes.check_home(nodes.needs(app), app.home.node)?;
     let mut services = nodes
@@ -274,7 +275,7 @@ pub fn start(nodes: Nodes<'_>, name: &str, app: &App) -> Result<AppAction, Messa
     if app.stopped || update::plan::check_idle(name, app).is_err() || !has_exited {
         return Ok(AppAction::change(name, AppChange::Start));
     }
-    // A new version with the same content leaves the running services alone.
+    // Redeploy the same definition. This restarts the services that have exited, and leaves running services alone.
     Ok(AppAction::PutApp {
         name: name.to_owned(),
         replaces: Some(app.version),

@@ -15,10 +15,11 @@ use api::{
 use super::{App, Outline};
 use crate::state::State;
 
-/// The ports for services that leave the choice to Bramble. They are below those that Linux picks for outgoing connections.
+/// The range for automatically assigned ports. It lies below the ephemeral ports that Linux uses for outgoing
+/// connections.
 const AUTOMATIC_PORTS: RangeInclusive<u16> = 30000..=32767;
 
-/// Returns an error that names the owner if `port` is not available to the app `name`.
+/// Checks that `port` is available to the app `name`. The error states what is using the port.
 fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
     let Port {
         published, protocol, ..
@@ -73,7 +74,7 @@ pub fn check(state: &State, name: &str, outline: &Outline) -> Result<(), Message
 /// The published ports of an app, by service.
 pub type Published = BTreeMap<String, Vec<Port>>;
 
-/// Returns the ports that an app publishes, including those that were chosen for it.
+/// Returns the ports that an app publishes, including automatically assigned ports.
 pub fn published(app: &App) -> Published {
     let services = app.outline.services.iter();
     let with_ports = services.filter(|(_, service)| !service.ports.is_empty());
@@ -92,7 +93,8 @@ pub fn assign(state: &State, name: &str, outline: &mut Outline) {
 
 /// Gives unassigned ports the numbers that they had `before`, if those are free.
 pub fn reclaim(state: &State, name: &str, outline: &mut Outline, before: &Published) {
-    // A service's own ports come first. The rest are for services that were renamed.
+    // First reuse each service's own previous ports. Then try the other services' previous ports, in case a service was
+    // renamed.
     for is_own in [true, false] {
         fill(state, name, outline, |service, port| {
             let services = before.iter().filter(|(old, _)| (*old == service) == is_own);
@@ -151,7 +153,7 @@ pub(super) fn host(app: &str, service: &str) -> String {
     format!("{service}.{app}").to_lowercase()
 }
 
-/// Returns the names that the functions in `namespace` need, as `NAME=ADDRESS`.
+/// Returns the host entries, as `NAME=ADDRESS`, for the apps that functions in `namespace` may connect to.
 pub(crate) fn hosts(state: &State, namespace: &str) -> BTreeSet<String> {
     let mut hosts = BTreeSet::new();
     for (name, app) in state

@@ -15,10 +15,10 @@ use super::{
 };
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 
-/// The daily writes that wear out a typical card within a few years.
+/// The number of bytes written per day that would wear out a typical card within a few years.
 const HEAVY_DAILY_WRITE_BYTES: u64 = 1 << 30;
 
-/// Returns all apps, kept volumes and disks.
+/// Lists all apps, the unused volumes that are being kept, and the disks.
 pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
     let state = nodes.state;
     let kept = state.apps.unused().filter(|copy| copy.fate != Fate::Discarded);
@@ -82,7 +82,8 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
             age_seconds: at.map(|at| now.since(at).as_secs()),
         }
     });
-    // A failed move leaves nothing to fix, and stays in the activity list.
+    // Stop showing a failed move after `RETRY_AFTER`. The admin has nothing to fix, and the activity list still records
+    // the failure.
     let failure = app
         .failure
         .as_ref()
@@ -187,7 +188,8 @@ fn status(
             message!("apps.status-moving", "Moving from {node} to {to}.", node, to),
         );
     }
-    // Use `Starting`, because 0.7 clients have no other suitable phase to wait in.
+    // Report an update or rollback as `Starting`, because 0.7 clients know no other suitable phase that makes them keep
+    // waiting.
     if let Some(pending) = &app.updates.pending {
         return (AppPhase::Starting, update::view::sentence(pending));
     }

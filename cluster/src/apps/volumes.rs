@@ -14,7 +14,8 @@ pub fn unused<'a>(app: &App, report: Option<&'a CopyReport>) -> Option<&'a BTree
         .as_ref()
 }
 
-/// Returns the volumes in use that `new` would not mount. A removed app has a report on its kept volumes, but no outline.
+/// Returns the volumes in use that `new` would not mount. For a removed app, `old` is `None`, but `report` still
+/// describes the volumes that were kept.
 ///
 /// A service's new image is assumed to declare the same volumes as its old one.
 pub fn left_behind(old: Option<&Outline>, report: Option<&CopyReport>, new: &Model) -> BTreeSet<String> {
@@ -31,7 +32,8 @@ pub fn left_behind(old: Option<&Outline>, report: Option<&CopyReport>, new: &Mod
     left.cloned().collect()
 }
 
-/// Whether `volume` belongs to the image of a service that is also in `new`, and that mounts nothing else in its place.
+/// Whether `volume` was declared by a service's image and stays in use with `new`. That is the case if the service
+/// still exists and mounts nothing else at the volume's path.
 fn stays_with_image(volume: &str, old: Option<&Outline>, new: &Model) -> bool {
     let is_hash = |text: &str| text.len() == 4 && text.chars().all(|c| c.is_ascii_hexdigit());
     let Some((stem, _)) = volume.rsplit_once('-').filter(|(_, hash)| is_hash(hash)) else {

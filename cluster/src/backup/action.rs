@@ -17,11 +17,11 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupAction {
-    /// Add the items of a backup that this bramble lacks. A large backup takes several commands. A final one without
-    /// items follows once the queued calls have been restored too.
+    /// Add the backup items that this bramble lacks. A large backup takes several commands. A final command with no
+    /// items marks the queued calls as restored.
     Restore {
-        /// The revision of the backed-up bramble. This bramble continues above it, so that source code versions stay
-        /// in order.
+        /// The revision at which the backup was made. This bramble's revision is raised above it, so that source code
+        /// versions stay in order.
         revision: Revision,
         /// Some of the backup's items.
         items: Vec<Item>,
@@ -34,7 +34,7 @@ pub enum BackupAction {
         /// The node with the USB stick, if the event concerns one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<NodeId>,
-        /// Whether a new backup is on that stick.
+        /// Whether a new backup was saved to the USB stick.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         saved: bool,
         /// The apps that this new backup lacks.
@@ -50,7 +50,7 @@ pub enum BackupAction {
         /// Whether to exclude the volume.
         excluded: bool,
     },
-    /// Give an app that is being restored the exclusions from its backup.
+    /// Restore an app's list of excluded volumes from a backup.
     RestoreExclusions {
         /// The app.
         app: String,

@@ -77,8 +77,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Skips a pupil whose namespace is not a pupil's namespace in this bramble, because the lesson's code would open
-    /// it to the whole class.
+    /// Restores a user. A pupil is skipped if their namespace exists here as a non-pupil namespace, because anyone with
+    /// the lesson's code could then access that namespace.
     fn add_user(&mut self, name: String, user: User) -> Result<(), Refusal> {
         self.check_room_for_user()?;
         if !user.is_pupil() || self.has_only_pupil_rights(&user) {
@@ -119,7 +119,7 @@ impl Change<'_> {
             version: self.revision,
             wanted: saved.wanted,
             scaled_by_load: false,
-            // Totals and schedules start again.
+            // Use the time of the restore, because call totals and schedules start afresh.
             created: self.at,
             updated: self.at,
             image: None,

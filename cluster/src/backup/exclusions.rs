@@ -1,4 +1,4 @@
-//! The volumes of an app that backups exclude. `apps::backup` applies them.
+//! Records which of an app's volumes are excluded from backups. `apps::backup` applies these exclusions.
 
 use std::collections::BTreeSet;
 

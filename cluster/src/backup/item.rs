@@ -59,46 +59,51 @@ pub enum Item {
     Secret {
         /// Namespace and name.
         name: SecretName,
-        /// The value, sealed with the bramble's key.
+        /// The value, encrypted with the bramble's key.
         value: Sealed,
     },
     /// The package indexes.
     PackageIndex(Index),
-    /// A wheel, without its file.
+    /// A Python wheel's metadata, without the wheel file itself.
     Wheel {
         /// The SHA-256 of the file.
         sha256: String,
         /// The wheel.
         wheel: Arc<Wheel>,
     },
-    /// The lock of a function's packages.
+    /// The locked package versions for a function's requirements.
     Lock {
-        /// The key of its requirements.
+        /// The key that identifies the requirements.
         key: String,
-        /// The lock.
+        /// The locked package versions.
         lock: Arc<Lock>,
     },
     /// A function.
     Function(Box<SavedFunction>),
-    /// A function that has or had data files. Earlier releases refuse this name instead of losing the files.
+    /// A function that has or had data files. This is a separate variant so that earlier releases reject it instead of
+    /// losing the files.
     FunctionWithData(Box<SavedFunction>),
-    /// A protected function. Earlier releases refuse this name instead of opening it to everyone.
+    /// A protected function. This is a separate variant so that earlier releases reject it instead of restoring the
+    /// function unprotected.
     ProtectedFunction(Box<SavedFunction>),
-    /// A namespace that protects all of its functions. Earlier releases refuse this name too.
+    /// A namespace that protects all of its functions. This is a separate variant so that earlier releases reject it
+    /// instead of dropping the protection.
     ProtectedNamespace {
         /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
     },
-    /// A lesson that is closed or private, or has tasks. Earlier releases refuse this name instead of opening it to everyone.
+    /// A lesson that is closed or private, or has tasks. This is a separate variant so that earlier releases reject it
+    /// instead of opening the lesson to everyone.
     Class {
         /// The join code.
         code: String,
         /// The class.
         lesson: Arc<Lesson>,
     },
-    /// The namespace of a pupil who has devices, drafts or results. Earlier releases refuse this name instead of losing them.
+    /// The namespace of a pupil who has devices, drafts or results. This is a separate variant so that earlier releases
+    /// reject it instead of losing that data.
     PupilNamespace {
         /// The namespace's name.
         name: String,
@@ -114,16 +119,16 @@ pub struct SavedFunction {
     pub spec: Arc<FunctionSpec>,
     /// The desired number of replicas.
     pub wanted: u32,
-    /// Its source code, if it runs source code instead of an image.
+    /// The function's source code, or `None` if the function runs an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
     /// Earlier versions of the source code.
     #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
     pub earlier_sources: EarlierSources,
-    /// Its data in the key-value store.
+    /// The function's data in the key-value store.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub keys: BTreeMap<String, Value>,
-    /// Whether its namespace required credentials.
+    /// Whether the function's namespace required credentials when the backup was made.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_required: bool,
 }
@@ -197,7 +202,7 @@ impl Item {
     pub(super) fn needs_version_3(&self) -> bool {
         match self {
             Self::ProtectedFunction(_) | Self::ProtectedNamespace { .. } => true,
-            // Earlier releases stored the annotations without acting on them.
+            // Earlier releases stored the annotations for protection and event triggers, but ignored them.
             Self::Function(function) | Self::FunctionWithData(function) => {
                 function.spec.is_protected() || !function.spec.events.is_empty()
             }
@@ -230,7 +235,7 @@ impl<'de> Deserialize<'de> for Item {
     }
 }
 
-/// Returns the stored names of the settings, and those of the other items.
+/// Returns the serialised variant names of `SavedSetting` and of `Item`.
 fn name_lists() -> [&'static [&'static str]; 2] {
     [
         variants(|probe| SavedSetting::deserialize(probe)),

@@ -22,7 +22,7 @@ pub use item::{Item, SavedFunction};
 
 use crate::{lessons::Pupil, settings::SavedSetting, state::State};
 
-/// Describes a number of items, for each kind of item.
+/// One formatter per kind of backup item. Each turns a count into text such as "2 functions".
 const KINDS: [fn(usize) -> Message; 8] = [
     |count| {
         message!(
@@ -108,7 +108,8 @@ pub fn items(state: &State) -> Vec<Item> {
         item(Box::new(SavedFunction {
             spec: Arc::clone(&function.spec),
             auth_required: state.requires_auth(name.namespace()),
-            // The load may be different by the time of the restore.
+            // Do not back up a replica count that the autoscaler chose, because the load may be different at the time
+            // of the restore.
             wanted: if function.scaled_by_load {
                 function.replicas_when_woken()
             } else {
@@ -130,8 +131,8 @@ pub fn items(state: &State) -> Vec<Item> {
         .collect()
 }
 
-/// Returns the package index, the uploaded wheels, and the wheels and locks in use. Downloaded wheels are included so
-/// that a restore works offline.
+/// Returns backup items for the package index, the uploaded wheels, and the wheels and package locks in use. Downloaded
+/// wheels are included so that a restore works offline.
 fn packages(state: &State) -> Vec<Item> {
     let (packages, users, unused) = (state.packages(), state.wheel_users(), state.unused_locks());
     let wheels = packages.wheels.iter();
@@ -164,7 +165,7 @@ pub fn images(state: &State) -> BTreeSet<String> {
     manual.map(|function| function.spec.image.clone()).collect()
 }
 
-/// Whether `state` already has an item with this name, which a restore leaves unchanged.
+/// Whether `state` already has an item with this name. A restore leaves existing items unchanged.
 pub fn already_exists(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
@@ -183,9 +184,9 @@ pub fn already_exists(state: &State, item: &Item) -> bool {
     }
 }
 
-/// Returns the functions whose queued calls are restored with the `items` of the backup with this `revision`: the
-/// missing functions, and those added by an earlier attempt that was interrupted. The other functions' calls may have
-/// run long ago.
+/// Returns the functions whose queued calls should be restored from the backup with this `revision` and these `items`.
+/// These are the functions that `state` lacks, and those added by an interrupted restore of the same backup. Other
+/// functions are skipped, because their calls may have run long ago.
 pub fn with_calls<'a>(
     state: &State,
     revision: Revision,
@@ -234,8 +235,8 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
     }
 }
 
-/// Checks that restoring `items` gives no private work to someone else. After a class or a pupil has been deleted, the
-/// next pupil with that first name gets the same namespace.
+/// Checks that restoring `items` would not give a pupil's private work to someone else. This could happen after a class
+/// or pupil is deleted, because the next pupil with the same first name gets the same namespace.
 ///
 /// # Errors
 /// A message that names the namespace.

@@ -120,7 +120,7 @@ fn restore(state: &State) -> Action {
 }
 
 #[test]
-fn a_restore_adds_everything_and_keeps_the_existing_admin() {
+fn restore_adds_all_items_except_the_existing_admin() {
     let (full, fresh) = (full().state, bramble().current_node(1).does(admin("new hash")));
     assert!(is_fresh(&fresh.state) && !is_fresh(&full));
     let preview = changes(&fresh.state, items(&full).iter());
@@ -151,7 +151,7 @@ fn a_restore_adds_everything_and_keeps_the_existing_admin() {
 }
 
 #[test]
-fn versions_of_source_code_stay_in_order() {
+fn source_versions_stay_in_order_after_a_restore() {
     let full = full().state;
     let world = bramble().does(restore(&full)).does(change("four"));
     let function = world.state.function(&name("dice")).unwrap();
@@ -164,7 +164,7 @@ fn versions_of_source_code_stay_in_order() {
 }
 
 #[test]
-fn a_restore_leaves_existing_items_unchanged_and_is_idempotent() {
+fn restore_leaves_existing_items_unchanged() {
     let full = full().state;
     let own = bramble().deployed(r#"dice,"image":"team/dice:1""#);
     let once = own.does(restore(&full));
@@ -180,7 +180,7 @@ fn a_restore_leaves_existing_items_unchanged_and_is_idempotent() {
 }
 
 #[test]
-fn queued_calls_are_restored_with_their_functions_even_after_an_interruption() {
+fn retrying_an_interrupted_restore_still_restores_queued_calls() {
     let full = full().state;
     let (revision, all) = (full.revision(), items(&full));
     let due = |world: &World| with_calls(&world.state, revision, all.iter());
@@ -196,7 +196,7 @@ fn queued_calls_are_restored_with_their_functions_even_after_an_interruption() {
 }
 
 #[test]
-fn a_restore_that_does_not_fit_is_refused_entirely() {
+fn restore_that_exceeds_a_limit_changes_nothing() {
     let user = |number: usize| Item::User {
         name: format!("user-{number}"),
         user: User {
@@ -244,7 +244,7 @@ fn a_backup_lists_manually_pushed_images() {
 }
 
 #[test]
-fn saving_a_backup_is_recorded_without_changing_the_backed_up_items() {
+fn recording_a_backup_event_does_not_change_the_backup_items() {
     let full = full();
     let before = items(&full.state);
     let node = *full.state.nodes().keys().next().unwrap();

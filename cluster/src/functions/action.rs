@@ -28,8 +28,8 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FunctionAction {
-    /// Deploy or redeploy a function. This always replaces its replicas, because the same name may now refer to a newer
-    /// image.
+    /// Deploy or redeploy a function. This always replaces its replicas, because an unchanged image name may now refer
+    /// to a newer image.
     PutFunction {
         /// The spec to run.
         spec: Arc<FunctionSpec>,
@@ -38,7 +38,7 @@ pub enum FunctionAction {
     },
     /// Deploy or redeploy a function with source code. This replaces its replicas, unless only the source code differs.
     DeploySource {
-        /// The spec to run; its image is the runtime.
+        /// The function's spec. The spec's image is the language runtime that runs the source code.
         spec: Arc<FunctionSpec>,
         /// The source code.
         source: Arc<Source>,
@@ -49,13 +49,13 @@ pub enum FunctionAction {
     ChangeSource {
         /// The function.
         name: FunctionName,
-        /// The source code, in the same language.
+        /// The new source code, which must be in the function's current language.
         source: Arc<Source>,
-        /// The version that was edited, which must be the current one; `None` replaces any.
+        /// The version that was edited, which must still be the current version. `None` skips this check.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         based_on: Option<u64>,
     },
-    /// Change a function's data files, or keep the files of a console run.
+    /// Change a function's data files, or save the files that a console run wrote.
     ChangeFiles {
         /// The function.
         name: FunctionName,
@@ -74,7 +74,7 @@ pub enum FunctionAction {
         /// The function.
         name: FunctionName,
     },
-    /// Image facts as earlier versions stored them. This no longer has any effect.
+    /// The action with which earlier versions stored image metadata. It no longer has any effect.
     PutImageFacts {
         /// The image name that functions use.
         image: String,
@@ -85,7 +85,7 @@ pub enum FunctionAction {
     PinImage {
         /// The function.
         function: FunctionName,
-        /// The function's version. Each new version is looked up again.
+        /// The function version that the lookup was for. The image is looked up again for each new version.
         version: u64,
         /// The image, or the reason why it was not found.
         facts: Arc<ImageFacts>,
@@ -113,7 +113,7 @@ pub enum FunctionAction {
     PutSecret {
         /// Namespace and name.
         name: SecretName,
-        /// The value, sealed with the bramble's key.
+        /// The value, encrypted with the bramble's key.
         value: Sealed,
         /// Whether the secret must exist.
         expect: Expect,
@@ -123,7 +123,7 @@ pub enum FunctionAction {
         /// Namespace and name.
         name: SecretName,
     },
-    /// Store a controller's copy of the key that secrets are sealed with.
+    /// Store a controller's copy of the key that encrypts secrets.
     PutKey {
         /// The controller.
         node: NodeId,

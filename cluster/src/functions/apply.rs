@@ -12,8 +12,9 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// The new spec replaces the environment, labels and all other settings. It changes the number of replicas only if
-    /// it sets an initial number (docs/reference/openfaas.md, "Deploy and update").
+    /// Deploys or redeploys a function. The new spec replaces the environment, labels and all other settings. The
+    /// number of replicas changes only if the spec sets an initial number (docs/reference/openfaas.md, "Deploy and
+    /// update").
     pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
         let name = spec.name.clone();
         self.check_egress(&spec)?;
@@ -45,8 +46,8 @@ impl Change<'_> {
                 spec,
             },
             (Some(old), _) => {
-                // A runtime is an image, so a different image cannot run the code. The code stays among the earlier
-                // versions.
+                // Source code runs only on its own runtime image. If the image changes, move the code to the list of
+                // earlier versions.
                 let (source, earlier_sources) = if old.spec.image == spec.image {
                     (old.source.clone(), old.earlier_sources.clone())
                 } else {
@@ -60,7 +61,7 @@ impl Change<'_> {
                     wanted: clamp(&spec, wanted),
                     scaled_by_load: old.scaled_by_load && spec.scale_min().is_none(),
                     updated: self.at,
-                    // The name may refer to a newer image by now.
+                    // Look the image up again, because its name may now refer to a newer image.
                     image: None,
                     source,
                     earlier_sources,
@@ -89,8 +90,8 @@ impl Change<'_> {
                 image
             ),
         };
-        // Making a function private takes effect without waiting for new replicas. Older controllers never see a
-        // public port, so their result is the same.
+        // Update the route now, so that making a function private does not wait for new replicas. Older controllers
+        // compute the same result, because a public port is never set while they are members.
         let has_port = self.state.settings.gateway.public_port.is_some();
         if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
             self.route_changed(&name);
@@ -122,7 +123,7 @@ impl Change<'_> {
             .remove(name)
             .is_some_and(|function| function.spec.is_protected())
         {
-            // Gateways may no longer need the tokens.
+            // Update all routes, because gateways may no longer need the tokens for calling protected functions.
             self.routes_changed();
         }
         self.state.totals.remove(name);
@@ -165,11 +166,12 @@ impl Change<'_> {
             .get_mut(name)
             .expect("the function was looked up above");
         let function = Arc::make_mut(function);
-        // At the minimum, the autoscaler has nothing left to remove.
+        // Clear the flag at the minimum replica count, because the autoscaler has no more replicas to remove.
         function.scaled_by_load = !reason.is_empty() && wanted > function.replicas_when_woken();
         let before = std::mem::replace(&mut function.wanted, wanted);
         if before != wanted {
-            // Every version finds these events by the words "was scaled from" (see `views::why`).
+            // Do not reword "was scaled from", because every Bramble version finds these events by that phrase (see
+            // `views::why`).
             let text = if reason.is_empty() {
                 message!(
                     "functions.scaled",
@@ -193,7 +195,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns `function` with a new version, so that its existing replicas belong to an older one.
+    /// Returns a copy of `function` with a new version number, which makes its existing replicas outdated.
     pub(crate) fn renewed(&self, function: &Function) -> Function {
         let (mut renewed, version) = (function.clone(), function.version);
         renewed.older.insert(version, Arc::clone(&function.spec));

@@ -27,10 +27,11 @@ use crate::{
     state::{State, command::Actor, outcome::Refusal, versions::Release},
 };
 
-/// The size of each pool, in bytes.
+/// The size of each of the two storage pools for data files, in bytes.
 pub const POOL: u64 = 128 << 20;
 
-/// The storage charged for each name in addition to its contents. This limits the size of the replicated state.
+/// The storage charged for each file in addition to its contents. This limits the number of files, and so the size of
+/// the replicated state.
 pub const ENTRY_BYTES: u64 = 16 << 10;
 
 /// A data file of a function.
@@ -40,7 +41,7 @@ pub struct StoredFile {
     pub file: DataFile,
     /// The first version that had these contents.
     pub version: u64,
-    /// The user who uploaded it, or whose run wrote it.
+    /// The user who uploaded the file, or whose console run wrote it.
     pub by: Actor,
 }
 
@@ -64,7 +65,8 @@ impl FileChanges {
         self.data.is_empty() && self.source.is_none()
     }
 
-    /// Stores `file` at `path`, or deletes `path` if there is no file. Either replaces a text file of that name.
+    /// Stores `file` at `path`, or deletes `path` if `file` is `None`. In both cases, any text file at that path is
+    /// removed.
     pub fn set(&mut self, current: &SourceVersion, path: &str, file: Option<DataFile>) {
         if current.source.files.contains_key(path) {
             let source = self.source.get_or_insert_with(|| Arc::clone(&current.source));
@@ -75,7 +77,8 @@ impl FileChanges {
         }
     }
 
-    /// Gives a pupil's `copy` the data files of the `original`, except where the pupil has written their own.
+    /// Returns the changes that copy the data files of `original` to a pupil's `copy` of the function. Files that the
+    /// pupil has written are kept.
     pub fn for_copy(original: &SourceVersion, copy: &SourceVersion, pupil: &str) -> Self {
         let (mut changes, pupil) = (Self::default(), Actor::User(pupil.to_owned()));
         for path in original.data.keys().chain(copy.data.keys()) {
@@ -117,7 +120,7 @@ impl State {
             .map(|stored| &stored.file)
     }
 
-    /// Whether data files have left anything in the state that earlier releases cannot read.
+    /// Whether the state contains any data file information that releases before 0.8 cannot read.
     pub fn uses_data_files(&self) -> bool {
         self.functions()
             .values()
@@ -125,10 +128,10 @@ impl State {
     }
 }
 
-/// Checks that an upload or a run may change the file at `path`.
+/// Checks that an upload or a console run may change the file at `path`.
 ///
 /// # Errors
-/// Fails for an invalid name, for the handler and for the list of packages.
+/// Fails if the name is invalid, or if the file is the handler or `requirements.txt`.
 pub fn check_path(source: &Source, path: &str) -> Result<(), Message> {
     if [source.runtime.handler(), REQUIREMENTS_FILE].contains(&path) {
         return Err(message!(
@@ -140,7 +143,7 @@ pub fn check_path(source: &Source, path: &str) -> Result<(), Message> {
     check_data_name(path)
 }
 
-/// Checks that none of `paths` is also a folder.
+/// Checks that no file in `paths` has the same path as another file's folder.
 pub(crate) fn check_folders<'a>(paths: impl Iterator<Item = &'a String>) -> Result<(), Message> {
     let paths: BTreeSet<&str> = paths.map(String::as_str).collect();
     let clash = paths
@@ -153,8 +156,8 @@ pub(crate) fn check_folders<'a>(paths: impl Iterator<Item = &'a String>) -> Resu
     })
 }
 
-/// Checks `changes` to the `current` files of the function `name` against all limits. A change that needs no more
-/// storage always fits the shares.
+/// Checks that applying `changes` to the `current` files of the function `name` stays within all limits. A change that
+/// needs no extra storage is allowed even if the namespace's share is full.
 ///
 /// # Errors
 /// A message that names the limit.

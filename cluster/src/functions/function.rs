@@ -19,38 +19,38 @@ use crate::{
 pub struct Function {
     /// The current spec.
     pub spec: Arc<FunctionSpec>,
-    /// Version of `spec`: the revision at which it was deployed, so that a function that is removed and deployed
-    /// again never has an earlier version's number.
+    /// The version of `spec`, which is the revision at which it was deployed. Version numbers are therefore never
+    /// reused, even if the function is removed and deployed again.
     pub version: u64,
     /// The desired number of replicas.
     pub wanted: u32,
     /// Whether the autoscaler set `wanted`, and will therefore reduce it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_by_load: bool,
-    /// When it was first deployed.
+    /// When the function was first deployed.
     pub created: Timestamp,
-    /// When it was last deployed.
+    /// When the function was last deployed.
     pub updated: Timestamp,
     /// The resolved image for this version. `None` until it has been looked up, and for built-in images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Arc<ImageFacts>>,
-    /// Specs of older versions that still have replicas which are not draining.
+    /// The specs of older versions that still have active (not draining) replicas.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older: BTreeMap<u64, Arc<FunctionSpec>>,
     /// The resolved image of each older version.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_images: BTreeMap<u64, Arc<ImageFacts>>,
-    /// Its source code, if it runs source code instead of an image.
+    /// The function's source code, or `None` if the function runs an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
     /// Earlier versions of the source code.
     #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
     pub earlier_sources: EarlierSources,
-    /// The source code for each of `older` that has any.
+    /// The source code of the versions in `older`. Versions that run an image have no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
-    /// The egress that `older` versions retain after their namespace's egress changed. Controllers of release 0.1
-    /// ignore it and change all replicas at once.
+    /// The previous egress rules, which the versions in `older` keep after their namespace's egress has changed.
+    /// Controllers of release 0.1 ignore this field and change all replicas at once.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_egress: BTreeMap<u64, Egress>,
 }
@@ -91,7 +91,7 @@ impl Function {
         }
     }
 
-    /// Returns all stored versions of its source code, oldest first. They may have to be decompressed.
+    /// Returns all stored versions of the function's source code, oldest first, decompressing them if necessary.
     pub fn sources(&self) -> impl DoubleEndedIterator<Item = Arc<SourceVersion>> + use<> {
         self.earlier_sources
             .versions()
@@ -101,14 +101,15 @@ impl Function {
 
     /// Whether the function is a task, or any stored version contains a task's model answer or checks.
     pub(crate) fn has_model_answer(&self) -> bool {
-        // Only pupils' functions are compressed, and their copies of a task never have these files.
+        // Skip compressed versions. Only pupils' functions are compressed, and a pupil's copy of a task never contains
+        // the model answer or checks.
         let earlier = self.earlier_sources.uncompressed().iter();
         let mut sources = earlier.chain(&self.source).map(|version| &*version.source);
         tasks::is_task(&self.spec)
             || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
     }
 
-    /// Whether earlier releases would lose a part of its source code.
+    /// Whether the function's source code has data that releases before 0.8 would lose.
     pub(crate) fn source_needs_0_8(&self) -> bool {
         let mut in_use = self.source.iter().chain(self.older_sources.values());
         self.earlier_sources.needs_0_8() || in_use.any(|source| source.needs_0_8())
@@ -124,7 +125,7 @@ impl Function {
         self.spec.scale_min().unwrap_or(1).max(1)
     }
 
-    /// Whether its image has to be looked up before a replica can be placed.
+    /// Whether the function's image has to be looked up before a replica can be placed.
     pub fn lacks_image(&self) -> bool {
         let found = |facts: &Arc<ImageFacts>| facts.problem.is_none();
         built_in(&self.spec.image).is_none() && !self.image.as_ref().is_some_and(found)
@@ -142,7 +143,7 @@ impl State {
         &'a self,
         namespace: &'a str,
     ) -> impl Iterator<Item = (&'a FunctionName, &'a Arc<Function>)> {
-        // Names are sorted by namespace first, and none comes before "0".
+        // Functions are sorted by namespace and then by name, and no valid name sorts before "0".
         let first = FunctionName::new("0", namespace).into_iter();
         let following = first.flat_map(|first| self.functions.range(first..));
         following.take_while(move |(name, _)| name.namespace() == namespace)
@@ -153,7 +154,7 @@ impl State {
         self.functions.get(name).map(Arc::as_ref)
     }
 
-    /// Images that were pushed to this bramble, by name as users write it.
+    /// The images that were pushed to this bramble, keyed by the short name that users type.
     pub fn pushed_images(&self) -> &BTreeMap<String, Arc<ImageFacts>> {
         &self.pushed
     }
@@ -167,7 +168,7 @@ impl State {
         }
     }
 
-    /// Returns the reason why a call cannot start a replica of `function`, regardless of free capacity.
+    /// Returns the reason why a call cannot start a replica of `function` even if a node has free capacity.
     pub(crate) fn start_blocker(&self, function: &Function) -> Option<Message> {
         if let Some(suspension) = self.full_suspension(&function.spec.name) {
             return Some(suspension.message());

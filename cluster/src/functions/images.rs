@@ -1,9 +1,10 @@
-//! Resolves image names, and finds the nodes that hold an image. A name is resolved and pinned to its function before
-//! replicas are placed.
+//! Resolves image names, and finds the nodes that hold an image. Before a function's replicas are placed, its image
+//! name is resolved and pinned to an exact image.
 //!
 //! An image that was pushed to the bramble or built on a node takes precedence over a registry's image with the same
-//! name. If both exist, the newer one applies. An image from a registry is looked up again because its name may have
-//! moved, and the fetched copy is the fallback if the registry is unreachable.
+//! name. If there is both a pushed and a built image, the newer one is used. An image from a registry is looked up
+//! again, because its tag may now point to another image. If the registry is unreachable, the previously fetched image
+//! is used.
 //!
 //! The controller contacts registries, and the agent fetches and copies images.
 
@@ -74,7 +75,7 @@ fn node_images<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item
     })
 }
 
-/// Resolves the name `image` as of this moment.
+/// Resolves the name `image` from the current state and node reports, without contacting a registry.
 pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Resolution {
     let reference: Reference = match image.parse() {
         Ok(reference) => reference,
@@ -135,24 +136,26 @@ pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestam
     }
 }
 
-/// Whether any image in `local`, which are the nodes' images with the same name as `pushed`, was built after the push.
+/// Whether any image in `local` was built after the image `pushed` was pushed. `local` lists the nodes' images that
+/// have the same name as `pushed`.
 fn has_successor(reports: &Reports, pushed: &ImageFacts, local: &[NodeImage<'_>]) -> bool {
     let mut others = local.iter().filter(|found| !pushed.matches(found.image));
     let pushed_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
-    // The node that received the push now uses the name for another image. That image may be older, because a build can
-    // reuse its cache.
+    // If the node that received the push now uses the name for another image, that image was built later. Its creation
+    // time may still be earlier, because a build can reuse its cache.
     let received_push = |node: NodeId| {
         let held = reports.held(node).unwrap_or_default();
         let is_pushed_image =
             |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.matches(image);
         held.iter().any(is_pushed_image)
     };
-    // An earlier push would look newer than this one if the leader's clock was behind.
+    // Compare times only for locally built images. If the leader's clock was behind, an image from an earlier push
+    // would look newer than this push.
     let is_newer = |image: &HeldImage| image.brought.is_none() && image.created > pushed_at;
     others.any(|other| is_newer(other.image) || received_push(other.node))
 }
 
-/// Whether `reference` resolves to `held` on a node.
+/// Whether `reference` refers to `held`, which is an image stored on a node.
 fn matches_reference(held: &HeldImage, reference: &Reference) -> bool {
     let name = reference.to_string();
     match reference.digest() {
@@ -212,8 +215,8 @@ pub fn variant(image: &HeldImage) -> ImageVariant {
     }
 }
 
-/// Returns the facts of the pushed image `name` after `node` has received `image`. Variants pushed earlier for other
-/// platforms are retained.
+/// Returns the updated metadata of the pushed image `name` after `node` has received `image`. Variants pushed earlier
+/// for other platforms are retained.
 pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: Timestamp) -> ImageFacts {
     let before = state.pushed_images().get(name);
     let mut variants = before.map_or_else(BTreeMap::new, |facts| facts.variants.clone());
@@ -227,7 +230,7 @@ pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: T
     }
 }
 
-/// Returns the nodes that are up and hold the image of `facts` for `platform`.
+/// Returns the nodes that are up and have the `platform` variant of the image that `facts` describes.
 pub fn holders(
     state: &State,
     reports: &Reports,
@@ -235,7 +238,7 @@ pub fn holders(
     platform: &Platform,
 ) -> BTreeSet<NodeId> {
     let of_platform = || node_images(state, reports).filter(|found| found.image.platform == *platform);
-    // Copies in another kind of store have another id, so they are compared by content.
+    // Compare by content, because the same image has different ids in different kinds of Docker image store.
     let contents: BTreeSet<&str> = of_platform()
         .filter(|found| facts.matches(found.image))
         .map(|found| found.image.content.as_str())
@@ -246,8 +249,8 @@ pub fn holders(
         .collect()
 }
 
-/// Whether to use exactly the image that a backup records for the name `image`: a node holds it, or it came from a registry
-/// and nobody has supplied a replacement.
+/// Whether a restore should use `saved`, the exact image that the backup recorded for the name `image`. True if a node
+/// has that image, or if it came from a registry and nobody has supplied a replacement.
 pub fn can_be_restored(state: &State, reports: &Reports, image: &str, saved: &ImageFacts) -> bool {
     node_images(state, reports).any(|found| saved.matches(found.image))
         || (saved.source == ImageSource::Registry
@@ -257,8 +260,8 @@ pub fn can_be_restored(state: &State, reports: &Reports, image: &str, saved: &Im
             ))
 }
 
-/// Adds what only the leader knows to the `orders` for `node`: whether it must report its images again, and which nodes
-/// hold the images that it lacks.
+/// Adds image information from the leader's memory to the `orders` for `node`: whether the node must report its images
+/// again, and which other nodes have the images that it lacks.
 pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {
     orders.holdings = reports.holdings_version(node);
     let Some(member) = state.node(node) else { return };
@@ -283,8 +286,8 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, 
     }
 }
 
-/// Returns actions that record what nodes have learned about pinned images since the lookup: the content by which
-/// copies are compared, and the memory page size that their programs need.
+/// Returns actions that store details which nodes have reported about pinned images since the lookup. The details are
+/// the content hash that identifies copies of an image, and the memory page size that the image's programs need.
 pub fn fact_updates(state: &State, reports: &Reports) -> Vec<Action> {
     let mut actions = Vec::new();
     for (name, function) in state.functions() {
@@ -340,7 +343,8 @@ pub fn used(state: &State) -> UsedImages {
     UsedImages { ids: ids.collect() }
 }
 
-/// Returns the nodes that can accept images, which run Docker, are up and are not cordoned. The list is never empty.
+/// Returns the nodes that can accept images, meaning that they run Docker, are up and are not cordoned. Fails if there
+/// are none.
 fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
     let nodes = state.nodes().iter();
     let mut docker = nodes
@@ -373,7 +377,8 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
 pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, Message> {
     let available = with_docker(state)?.into_iter();
     let free = available.map(|(id, node)| {
-        // Only the leader knows the free space, so the receiving node checks again.
+        // Assume enough space if there is no report, because only the leader has the nodes' reports. The receiving node
+        // checks the space again.
         let free = reports
             .vitals(id)
             .map_or(u64::MAX, |vitals| vitals.disk_free_bytes);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{functions::Function, sealed::Sealed, state::State};
 
-/// Namespace and name of a secret; `namespace/name` as text.
+/// The namespace and name of a secret, written as `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretName {
     namespace: String,
@@ -39,13 +39,13 @@ impl SecretName {
     }
 }
 
-/// The secret that signs requests for builds.
+/// The name of the secret that is used to sign build requests.
 pub const PAYLOAD: &str = "payload-secret";
 
-/// The secret with the broker's address.
+/// The name of the secret that holds the MQTT broker's address.
 pub const BROKER: &str = "mqtt-broker";
 
-/// The secret with the certificate of the broker or its certificate authority.
+/// The name of the secret that holds the certificate of the MQTT broker or its certificate authority.
 pub const CERTIFICATE: &str = "mqtt-broker-ca";
 
 /// Whether a secret applies to the whole bramble. Reading or changing such a secret affects every namespace.
@@ -86,7 +86,7 @@ impl<'de> Deserialize<'de> for SecretName {
 /// One secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// The revision at which it last changed.
+    /// The revision at which the secret last changed.
     pub version: u64,
     /// The encrypted value.
     pub value: Sealed,
@@ -95,14 +95,14 @@ pub struct Secret {
 /// The bramble's key, encrypted once for each controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keyring {
-    /// The key's id, which its owners choose. It reveals nothing about the key.
+    /// The key's id, which the controllers choose. The id reveals nothing about the key.
     pub id: String,
-    /// The key, for each controller.
+    /// Each controller's encrypted copy of the key.
     pub keys: BTreeMap<NodeId, Sealed>,
 }
 
 impl Keyring {
-    /// Whether `node` has the key that it needs to lead, or no key exists yet.
+    /// Whether `node` has the encryption key, which a leader needs. Also true if no key exists yet.
     pub fn serves(&self, node: NodeId) -> bool {
         self.is_empty() || self.keys.contains_key(&node)
     }
@@ -124,7 +124,8 @@ pub(crate) fn versions(state: &State, function: &Function, version: u64) -> BTre
     versions.collect()
 }
 
-/// Returns the secrets that `node` may read for `function`, which are those used by a replica that should run there.
+/// Returns the secrets that `node` may read for `function`. A node may read only the secrets of replicas that are
+/// assigned to it.
 pub fn granted(state: &State, node: NodeId, function: &api::FunctionName) -> Vec<SecretName> {
     let Some(found) = state.function(function) else {
         return Vec::new();
@@ -146,7 +147,7 @@ pub fn granted(state: &State, node: NodeId, function: &api::FunctionName) -> Vec
 }
 
 impl State {
-    /// All secrets, sealed.
+    /// All secrets, in encrypted form.
     pub fn secrets(&self) -> &BTreeMap<SecretName, Arc<Secret>> {
         &self.secrets
     }
@@ -156,7 +157,7 @@ impl State {
         self.secrets.get(name).map(Arc::as_ref)
     }
 
-    /// The key that secrets are sealed with, encrypted for each controller.
+    /// The key that encrypts secrets, with one encrypted copy per controller.
     pub fn keyring(&self) -> &Keyring {
         &self.keyring
     }

@@ -18,35 +18,36 @@ use crate::{
     state::{State, command::Actor},
 };
 
-/// The number of stored versions of a function's source code. Like the other limits here, it is part of the behaviour
-/// of `apply`, so changing it requires a new action.
+/// The maximum number of stored versions of a function's source code. `apply` depends on this and the following limits,
+/// so changing any of them requires a new action variant.
 pub(crate) const MAX_VERSIONS: usize = 20;
 
-/// The maximum total size of these versions, in bytes. The current version is smaller, and is always stored.
+/// The maximum total size of one function's stored versions, in bytes. The current version always fits within this
+/// limit, and is always stored.
 pub(crate) const MAX_VERSIONS_BYTES: usize = 1 << 20;
 
-/// The maximum total size of all functions' versions, in bytes, unless the leader has admitted more
-/// ([`crate::access::shares`]).
+/// The maximum total size of all functions' versions, in bytes. Changes that the leader has checked against
+/// [`crate::access::shares`] may exceed it.
 pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 /// One version of a function's source code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceVersion {
-    /// Revision at which it was saved, or at which its data files last changed.
+    /// The revision at which this source code was saved, or at which its data files last changed.
     pub version: u64,
     /// The source code.
     pub source: Arc<Source>,
-    /// When it was saved.
+    /// When this version was saved.
     pub at: Timestamp,
     /// The author.
     pub by: Actor,
-    /// The data files, by path. They pass to the next version, so they have no history.
+    /// The data files, by path. They move to each new version, so earlier versions have no data files.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data: BTreeMap<String, StoredFile>,
-    /// Its original number, if changes to data files have raised `version` since.
+    /// The original version number, if changes to data files have increased `version` since the code was saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_as: Option<u64>,
-    /// Whether a console run created it by writing to a text file.
+    /// Whether a console run created this version by writing to a text file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_run: bool,
 }
@@ -70,7 +71,7 @@ impl SourceVersion {
         (self.first_version()..=self.version).contains(&revision)
     }
 
-    /// Returns the number under which the source code was saved.
+    /// Returns the version number that the source code had when it was saved.
     pub fn first_version(&self) -> u64 {
         self.saved_as.unwrap_or(self.version)
     }
@@ -89,8 +90,8 @@ impl SourceVersion {
     }
 }
 
-/// Returns the versions of `function` that are retained alongside a new one, oldest first. Of the versions that runs
-/// created, only the newest is retained, so that they do not displace the user's own.
+/// Returns the versions of `function` to keep when `new` is saved, oldest first. Of the versions created by console
+/// runs, only the newest is kept, so that runs do not push the user's edits out of the history.
 pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
     let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
     let versions: Vec<_> = function.sources().collect();
@@ -121,8 +122,8 @@ pub(crate) fn bytes<'a>(versions: impl IntoIterator<Item = &'a Arc<SourceVersion
     versions.into_iter().map(|version| version.source.bytes()).sum()
 }
 
-/// Returns the size of the source code that counts towards [`MAX_BYTES`], apart from that of the function `except`.
-/// Closed classes do not count, so that they never block the open one.
+/// Returns the size of all source code that counts towards [`MAX_BYTES`], excluding the function `except`. Closed
+/// classes do not count, so that they never take space from an open class.
 pub(crate) fn total_bytes(state: &State, except: &FunctionName) -> usize {
     let functions = state.functions().iter();
     let counted =

@@ -1,6 +1,7 @@
-//! A suspended function has no replicas. Its queued calls wait, and neither schedules nor MQTT messages trigger it.
+//! Suspends pupils' functions while their class is paused or closed. A suspended function has no replicas. Its queued
+//! calls wait, and neither schedules nor MQTT messages trigger it.
 //!
-//! During a pause, a teacher can exempt one function, which then has replicas for direct calls and jobs only.
+//! A teacher can exempt one function from a pause. That function then has replicas, but only for direct calls and jobs.
 
 use api::{FunctionName, Message, ToMessage, message};
 
@@ -45,13 +46,14 @@ impl State {
         }
     }
 
-    /// Like [`Self::suspension`], but `None` for the exempt function.
+    /// Like [`Self::suspension`], but returns `None` if a teacher has exempted the function from the pause.
     pub(crate) fn full_suspension(&self, name: &FunctionName) -> Option<Suspension<'_>> {
         self.suspension(name)
             .filter(|_| self.exempt_from_pause.as_ref() != Some(name))
     }
 
-    /// Returns the action that lets `user` run a job on a suspended function, if they are a teacher.
+    /// Returns the action that exempts a function from a pause, so that `user` can run a job on it. Returns `None`
+    /// unless `user` is a teacher.
     pub fn exemption_for(&self, user: &str, name: &FunctionName) -> Option<LessonAction> {
         let suspension = self.function(name).and(self.full_suspension(name));
         suspension.filter(|_| self.is_paused(name))?;
@@ -61,7 +63,7 @@ impl State {
         })
     }
 
-    /// Whether only a pause suspends the function `name`, so that it can be exempt.
+    /// Whether the function's lesson is paused but not closed. Only then can a teacher exempt the function.
     pub(crate) fn is_paused(&self, name: &FunctionName) -> bool {
         matches!(self.suspension(name), Some(Suspension::PausedLesson(_)))
     }

@@ -9,7 +9,7 @@ use api::{FunctionName, Message, ids::DEFAULT_NAMESPACE, message};
 
 use crate::state::State;
 
-/// The words that the portal puts between a function's name and its owner, in all of its languages.
+/// The words that separate a function's name from its owner in each of the portal's languages, as in `dice by Ada`.
 const OWNER_WORDS: [&str; 3] = [" by ", " von ", " in "];
 
 /// The maximum number of functions that an error lists.
@@ -55,7 +55,7 @@ impl Candidate<'_> {
     }
 }
 
-/// Splits `text` before the first of `marks`.
+/// Splits `text` before the first occurrence of any character in `marks`.
 fn split_before<'a>(text: &'a str, marks: &[char]) -> (&'a str, &'a str) {
     text.split_at(text.find(marks).unwrap_or(text.len()))
 }
@@ -86,7 +86,8 @@ fn candidates<'a>(input: &'a str, own: &'a str) -> Vec<Candidate<'a>> {
     candidates
 }
 
-/// Finds the callee if its owner is omitted or is a namespace. Any node can do this, even without a leader.
+/// Finds the function that `input` names, if `input` gives a namespace or no owner at all. Any node can do this, even
+/// without a leader.
 pub fn by_namespace(input: &str, own: &str, exists: impl Fn(&FunctionName) -> bool) -> Option<Callee> {
     let candidates = candidates(input, own);
     let mut callees = candidates
@@ -95,8 +96,8 @@ pub fn by_namespace(input: &str, own: &str, exists: impl Fn(&FunctionName) -> bo
     callees.find(|callee| exists(&callee.function))
 }
 
-/// Finds the callee, accepting a pupil's name as its owner. Without an owner, it falls back to a unique match among
-/// classmates.
+/// Finds the function that `input` names. The owner may be given as a pupil's name. If no owner is given, falls back to
+/// a classmate's function, provided that exactly one matches.
 ///
 /// # Errors
 /// A message if no function matches, or if several do.
@@ -122,7 +123,7 @@ pub fn find(state: &State, input: &str, own: &str) -> Result<Callee, Message> {
         let matches_owner = |candidate: &&Candidate| {
             let owner = simplified(candidate.owner);
             match pupil {
-                // A renamed pupil's namespace may spell the name of a classmate.
+                // Prefer pupils' names to namespaces, because a renamed pupil's namespace may match a classmate's name.
                 Some(pupil) if names.contains(&owner) => simplified(&pupil.name) == owner,
                 _ => simplified(namespace) == owner,
             }

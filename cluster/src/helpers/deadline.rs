@@ -1,11 +1,12 @@
-//! Works out how much time a call has left for its inner calls and jobs.
+//! Works out how much time a call has left for its nested calls and jobs.
 //!
-//! The watchdog stamps each call, and the helpers send the stamp back to the same node. Its times are milliseconds since
-//! that Pi started. Only durations travel between Pis, because their clocks differ.
+//! The watchdog adds a [`Stamp`] header to each call, and the function's helpers send that header back to the same
+//! node. The stamp's times are in milliseconds since that Pi started. Only durations are sent between Pis, because
+//! their clocks differ.
 
 use api::{Message, message};
 
-/// The request header with a [`Stamp`]. The watchdog replaces any that a client sends.
+/// The request header that holds a [`Stamp`]. The watchdog overwrites any value that a client sends.
 pub const DEADLINE: &str = "x-bramble-deadline";
 
 /// The start time and deadlines of one call.
@@ -14,7 +15,7 @@ pub struct Stamp {
     started: u64,
     /// The deadline if the call starts no job.
     deadline: u64,
-    /// The deadline if the call waits for jobs for the maximum time.
+    /// The latest possible deadline, including the maximum extension for waiting for jobs.
     extended_deadline: u64,
 }
 
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_job_during_the_call_extends_its_deadline() {
+    fn deadline_is_extended_only_if_a_job_started_during_the_call() {
         let stamp = Stamp::parse("100 110 710").unwrap();
         for (now, last_job, left) in [
             (104, None, Some(6)),

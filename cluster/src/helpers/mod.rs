@@ -1,7 +1,7 @@
 //! The decisions behind `bramble.call` and `bramble.publish` (docs/functions/helpers.md).
 //!
-//! Each call that a function causes, directly or through an MQTT message, is one level deeper than its own. Limiting
-//! the depth ends every loop.
+//! Every call has a *depth*. When one call causes another, directly or through an MQTT message, the depth increases by
+//! one. Limiting the depth prevents endless loops.
 
 pub mod callee;
 pub mod deadline;
@@ -9,16 +9,19 @@ pub mod publish;
 
 use api::{Message, message};
 
-/// The request header with the number of calls and messages that led to a call. A function's helpers send it back.
+/// The request header with the number of calls and messages that led to a call. `bramble.call` and `bramble.publish`
+/// pass it on in their requests.
 pub const DEPTH: &str = "x-bramble-depth";
 
-/// The maximum depth. A shell replica runs 16 calls at a time, so a function that calls itself cannot block.
+/// The maximum depth of nested calls. It is below the 16 calls that a shell replica runs at a time, so a function that
+/// calls itself cannot deadlock.
 pub const MAX_DEPTH: u8 = 10;
 
-/// Returns the depth of a call that is caused by a call with this [`DEPTH`] header.
+/// Returns the depth of a nested call, given the parent call's [`DEPTH`] header.
 ///
 /// # Errors
-/// A message if the chain would be too long. The runtimes recognise its first words in the responses of other functions.
+/// If the chain of calls would be too long. The runtimes recognise this error in other functions' responses by the
+/// first words of its message.
 pub fn next_depth(header: Option<&[u8]>) -> Result<u8, Message> {
     let depth = header.and_then(|header| str::from_utf8(header).ok()?.parse::<u8>().ok());
     match depth.unwrap_or(0) {

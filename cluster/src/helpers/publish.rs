@@ -1,5 +1,5 @@
-//! Decides whether a function may publish an MQTT message. The grants are replicated; everything else is in the
-//! leader's memory, so publishing writes nothing to the cards.
+//! Decides whether a function may publish an MQTT message. Only the topic permissions are replicated. Everything else
+//! is in the leader's memory, so publishing writes nothing to the cards.
 
 #[cfg(test)]
 mod tests;
@@ -21,13 +21,13 @@ use crate::{
 /// The maximum size of a message.
 pub const MAX_BYTES: usize = 256 << 10;
 
-/// A message is charged to the share once, and again for each full unit of this size.
+/// For rate limiting, a message counts once, plus once more for every full multiple of this size.
 const UNIT_BYTES: usize = 16 << 10;
 
-/// How far a namespace may run ahead of its rate.
+/// A namespace may publish this many seconds' worth of messages in one burst.
 const BURST: Duration = Duration::from_secs(10);
 
-/// How long the depth of a message is remembered, and for how many messages.
+/// How long the call depth of a published message is remembered, and the maximum number of remembered messages.
 const DEPTH_RETENTION: (Duration, usize) = (Duration::from_secs(30), 4096);
 
 /// Why a message is not published.
@@ -37,11 +37,11 @@ pub enum Refused {
     Topic(Message),
     /// The namespace may not publish to the topic.
     Forbidden(Message),
-    /// The namespace has used up its share.
+    /// The namespace has exceeded its message rate limit.
     RateLimited {
         /// The namespace.
         namespace: String,
-        /// Its share, in messages per second.
+        /// The namespace's rate limit, in messages per second.
         rate: u64,
     },
 }
@@ -93,17 +93,19 @@ pub fn check(state: &State, namespace: &str, topic: &str) -> Result<(), Refused>
 /// The leader's record of recent messages.
 #[derive(Clone, Debug, Default)]
 pub struct Published {
-    /// When each namespace's messages so far would have been sent, at exactly its rate.
+    /// For rate limiting: when each namespace would finish sending its messages so far, if it sent them at exactly the
+    /// allowed rate.
     busy_until: BTreeMap<String, Moment>,
-    /// The time, digest and depth of each message, oldest first. MQTT 3.1.1 has no properties to carry the depth.
+    /// The time, digest and call depth of each message, oldest first. The depth is stored here because MQTT 3.1.1
+    /// messages have no properties that could carry it.
     depths: VecDeque<(Moment, u64, u8)>,
 }
 
 impl Published {
-    /// Charges a message to the share of `namespace`, and remembers its `depth`.
+    /// Counts a message towards the rate limit of `namespace`, and remembers the message's call `depth`.
     ///
     /// # Errors
-    /// [`Refused::RateLimited`] if the share is used up.
+    /// [`Refused::RateLimited`] if the limit has been reached.
     pub fn admit(
         &mut self,
         state: &State,

@@ -17,7 +17,8 @@ pub(super) struct Claim<'a> {
     pub(super) function: &'a FunctionName,
     /// The cores that the job has now. It keeps them where possible.
     pub(super) current: &'a Cores,
-    /// The function's replicas, which are preferred to new ones.
+    /// The number of replicas that the function already has on each node. Using them is preferred to starting new
+    /// replicas.
     pub(super) existing: Cores,
     /// The most workers that the function can have on each node.
     pub(super) possible: Cores,
@@ -35,12 +36,13 @@ pub(super) fn total(cores: &Cores) -> u32 {
     cores.values().sum()
 }
 
-/// Assigns the `free` cores one at a time, always to the account that has the fewest. Returns each claim's cores.
+/// Assigns the `free` cores one at a time, always to the user or namespace that has the fewest so far. Returns the
+/// cores for each of `claims`.
 pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
     let mut shares = vec![Cores::new(); claims.len()];
     let mut by_account: BTreeMap<&str, u32> = claims.iter().map(|claim| (&*claim.account, 0)).collect();
     let mut by_function: BTreeMap<&FunctionName, Cores> = BTreeMap::new();
-    // Jobs that cannot use all nodes avoid each other.
+    // Where possible, put jobs with a node limit on different nodes from each other.
     let (nodes, mut confined) = (free.len(), BTreeSet::new());
     let mut open: Vec<usize> = (0..claims.len()).collect();
     while let Some(&next) = open

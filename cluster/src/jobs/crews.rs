@@ -1,4 +1,5 @@
-//! Decides which replicas exist for jobs. A *crew* is one function's workers, which outlive their job for a while.
+//! Decides which replicas to run for jobs. A *crew* is the set of worker replicas of one function. A crew keeps running
+//! for a while after its job ends.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,20 +27,21 @@ use crate::{
     time::Moment,
 };
 
-/// How long a crew stays after its last job, so that the next one starts quickly.
+/// How long a function's workers keep running after their last job, so that the next job starts quickly.
 const LINGER: Duration = Duration::from_secs(30);
 
 /// How long a new leader keeps surplus replicas, while it waits for the coordinators' reports.
 const HANDOVER: Duration = Duration::from_secs(8);
 
-/// How long jobs do without extra workers after an ordinary call needed their memory.
+/// How long jobs run without extra workers after those workers were stopped to free memory for a call that is not part
+/// of a job.
 const YIELD_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 struct Crew {
     cores: Cores,
     until: Moment,
-    /// The function's version and number of replicas. A deployment or a scale-down ends the crew.
+    /// The function's version and desired replica count. Redeploying or scaling down the function stops these workers.
     version: u64,
     wanted: u32,
 }
@@ -55,7 +57,7 @@ impl Crew {
     }
 }
 
-/// The crews of all functions.
+/// The job workers of all functions.
 #[derive(Clone, Debug, Default)]
 pub struct Crews {
     all: BTreeMap<FunctionName, Crew>,
@@ -75,8 +77,8 @@ fn existing(state: &State, name: &FunctionName) -> Cores {
 }
 
 impl Crews {
-    /// Treats surplus replicas as the crews of the previous leader. A single surplus replica is ignored, because a
-    /// rollout creates one too.
+    /// Assumes that surplus replicas are job workers that the previous leader started. A single surplus replica is
+    /// ignored, because a rollout also creates one.
     pub(super) fn inherited(state: &State, now: Moment) -> Self {
         let crews = state.functions().iter().filter_map(|(name, function)| {
             let cores = existing(state, name);
@@ -98,17 +100,18 @@ impl Crews {
             .collect()
     }
 
-    /// Whether `function` has a crew.
+    /// Whether `function` has job workers.
     pub fn contains(&self, function: &FunctionName) -> bool {
         self.all.contains_key(function)
     }
 
-    /// Whether no function has a crew.
+    /// Whether no function has job workers.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// Whether `node` has workers, and would have room for a replica of `spec` without them.
+    /// Whether stopping the job workers on `node` would leave room for a replica of `spec`. Returns `false` if the node
+    /// has no workers.
     pub(crate) fn block_placement(&self, state: &State, node: NodeId, spec: &FunctionSpec) -> bool {
         let is_worker = |replica: &Replica| {
             self.all
@@ -119,12 +122,12 @@ impl Crews {
             && capacity::request(spec).fits(free(state, node, |replica| !is_worker(replica)))
     }
 
-    /// Gives up the extra workers for a while, because an ordinary call needs their memory.
+    /// Stops the extra job workers for a while, because a call that is not part of a job needs their memory.
     pub fn release_workers(&mut self, now: Moment) {
         self.yields_until = now.after(YIELD_DURATION);
     }
 
-    /// Shares the cores among the `running` jobs, and adjusts the crews to match.
+    /// Divides the cores among the `running` jobs, and adjusts each function's workers to match.
     pub(super) fn update(&mut self, draft: &Draft<'_>, mut running: Vec<&mut Entry>, now: Moment) {
         let state = draft.state;
         let can_run = |name: &FunctionName| {
@@ -154,7 +157,8 @@ impl Crews {
         let must_shrink = yields || has_new_limits || claims.iter().any(lacks_room);
         let active: BTreeSet<_> = claims.iter().map(|claim| claim.function).collect();
         self.all.retain(|name, crew| {
-            // Idle workers must not add to what a namespace borrows for its next job.
+            // Stop idle workers when another function in their namespace runs a job. Otherwise both sets of workers
+            // would add to the namespace's usage above its quota.
             let is_replaced = name.namespace() != DEFAULT_NAMESPACE
                 && !active.contains(name)
                 && active.iter().any(|other| other.namespace() == name.namespace());
@@ -190,8 +194,9 @@ impl Crews {
     }
 }
 
-/// Returns a job's whole `share` if it should start workers, and otherwise the part that already has replicas. Earlier
-/// jobs of its function have `taken` some of those.
+/// Returns the cores that a job should use. This is its whole `share` if the job should start new workers, and
+/// otherwise only the cores that already have a replica. `taken` counts the replicas used by earlier jobs of the same
+/// function.
 fn cores_to_use(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Cores {
     let existing = existing(state, &job.ticket.function);
     let mut staffed = share.clone();
@@ -202,7 +207,8 @@ fn cores_to_use(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Core
         *count > 0
     });
     let grows = !job.is_in_rush && pays_off(job.progress, total(&staffed), total(&share));
-    // A race must use the Pis that it asked for, however short it is.
+    // A watched job, such as a race, always gets its whole share, because it must run on the requested Pis however
+    // short it is.
     if grows || existing.is_empty() || job.ticket.watch.is_some() {
         share
     } else {

@@ -1,6 +1,7 @@
-//! The leader's part of jobs: admits them, and grants them workers (docs/internals/decisions/0042-jobs.md).
+//! Admits jobs on the leader, and assigns workers to them (docs/internals/decisions/0042-jobs.md).
 //!
-//! None of this is replicated. The items never reach the leader; `node::jobs` hands them out.
+//! None of this is replicated. A job's input items never reach the leader, because `node::jobs` distributes them to the
+//! workers.
 
 mod cores;
 mod crews;
@@ -37,22 +38,25 @@ pub const MAX_SPANS: usize = 2048;
 const MAX_RUNNING: usize = 48;
 const MAX_RUNNING_PER_ACCOUNT: usize = 4;
 
-/// A whole class may be calling a function in the default namespace.
+/// The limit on running jobs started by functions in the default namespace. It is higher than for other namespaces,
+/// because a whole class may be calling the same function.
 const MAX_RUNNING_BY_DEFAULT_NAMESPACE: usize = 32;
 
 /// The number of finished jobs that are remembered.
 const MAX_FINISHED: usize = 32;
 
-/// The number of watched jobs, newest first, whose results are kept.
+/// Results are kept for this many of the most recent jobs that were started with `watch`.
 const MAX_WITH_RESULTS: usize = 4;
 
-/// The silence after which a job's coordinator is presumed lost.
+/// If the node that coordinates a job sends no report for this long, it is presumed lost.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// How long a new job waits for a worker on each of its nodes. Otherwise a short job would finish on the first one.
+/// How long a new job waits until each of its nodes has a worker. Without this wait, a short job would run entirely on
+/// the first worker to start.
 const WORKER_WAIT_MS: u64 = 2000;
 
-/// How long a job with a limit on nodes waits for those that were chosen, before it accepts another.
+/// How long a job that is limited to a number of nodes waits for workers on the chosen nodes. After that, it accepts a
+/// worker on any node.
 const CHOSEN_NODES_MS: u64 = 20_000;
 
 #[derive(Clone, Debug)]
@@ -95,14 +99,14 @@ impl Entry {
 /// The running and recent jobs.
 #[derive(Clone, Debug, Default)]
 pub struct Jobs {
-    /// Oldest first.
+    /// The jobs, oldest first.
     entries: Vec<Entry>,
     /// The replicas that were started for these jobs.
     pub crews: Crews,
 }
 
 impl Jobs {
-    /// Creates the list of a leader that was elected at `now`.
+    /// Creates an empty job list for a leader that was elected at `now`.
     pub fn new(state: &State, now: Moment) -> Self {
         Self {
             entries: Vec::new(),
@@ -110,7 +114,8 @@ impl Jobs {
         }
     }
 
-    /// Forgets the finished jobs whose namespace or user was removed, because those may be named after a pupil.
+    /// Forgets the finished jobs whose namespace or user was removed, because the namespace or user name may identify a
+    /// pupil.
     pub(crate) fn forget_removed(&mut self, state: &State) {
         let exists = |function: &FunctionName| state.namespace(function.namespace()).is_some();
         self.entries.retain(|job| {
@@ -126,7 +131,7 @@ impl Jobs {
         self.entries.iter().filter(|job| job.is_running())
     }
 
-    /// Returns the position of a job, which is added if it is new.
+    /// Returns a job's index in `entries`, adding the job first if it is new.
     fn find_or_insert(&mut self, ticket: &Ticket, coordinator: NodeId, cores: Cores, now: Moment) -> usize {
         let known = self.entries.iter().position(|job| job.ticket.id == ticket.id);
         known.unwrap_or_else(|| {
@@ -145,10 +150,10 @@ impl Jobs {
         })
     }
 
-    /// Admits a job. It gets its cores at the next [`Self::update`].
+    /// Admits a job. The next [`Self::update`] assigns CPU cores to it.
     ///
     /// # Errors
-    /// The reason why it cannot start.
+    /// The reason why the job cannot start.
     pub fn admit(
         &mut self,
         state: &State,
@@ -190,7 +195,8 @@ impl Jobs {
         Ok(())
     }
 
-    /// Ends the jobs of silent coordinators, forgets old ones, and shares the cores among the rest.
+    /// Ends the jobs whose coordinator has stopped reporting, forgets old finished jobs, and divides the CPU cores
+    /// among the running jobs.
     pub fn update(&mut self, state: &State, reports: &Reports, now: Moment) {
         if self.crews.is_empty() && self.running().next().is_none() {
             return;
@@ -248,7 +254,8 @@ impl Jobs {
         }
     }
 
-    /// Returns the ready replicas on the cores of the job at `index`, alternating between the nodes.
+    /// Returns the ready replicas that the job at `index` may use, given its assigned cores. The list alternates
+    /// between nodes.
     fn workers(&self, state: &State, index: usize) -> Vec<Worker> {
         let job = &self.entries[index];
         let name = &job.ticket.function;
@@ -278,7 +285,8 @@ impl Jobs {
         let awaits_chosen_nodes =
             job.ticket.nodes.is_some() && lacks_a_node && job.progress.ms < CHOSEN_NODES_MS;
         if workers.is_empty() && !awaits_chosen_nodes {
-            // Every job makes progress, even if it has to share a core. That rules out deadlocks between nested jobs.
+            // Give every job at least one worker, even if it has to share a core. This prevents deadlocks between
+            // nested jobs.
             return serving
                 .iter()
                 .cycle()
@@ -296,7 +304,8 @@ impl Jobs {
         all.filter(|worker| worker.node == node).count()
     }
 
-    /// Returns the functions that have a job but no ready replica. They are as urgent as those with a waiting call.
+    /// Returns the functions that have a running job but no ready replica. They are started as urgently as functions
+    /// with a waiting call.
     pub fn unserved<'a>(&'a self, state: &'a State) -> impl Iterator<Item = FunctionName> {
         let names = self.running().map(|job| &job.ticket.function);
         names
@@ -331,7 +340,7 @@ impl Jobs {
         all.position(|job| job.ticket.id == id && rights::may_manage(state, user, &job.ticket))
     }
 
-    /// Returns a job with its spans, starting at position `from`, if `user` may see it.
+    /// Returns a job and its timeline, skipping the first `from` spans. Returns `None` if `user` may not see the job.
     pub fn details(&self, state: &State, user: &str, id: &str, from: usize) -> Option<Job> {
         let job = &self.entries[self.find(state, user, id)?];
         Some(Job {
@@ -340,7 +349,7 @@ impl Jobs {
         })
     }
 
-    /// Cancels a job. Returns `false` if `user` can see none with this id.
+    /// Cancels a job. Returns `false` if the job does not exist or `user` may not see it.
     pub fn cancel(&mut self, state: &State, user: &str, id: &str) -> bool {
         let found = self.find(state, user, id);
         found

@@ -1,4 +1,4 @@
-//! Decides who may run, see and cancel a job, and whose share it uses.
+//! Decides who may run, see and cancel a job, and whose limits the job counts towards.
 
 use api::{
     ToMessage,
@@ -27,7 +27,8 @@ fn home<'a>(state: &'a State, starter: &'a Starter) -> Option<&'a str> {
     }
 }
 
-/// Returns the name under which a job is counted. Pupils share one with their functions.
+/// Returns the account whose limits a job counts towards. Jobs started by a pupil and by that pupil's functions use the
+/// same account.
 pub(super) fn account(state: &State, starter: &Starter) -> String {
     match (home(state, starter), starter) {
         (Some(namespace), _) => namespace.to_owned(),
@@ -36,8 +37,8 @@ pub(super) fn account(state: &State, starter: &Starter) -> String {
     }
 }
 
-/// Returns how many workers of `function` its quota and the admin's limit allow. Another namespace's quota is not
-/// available to a confined `starter`.
+/// Returns the maximum number of workers for `function`: the replicas that its quota allows, plus the extra workers
+/// that the admin allows. A `starter` who is restricted to one namespace cannot use another namespace's quota.
 pub(super) fn max_for_account(state: &State, starter: &Starter, function: &Function) -> u32 {
     let own = match home(state, starter) {
         Some(namespace) if namespace != function.spec.name.namespace() => function.wanted,

@@ -20,7 +20,7 @@ struct Class {
     tickets: Vec<Ticket>,
     /// When each job arrived, by its id.
     arrivals: BTreeMap<String, u64>,
-    /// The progress that every job reports, apart from its age.
+    /// The progress that every job reports. The elapsed time is computed separately for each job.
     progress: JobProgress,
     grants: Vec<Grant>,
     /// A function for which a call is waiting.
@@ -131,7 +131,7 @@ impl Class {
 }
 
 #[test]
-fn job_starts_one_worker_per_core_and_releases_them_afterwards() {
+fn job_has_one_worker_per_core_until_it_ends() {
     let mut class = Class::new(four_nodes().deployed("python").scaled("python", 0)).start("python", None);
     assert_eq!(class.world.spread("python"), [(1, 4), (2, 4), (3, 4), (4, 4)]);
     let first: Vec<_> = class.grants[0].workers[..4]
@@ -147,7 +147,7 @@ fn job_starts_one_worker_per_core_and_releases_them_afterwards() {
 }
 
 #[test]
-fn workers_are_capped_by_node_limit_max_scale_and_devices() {
+fn worker_count_is_capped_by_job_and_function_limits() {
     let cases = [
         ("python", Some(2), 8),
         (r#"python,"labels":{"com.openfaas.scale.max":"3"}"#, None, 3),
@@ -167,7 +167,7 @@ fn workers_are_capped_by_node_limit_max_scale_and_devices() {
 }
 
 #[test]
-fn pupil_job_can_exceed_quota_by_the_borrowed_worker_limit() {
+fn pupil_job_gets_a_limited_number_of_workers_above_the_quota() {
     let mut world = four_nodes();
     let namespace = world.state.namespaces.get_mut("ada").unwrap();
     std::sync::Arc::make_mut(namespace).quota = Quota {
@@ -186,7 +186,7 @@ fn pupil_job_can_exceed_quota_by_the_borrowed_worker_limit() {
 }
 
 #[test]
-fn more_jobs_do_not_give_a_pupil_more_cores_and_the_fifth_is_refused() {
+fn starting_more_jobs_does_not_give_a_pupil_more_cores() {
     let class = Class::new(four_nodes().deployed("python.ada").deployed("python.ben"));
     let mut class = (0..4)
         .fold(class, |class, _| class.start("python.ada", None))
@@ -263,7 +263,7 @@ fn a_job_that_is_nearly_done_starts_no_workers() {
 }
 
 #[test]
-fn only_a_long_job_moves_to_a_core_of_its_own() {
+fn only_long_jobs_move_from_a_shared_core_to_a_dedicated_core() {
     let half_done = |ms| JobProgress {
         done: 50,
         total: Some(100),
@@ -275,7 +275,7 @@ fn only_a_long_job_moves_to_a_core_of_its_own() {
 }
 
 #[test]
-fn a_nested_job_gets_a_worker_although_its_parent_has_the_only_one() {
+fn nested_job_shares_the_only_worker_with_its_parent() {
     let class = Class::new(four_nodes().deployed(r#"python,"labels":{"com.openfaas.scale.max":"1"}"#));
     assert_eq!(
         class.start("python", None).start("python", None).workers(),
@@ -298,7 +298,7 @@ fn workers_are_released_to_make_room_for_a_waiting_call() {
 }
 
 #[test]
-fn workers_stay_if_the_waiting_call_would_not_fit_without_them() {
+fn workers_are_kept_if_stopping_them_would_not_free_enough_memory() {
     let world = four_nodes()
         .deployed(r#"env,"requests":{"memory":"400Mi"}"#)
         .scaled("env", 4)
@@ -322,7 +322,7 @@ fn single_node_jobs_run_on_different_nodes() {
 }
 
 #[test]
-fn a_new_leader_keeps_the_workers() {
+fn job_workers_survive_a_change_of_leader() {
     let mut class = Class::new(four_nodes().deployed("python")).start("python", None);
     let before = class.grants.clone();
     class.memory.renew(&class.world.state, moment(class.ms));
@@ -330,7 +330,7 @@ fn a_new_leader_keeps_the_workers() {
 }
 
 #[test]
-fn only_its_owner_or_a_teacher_sees_or_cancels_a_job_and_a_pause_ends_it() {
+fn only_the_owner_or_a_teacher_can_see_or_cancel_a_job() {
     let class = Class::new(four_nodes().deployed("python.ada").deployed("python.ben"));
     let mut class = class.start("python.ada", None).start("python.ben", None);
     let (state, jobs) = (&class.world.state, &mut class.memory.jobs);
@@ -352,7 +352,7 @@ fn only_its_owner_or_a_teacher_sees_or_cancels_a_job_and_a_pause_ends_it() {
 }
 
 #[test]
-fn only_a_teacher_can_exempt_a_function_and_only_from_the_current_pause() {
+fn only_teachers_can_exempt_a_function_from_the_current_pause() {
     let pause = |paused| LessonAction::PauseLesson {
         code: "class".to_owned(),
         paused,
@@ -377,7 +377,7 @@ fn only_a_teacher_can_exempt_a_function_and_only_from_the_current_pause() {
 }
 
 #[test]
-fn shares_are_even_and_stable_and_use_each_core_once() {
+fn cores_are_divided_evenly_between_accounts() {
     let mut random = fastrand::Rng::with_seed(1);
     let (function, none) = (name("env"), Cores::new());
     for _ in 0..300 {

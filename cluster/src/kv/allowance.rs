@@ -7,17 +7,19 @@ use api::FunctionName;
 use super::KeyChanges;
 use crate::time::Moment;
 
-/// The sustained write rate of one function, which is about 350 MB a day. Each controller writes three to five times as
-/// much to its card, because values are stored as text, the log writes zeros first, and snapshots repeat large values.
+/// The sustained write rate allowed for one function, about 350 MB a day. Each controller writes three to five times as
+/// much to its card, because values are stored as text, log files are first filled with zeros, and snapshots write
+/// large values again.
 const BYTES_PER_SECOND: u64 = 4 << 10;
 
-/// How far ahead of the rate a function can write. This allows a burst of 4 MB.
+/// A function may write this many seconds' worth of data in one burst, which is 4 MB.
 const BURST_WINDOW: Duration = Duration::from_secs(1024);
 
 /// A write rate limit for each function. Writes above the rate become a debt that is paid off over time.
 #[derive(Debug, Default)]
 pub struct Allowances {
-    /// The time when each function's debt will be paid off. Functions without a debt are omitted.
+    /// When each function's past writes will have been paid off at the allowed rate. Functions with nothing to pay off
+    /// are omitted.
     paid_off: BTreeMap<FunctionName, Moment>,
 }
 

@@ -39,17 +39,17 @@ pub const MAX_VALUE: usize = 64 << 10;
 /// The maximum size of one function's data, in bytes, including keys.
 pub const MAX_FUNCTION_BYTES: usize = 1 << 20;
 
-/// The maximum size of the store, in bytes, after a plain [`crate::BackupAction::Restore`]. Writes are limited by
-/// [`crate::access::shares`].
+/// The maximum size of the store, in bytes, after a [`crate::BackupAction::Restore`] that is not wrapped in `Admitted`.
+/// Normal writes are limited by [`crate::access::shares`] instead.
 pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
-/// The overhead charged per entry, so that empty values are limited too.
+/// The bytes added to each entry's size, so that even empty values count towards the limits.
 const ENTRY_OVERHEAD: usize = 64;
 
 /// One function's stored data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Keys {
-    /// The revision at which it last changed.
+    /// The revision at which this data last changed.
     pub(crate) revision: u64,
     pub(crate) values: BTreeMap<String, Value>,
 }

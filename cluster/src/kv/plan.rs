@@ -27,9 +27,10 @@ pub struct Write {
 /// A precondition for a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// The value has one of these tags, as `If-Match` lists them; `*` is any value.
+    /// The current value's `ETag` must be in this list, which has the format of an `If-Match` header. `*` matches any
+    /// value.
     Matches(String),
-    /// There is no value.
+    /// The key must not exist yet.
     Absent,
 }
 
@@ -55,7 +56,7 @@ pub enum Refused {
     TooLarge,
     /// The function has reached its storage limit.
     Full,
-    /// The function's namespace has used up its share.
+    /// The function's namespace has used up its share of the key-value storage.
     Share(Exhausted),
     /// The function has written too much recently, and can write again after this delay.
     RateLimited(Duration),
@@ -110,7 +111,8 @@ impl Error for Refused {}
 pub struct Plan {
     /// The changes for [`crate::KvAction::WriteKeys`], which may be empty.
     pub functions: BTreeMap<FunctionName, KeyChanges>,
-    /// The response to each write once the changes are applied. For an addition, it contains the sum.
+    /// The response to each write once the changes are applied. For a `Change::Add`, the response contains the new
+    /// total.
     pub responses: Vec<Result<Option<i64>, Refused>>,
 }
 

@@ -1,4 +1,4 @@
-//! Summarises a function's data for users: how much storage it uses, and one page of a search.
+//! Summarises a function's key-value data for users: the storage used, and one page of search results.
 
 use api::{FunctionName, v1};
 
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_preview_ends_between_characters_and_omits_binary_data() {
+    fn preview_truncates_long_text_and_omits_binary_data() {
         let preview_of = |bytes: &[u8]| preview("key", &bytes.into()).preview;
         let longest = "ä".repeat(PREVIEW_CHARS);
         assert_eq!(preview_of(longest.as_bytes()), Some(longest.clone()));

@@ -51,7 +51,7 @@ fn stored(world: &World, function: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn each_function_has_its_own_keys_until_it_is_removed() {
+fn keys_are_stored_per_function_and_removed_with_the_function() {
     let mut world = world();
     let responses = apply_batch(
         &mut world,
@@ -66,7 +66,7 @@ fn each_function_has_its_own_keys_until_it_is_removed() {
 }
 
 #[test]
-fn a_condition_sees_earlier_writes_in_the_same_batch() {
+fn conditional_write_sees_earlier_writes_in_the_same_batch() {
     let mut world = world();
     let new = || Write {
         condition: Some(Condition::Absent),
@@ -122,7 +122,7 @@ fn unchanged_values_are_not_written() {
 }
 
 #[test]
-fn a_plan_is_refused_after_a_concurrent_write() {
+fn planned_batch_is_refused_after_a_concurrent_write() {
     let mut world = world();
     let planned = |world: &World| {
         let writes = [add("a", "x", 1), add("b", "x", 1)];
@@ -216,7 +216,7 @@ proptest! {
     }
 
     #[test]
-    fn additions_in_any_order_give_the_sum(
+    fn counter_total_is_correct_for_any_batch_size(
         numbers in proptest::collection::vec(any::<i32>(), 1..60), together in 1..20_usize
     ) {
         let mut world = world();
@@ -230,7 +230,7 @@ proptest! {
 }
 
 #[test]
-fn the_default_namespace_holds_eight_megabytes() {
+fn default_namespace_is_limited_to_eight_megabytes() {
     const MAX_TOTAL_BYTES: usize = 8 << 20;
     let functions = (0..=MAX_TOTAL_BYTES / MAX_FUNCTION_BYTES).map(|number| format!("f{number}"));
     let functions: Vec<String> = functions.collect();

@@ -26,8 +26,8 @@ pub enum LeaderAction {
         /// The functions whose totals changed, with their complete totals.
         totals: BTreeMap<FunctionName, FunctionTotals>,
     },
-    /// Apply an action that the leader has checked against the shares, in place of the totals that `apply` enforces for source code
-    /// and restored data.
+    /// Apply an action that the leader has already checked against the namespaces' shares. `apply` then skips its own
+    /// overall size limits for source code and restored data.
     Admitted {
         /// The action.
         action: Box<Action>,

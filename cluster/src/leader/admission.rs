@@ -1,4 +1,4 @@
-//! Checks a user's change against the shares of its namespace.
+//! Checks that a user's change fits within the namespace's resource shares.
 
 use api::{FunctionName, FunctionSpec, functions::source::Source};
 
@@ -9,7 +9,7 @@ use crate::{
     state::State,
 };
 
-/// An amount that a change will use once it is applied.
+/// The amount of a resource that a change will use once it is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     resource: Resource,
@@ -20,16 +20,17 @@ pub struct Claim {
 /// A change that fits its namespace's shares.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Admission {
-    /// The action to propose. It is an [`crate::LeaderAction::Admitted`] only if the plain action would give another result.
+    /// The action to propose. It is wrapped in [`crate::LeaderAction::Admitted`] only if the unwrapped action would
+    /// give a different result.
     pub action: Action,
-    /// The claims to pass as `pending` until the action is applied.
+    /// The resources that this action will use. Pass them to [`admit`] as `pending` until the action is applied.
     pub claims: Vec<Claim>,
 }
 
-/// Checks `action`, counting the claims of the changes that are still `pending`.
+/// Checks `action` against the resource shares, including the resources claimed by `pending` changes.
 ///
 /// # Errors
-/// [`Exhausted`] if it would grow beyond a share. A change that does not grow is always admitted.
+/// [`Exhausted`] if usage would grow beyond a share. A change that does not increase usage is always admitted.
 pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admission, Exhausted> {
     let mut check = Check {
         state,
@@ -69,8 +70,8 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
     Ok(Admission { action, claims })
 }
 
-/// Whether `action` is a restore that a plain [`crate::BackupAction::Restore`] would refuse, for example because of its
-/// size. Shares do not apply to a restore, because it must not lose data.
+/// Whether `action` is a [`crate::BackupAction::Restore`] that `apply` would refuse without the `Admitted` wrapper, for
+/// example because of its size. Shares do not apply to a restore, because a restore must not lose data.
 fn is_refused_restore(state: &State, action: &Action) -> bool {
     let trial = || {
         state
@@ -122,12 +123,14 @@ impl<'a> Check<'a> {
         )
     }
 
-    /// Earlier versions are dropped to make room for new code, so only current versions can exhaust the share. Returns
-    /// the namespace's budget if `apply` needs it: to drop earlier versions, or to go beyond its own total.
+    /// Checks that `new` fits the namespace's share of source code. Only current versions count, because earlier
+    /// versions are dropped to make room.
+    ///
+    /// Returns the namespace's size budget if `apply` must drop earlier versions or exceed its own overall limit.
     fn source(&mut self, name: &FunctionName, new: &Source) -> Result<Option<u64>, Exhausted> {
         let namespace = name.namespace();
         let all = source::total_bytes(self.state, name) as u64;
-        // The source code of the other functions in this namespace, with and without their earlier versions.
+        // The size of the other functions' source code in this namespace, with and without their earlier versions.
         let (mut with_history, mut current) = (0, 0);
         for (_, function) in self
             .state

@@ -1,4 +1,4 @@
-//! Collects the facts by which controllers are chosen.
+//! Collects the information about each node that is used to choose controllers.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,8 +19,8 @@ use crate::{
     updates,
 };
 
-/// Returns all nodes as candidates, based on the state and the leader's memory, and updates `timers`. A node that is
-/// about to power off gives up its controller if another node can take over.
+/// Describes every node as a controller candidate, based on the state and the leader's memory, and updates `timers`. A
+/// node that is about to power off stops being a controller if another node can take over.
 pub fn candidates(
     state: &State,
     memory: &LeaderMemory,
@@ -30,7 +30,7 @@ pub fn candidates(
 ) -> Vec<ControllerCandidate> {
     let has_successor = has_successor(state);
     let silent_for = |id: NodeId| absence(id, state, memory, membership.leader, now);
-    // A node that was just admitted has not been absent.
+    // Skip newly admitted nodes that have not reported yet, so that they do not count as absent.
     let nodes = state.nodes().iter().filter(|(_, node)| !node.awaited);
     let silence: BTreeMap<NodeId, Option<Duration>> = nodes
         .map(|(id, node)| {
@@ -90,7 +90,8 @@ fn candidate(
         fsync_p50: fsync(|card| card.write_p50_us),
         fsync_p99: fsync(|card| card.write_p99_us),
         preference: node.preference,
-        // An old version that could not read the log cannot do so later either.
+        // Do not retry a failed controller that runs a version before 0.6, because it would still be unable to read the
+        // log.
         set_aside: timers.is_set_aside(id, now)
             || timers.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,
         returned: timers.has_just_returned(id, now) || vitals.is_none(),
@@ -103,7 +104,7 @@ fn candidate(
     }
 }
 
-/// Whether a cable is plugged in; `None` where the machine reports no network interfaces.
+/// Whether a network cable is connected, or `None` if the machine reports no network interfaces.
 fn wired(sensors: &Sensors) -> Option<bool> {
     let cable = |link: &Link| link.up && !link.wireless;
     (!sensors.links.is_empty()).then(|| sensors.links.iter().any(cable))
@@ -159,8 +160,9 @@ mod tests {
     }
 
     #[test]
-    fn a_starting_node_is_not_absent_and_an_unreported_node_is_not_eligible() {
-        // Returns the second node's silence, `seconds` after a leader with uptime `up_for` was elected.
+    fn booting_node_is_not_counted_as_absent() {
+        // Returns how long the second node counts as silent, measured `seconds` after the election of a leader whose
+        // uptime was `up_for`.
         let silent_for = |world: &World, up_for: u64, seconds: u64| {
             let mut memory = LeaderMemory::new(&world.state, moment(0));
             let mut request = report(&world.state, 1);
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_wired_if_a_cable_is_connected_and_unknown_if_it_reports_no_links() {
+    fn node_counts_as_wired_only_if_a_cable_is_connected() {
         let with = |links: &[Link]| {
             wired(&Sensors {
                 links: links.to_vec(),
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_has_the_measured_latency_of_its_card() {
+    fn controller_candidate_includes_the_reported_card_latency() {
         let world = bramble().nodes(1);
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         let mut request = report(&world.state, 1);

@@ -20,8 +20,8 @@ use crate::{
     time::Moment,
 };
 
-/// The time that a node has to hand over its work, which allows for large images on Wi-Fi. After that, it powers off
-/// regardless.
+/// How long a node may take to hand over its work before it powers off anyway. This is long enough to copy large images
+/// over Wi-Fi.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The leader's record of nodes that are handing over their work. A new leader restarts their timers.
@@ -31,7 +31,8 @@ pub(crate) struct Departures {
 }
 
 impl Departures {
-    /// Marks the nodes that are due to power off as down, with the leader last. `plan` is the next plan.
+    /// Returns actions that mark nodes as down when they are due to power off. The leader goes last. `plan` is the next
+    /// placement plan.
     pub(crate) fn decide(
         &mut self,
         state: &State,
@@ -57,7 +58,8 @@ impl Departures {
             state.node(app.home.node).is_some_and(Node::is_leaving) && !apps.has_stopped(state, app)
         });
         let stopping: Vec<NodeId> = stopping.map(|(_, app)| app.home.node).collect();
-        // Without the controllers, a node that is still stopping its apps would never get its turn.
+        // Controllers wait until the apps have stopped. Otherwise no controller would be left to let the apps' nodes
+        // power off.
         let apps_go_first = !stopping.is_empty();
         busy.extend(stopping);
         let others_go_first = state.nodes().iter().any(|(id, node)| {
@@ -166,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn if_all_nodes_power_off_nothing_moves_and_the_controller_goes_last() {
+    fn controller_powers_off_last_when_all_nodes_shut_down() {
         let mut departures = Departures::default();
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let world = world.ordered_off(&[1, 2, 3]);

@@ -1,7 +1,7 @@
 //! Samples every function and node every ten seconds, for graphs of the last hour.
 //!
-//! The samples are not in the log. The other controllers keep a copy in memory, which a new leader continues after a
-//! gap. 100 functions and 12 nodes take 0.9 MB.
+//! The samples are not in the Raft log. The other controllers keep a copy in memory, so a new leader can continue the
+//! graphs after a gap. The samples for 100 functions and 12 nodes take 0.9 MB.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -28,8 +28,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of samples in an hour.
 const MAX_SAMPLES: usize = 360;
 
-/// The maximum number of runs of equal samples in a copy, which keeps it to a few megabytes. That covers a whole hour
-/// of 100 busy functions and 10 nodes.
+/// The maximum number of run-length encoded entries sent to another controller, which limits the response to a few
+/// megabytes. This is enough for a whole hour of 100 busy functions and 10 nodes.
 const MAX_RUNS: usize = 40_000;
 
 /// The samples of one function or node, the newest last; `None` where nothing is known.
@@ -40,11 +40,11 @@ type Series<T> = VecDeque<Option<T>>;
 pub struct History {
     /// The start of the current sampling interval.
     since: Option<Moment>,
-    /// Whether another controller may have led since then.
+    /// Whether another controller may have been the leader during the current sampling interval.
     was_interrupted: bool,
     /// The number of intervals so far.
     intervals: u64,
-    /// All functions together.
+    /// The call counts and samples for all functions combined.
     overall: (FinishedCalls, Series<FunctionSample>),
     /// Each function's samples, and its finished calls as of the last sample.
     functions: BTreeMap<FunctionName, (FinishedCalls, Series<FunctionSample>)>,
@@ -65,7 +65,7 @@ impl History {
         if due == 0 {
             return;
         }
-        // An interval that was not fully observed leaves a gap, and the next one starts now.
+        // If this leader did not observe the whole interval, leave a gap in the graphs and start the next interval now.
         let is_whole = !std::mem::take(&mut self.was_interrupted) && due == 1;
         self.since = Some(if is_whole {
             since.after(SAMPLE_INTERVAL)
@@ -74,7 +74,7 @@ impl History {
         });
         self.intervals = self.intervals.saturating_add(due);
         let (mut all_ready, mut all_wanted) = (0, 0_u32);
-        // A school's closed classes have thousands of functions, and nothing to graph.
+        // Skip closed classes, which can have thousands of functions but no activity to graph.
         let is_open = |name: &FunctionName| !state.is_in_closed_class(name.namespace());
         self.functions
             .retain(|name, _| state.function(name).is_some() && is_open(name));
@@ -106,9 +106,10 @@ impl History {
         self.was_interrupted = self.since.is_some();
     }
 
-    /// Returns the samples for a controller that has the first `after` intervals, or `None` if it has them all.
+    /// Returns the new samples for a controller that already has the first `after` intervals, or `None` if that
+    /// controller is up to date.
     pub fn copy(&self, after: u64) -> Option<HistoryCopy> {
-        // The receiver can be ahead only if this process has restarted.
+        // If the other controller is ahead, this process must have restarted, so send all samples.
         let after = if after > self.intervals { 0 } else { after };
         let new = usize::try_from(self.intervals - after).unwrap_or(MAX_SAMPLES);
         let max_runs = MAX_RUNS / (1 + self.functions.len() + self.nodes.len());
@@ -125,7 +126,7 @@ impl History {
         })
     }
 
-    /// Adds the leader's samples. A copy that starts at the beginning replaces all others.
+    /// Adds samples received from the leader. If they start at the first interval, they replace the existing history.
     pub fn accept(&mut self, copy: HistoryCopy, now: Moment) {
         if copy.after == 0 {
             *self = Self::default();
@@ -159,10 +160,9 @@ impl History {
     }
 }
 
-/// Adds the latest of the `due` samples, and gaps for the earlier ones, which were missed. A series never starts with a
-/// gap.
+/// Appends `sample` after `due - 1` gaps, which stand for the missed intervals. A series never starts with a gap.
 fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
-    // Automatic growth would allocate more than the series can ever hold.
+    // Reserve the exact capacity, because automatic growth would allocate more than `MAX_SAMPLES`.
     series.reserve_exact(MAX_SAMPLES - series.len());
     let missed = (1..due).take(MAX_SAMPLES).map(|_| None);
     for sample in missed.chain([sample]) {
@@ -190,7 +190,8 @@ fn runs<T: Copy + PartialEq>(series: &Series<T>, new: usize, max_runs: usize) ->
     runs
 }
 
-/// Adds `runs` to a series. If they do not cover all `new` intervals, they replace it.
+/// Decodes `runs` and appends the samples to `series`. If the samples cover fewer than `new` intervals, the series is
+/// cleared first.
 fn extend<T: Copy>(series: &mut Series<T>, new: u64, runs: Runs<T>) {
     if runs.iter().map(|(times, _)| u64::from(*times)).sum::<u64>() < new {
         series.clear();
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn time_without_this_leader_leaves_a_gap_instead_of_zeros() {
+    fn history_has_gaps_for_periods_when_another_node_was_leader() {
         let (world, mut memory) = deployed();
         pass(&world, &mut memory, 0..11);
         // Another node was the leader twice: first for a long time, then briefly.
@@ -323,10 +324,10 @@ mod tests {
     }
 
     #[test]
-    fn new_leader_continues_copied_history_after_a_gap() {
+    fn new_leader_continues_the_history_copied_from_the_old_leader() {
         let (world, mut leader) = deployed();
         let mut follower = leader.clone();
-        // The last two copies start again from the beginning.
+        // In the last two rounds, the leader sends the whole history again.
         for (seconds, after) in [(0..21, 0), (21..31, 2), (31..41, 0), (41..51, 99)] {
             let now = moment(seconds.end * 1000);
             pass(&world, &mut leader, seconds);
@@ -342,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_would_be_too_large_has_only_the_newest_samples() {
+    fn oversized_history_copy_keeps_only_the_newest_samples() {
         let newest = runs(&[Some(1), Some(2), Some(2), None].into(), 4, 2);
         assert_eq!(newest, [(2, Some(2)), (1, None)]);
         let mut series = [Some(0)].into();

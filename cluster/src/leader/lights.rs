@@ -10,10 +10,10 @@ use api::{
 
 use crate::{leader::memory::LeaderMemory, placement::Replica, state::State};
 
-/// The maximum time for which one request makes a board identify itself.
+/// The longest time that a board blinks its light after a request to identify it.
 pub const MAX_IDENTIFY_DURATION: Duration = Duration::from_secs(3600);
 
-/// A lower rate, in calls per second, is treated as idle, because the last call was several seconds ago.
+/// A node that serves fewer calls per second than this is shown as idle, because its last call was several seconds ago.
 const MIN_WORKING_RATE: f64 = 0.1;
 
 /// The leader's local time.
@@ -25,7 +25,7 @@ pub struct Now {
     pub minute_of_day: u16,
 }
 
-/// Caches the number of serving replicas of each function, for one revision of the routes.
+/// Caches the number of serving replicas of each function until the routes change.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ServingCounts(RefCell<(Generation, BTreeMap<FunctionName, usize>)>);
 
@@ -46,9 +46,10 @@ impl ServingCounts {
     }
 }
 
-/// Adds the status light signal to the `orders` for `node`, and records it.
+/// Adds the status light signal to the leader's `orders` for `node`, and stores the signal in `memory`.
 pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, node: NodeId, now: Now) {
-    // A node with many replicas keeps its signal until its next complete request, at most a second later.
+    // For a brief sync request from a node with many replicas, reuse the previous signal. The node's next full request
+    // updates the signal within a second.
     let last = memory
         .light(node)
         .filter(|last| orders.brief && last.replicas.len() == REPLICA_PIXELS);
@@ -63,9 +64,10 @@ pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Li
         .map(|(_, replica)| replica)
         .filter(|replica| !replica.is_draining())
         .collect();
-    // Sorted by function, so that the strips of all nodes look alike.
+    // Sort by function, so that all nodes' LED strips show the functions in the same order.
     replicas.sort_by(|a, b| a.function.cmp(&b.function));
-    // A job's calls are not spread over all replicas, so each of its workers counts as one call per second instead.
+    // Count each job worker as one call per second. The usual estimate would be wrong, because a job's calls are not
+    // spread over all replicas.
     let ordinary: Vec<_> = replicas
         .iter()
         .copied()
@@ -74,7 +76,7 @@ pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Li
     let calls_per_second = calls_per_second(state, memory, &ordinary) + memory.jobs.workers_on(node) as f64;
     let signal = light_signal(state, memory, node, &replicas, calls_per_second, now.wall);
     Light {
-        // A leader without followers is itself cut off.
+        // A leader that has lost its quorum is cut off, so the nodes that report to it show that signal too.
         says: if memory.standstill {
             signal.max(LightSignal::CutOff)
         } else {
@@ -137,14 +139,15 @@ fn light_signal(
     }
 }
 
-/// Whether a user asked `node` to identify itself. The time limit holds even if the clock has been set since.
+/// Whether `node` should be blinking because a user asked to identify it. `MAX_IDENTIFY_DURATION` applies even if the
+/// clock has been changed since the request.
 fn is_identifying(state: &State, node: NodeId, wall: Timestamp) -> bool {
     let until = state.identify_until(node);
     until.is_some_and(|until| wall < until && until.since(wall) <= MAX_IDENTIFY_DURATION)
 }
 
-/// Estimates the calls per second that these replicas serve, assuming that a function's ready replicas take equal
-/// shares.
+/// Estimates the calls per second that these replicas serve, assuming that a function's calls are spread evenly over
+/// its ready replicas.
 fn calls_per_second(state: &State, memory: &LeaderMemory, replicas: &[&Replica]) -> f64 {
     let share = |replica: &&Replica| {
         let rate = memory.rates.rate(&replica.function);

@@ -54,20 +54,20 @@ use crate::{
 /// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
 pub(crate) const RECENT_BOOT_S: u64 = 120;
 
-/// The time between searches for data about removed nodes, functions and replicas.
+/// The interval at which leftover data about removed nodes, functions and replicas is cleaned up.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a call waits for idle functions to free memory before job workers are released.
+/// How long a call waits for idle functions to free memory. After that, job workers are stopped to make room.
 const WORKER_YIELD_DELAY: Duration = Duration::from_secs(1);
 
-/// The leader's memory.
+/// The data that the leader keeps only in memory and does not replicate.
 #[derive(Clone, Debug)]
 pub struct LeaderMemory {
     /// The latest report about each machine.
     pub reports: Reports,
     /// When each node last reported.
     pub liveness: Liveness,
-    /// Running invocation totals.
+    /// The cumulative number of calls to each function.
     pub totals: LiveTotals,
     /// The current call rates.
     pub rates: Rates,
@@ -85,9 +85,9 @@ pub struct LeaderMemory {
     pub apps: AppReports,
     autoscaler: Autoscaler,
     idle: IdleTracker,
-    /// The sandboxes that nodes should keep, and the revision for which they were chosen.
+    /// The pre-started sandboxes that nodes should keep ready, and the state revision at which they were chosen.
     pools: (Revision, Vec<Pool>),
-    /// Since when calls have been waiting for each function.
+    /// When calls started waiting for a replica of each function.
     waiting_since: BTreeMap<FunctionName, Moment>,
     /// The starting replicas that calls are waiting for, by node.
     urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>>,
@@ -160,7 +160,7 @@ impl LeaderMemory {
         }
     }
 
-    /// Resets the memory after an election, except for counters and history.
+    /// Resets the leader's memory after an election, but keeps the call counters and the graph history.
     pub fn renew(&mut self, state: &State, now: Moment) {
         let totals = self.totals.unsaved(state);
         self.history.interrupt();
@@ -180,7 +180,7 @@ impl LeaderMemory {
         }
     }
 
-    /// Stores the report of `from`.
+    /// Stores the report that the node `from` has sent.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);
         let known = self
@@ -213,8 +213,8 @@ impl LeaderMemory {
         }
     }
 
-    /// Runs one pass of `leader` over the whole state, and returns the actions to propose. The actions are independent.
-    /// If one is refused because the state has changed, the next pass decides again.
+    /// Runs one planning pass over the whole state on behalf of the node `leader`, and returns the actions to propose.
+    /// The actions are independent. If one is refused because the state has changed, the next pass decides again.
     pub fn pass(&mut self, state: &State, leader: NodeId, now: Moment) -> Vec<Action> {
         if !state.is_founded() {
             return Vec::new();
@@ -273,7 +273,8 @@ impl LeaderMemory {
         let is_due = self.autoscaler.is_due(state, now);
         if is_due {
             let mut loads = self.loads(state);
-            // Items look like any other load, so autoscaling pauses while a function has workers.
+            // Do not autoscale a function while it has job workers, because the job's calls cannot be told apart from
+            // normal load.
             loads.retain(|name, _| !self.jobs.crews.contains(name));
             let draft = Draft::from_reports(state, &self.reports);
             let has_no_crew = |action: &Action| {
@@ -299,7 +300,8 @@ impl LeaderMemory {
             let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
             let is_crowded = reasons.any(Reason::is_temporary);
             let asleep = self.idle.decide(state, &self.calls(state), is_crowded, now);
-            // If any functions go to sleep anyway, the next pass shows whether that was enough.
+            // Do not make extra room if some functions are going to sleep anyway. The next pass shows whether that
+            // freed enough.
             if asleep.is_empty() {
                 actions.extend(self.idle.make_room(state, &plan, &observed.waiting, now));
             }
@@ -310,7 +312,8 @@ impl LeaderMemory {
             actions.extend(self.rebalancer.decide(state, unavailable, now));
         }
         actions.extend(plan.actions);
-        // This visits every function that has been called, which would delay the starts.
+        // While calls are waiting, evaluate failures only when due. The evaluation visits every function that has been
+        // called, and would delay starting replicas.
         if is_due || observed.waiting.is_empty() {
             actions.extend(self.failures.evaluate(state, now));
         }
@@ -345,8 +348,8 @@ impl LeaderMemory {
         now.since(self.reports.term_started) < BOOT_GRACE_PERIOD
     }
 
-    /// Whether `node` may still be starting after a bramble-wide power cut. That is the case if `leader`, which owns
-    /// this memory, has only just booted and has not heard from it yet.
+    /// Whether `node` may still be starting after a bramble-wide power cut. That is the case if the current `leader`
+    /// has only just booted and has had no report from `node` yet.
     pub(crate) fn may_be_booting(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
         // Machines report zero if their uptime is unknown.
         let has_just_booted = |vitals: &NodeVitals| (1..RECENT_BOOT_S).contains(&vitals.uptime_s);
@@ -355,14 +358,16 @@ impl LeaderMemory {
             && self.reports.vitals(leader).is_some_and(has_just_booted)
     }
 
-    /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
-    /// light signal, urgent replicas, sandboxes, and a power order that can no longer be committed.
+    /// Adds data from the leader's memory to the orders for the node `to`: call totals, the nodes that have needed
+    /// images, the status light signal, urgent replicas and sandboxes. After loss of quorum, also adds any overdue
+    /// order to shut down or reboot, which can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
         if !orders.brief && totals::are_sent_to(state, to) {
             orders.totals = self.totals.unsaved(state);
         }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
-        // These orders may contain a replica that no pass has seen yet.
+        // Recompute the urgent replicas, because these orders may contain a replica that was assigned after the last
+        // planning pass.
         orders
             .urgent
             .extend(urgent(state, &self.waiting_since).remove(&to).unwrap_or_default());
@@ -375,8 +380,8 @@ impl LeaderMemory {
         }
     }
 
-    /// Forgets whatever is no longer in the bramble, and looks for clashing node names. This visits everything, so most
-    /// calls skip it unless the number of nodes has changed or there are fewer functions.
+    /// Drops data about removed items, and checks for duplicate node names. This scans all data, so it runs only once
+    /// per `SWEEP_INTERVAL`, unless the number of nodes has changed or the number of functions has fallen.
     pub(crate) fn sweep(&mut self, state: &State, now: Moment) {
         let (nodes, functions) = self.sizes;
         self.sizes = (state.nodes().len(), state.functions().len());
@@ -437,8 +442,8 @@ impl LeaderMemory {
         self.workloads.get(&node)?.replicas.get(&replica)
     }
 
-    /// Stops counting calls as waiting once their function has a serving replica. They are sent to that replica, and
-    /// the node will soon report that. Otherwise they would wake a function that was scaled to zero in the meantime.
+    /// Stops counting calls as waiting once their function has a serving replica, without waiting for the node's next
+    /// report. A stale count could otherwise wake a function that was scaled to zero in the meantime.
     pub fn forget_served(&mut self, state: &State) {
         let is_served = |name: &FunctionName| {
             state
@@ -467,7 +472,8 @@ impl LeaderMemory {
         !self.urgent.is_empty()
     }
 
-    /// Whether `node` has an urgent replica that it did not know about when it sent `request`.
+    /// Whether calls are waiting for a replica on `node` that was not yet marked as urgent when the node sent
+    /// `request`.
     pub fn has_new_urgent_replicas(&self, node: NodeId, request: &SyncRequest) -> bool {
         let both = self.urgent.get(&node).zip(request.urgent.as_ref());
         both.is_some_and(|(urgent, known)| !urgent.is_subset(known))
@@ -550,7 +556,8 @@ impl LeaderMemory {
     }
 }
 
-/// Returns the starting replicas of the functions with `waiting` calls. One per function and node is enough.
+/// Returns the replicas that are starting for functions with `waiting` calls, by node. At most one replica per function
+/// is listed for each node.
 fn urgent(state: &State, waiting: &BTreeMap<FunctionName, Moment>) -> BTreeMap<NodeId, BTreeSet<ReplicaId>> {
     let mut urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>> = BTreeMap::new();
     for name in waiting.keys() {

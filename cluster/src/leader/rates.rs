@@ -1,4 +1,4 @@
-//! Counts each function's finished calls under this leader, and measures the current rate.
+//! Counts each function's calls that have finished since this leader was elected, and measures the current call rate.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,11 +23,11 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(900);
 /// A function's finished calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FinishedCalls {
-    /// The total number.
+    /// The total number of calls.
     pub(crate) all: u64,
-    /// The number that failed.
+    /// The number of failed calls.
     pub(crate) failed: u64,
-    /// The number in each duration bucket, as in [`FunctionCounters::durations`].
+    /// The number of calls in each duration bucket, as in [`FunctionCounters::durations`].
     pub(crate) durations: [u64; BUCKETS.len() + 1],
 }
 
@@ -64,10 +64,10 @@ type CallCounts = BTreeMap<(FunctionName, Option<Timestamp>), FinishedCalls>;
 /// The calls that finished in the last few seconds.
 #[derive(Clone, Debug, Default)]
 pub struct Rates {
-    /// The last report of each node: its time, the process that counted, and the counts.
+    /// Each node's last report: when it arrived, the id of the reporting process, and the call counts.
     last_reports: BTreeMap<NodeId, (Moment, u64, CallCounts)>,
-    /// Calls that ended under this leader. The counters in a node's first report are excluded, because they may be
-    /// old.
+    /// The calls that finished while this controller was the leader. The counts in a node's first report are excluded,
+    /// because those calls may be old.
     ended: BTreeMap<FunctionName, FinishedCalls>,
     /// The finished calls to all functions combined, including removed ones.
     pub(crate) overall: FinishedCalls,
@@ -77,7 +77,7 @@ pub struct Rates {
 }
 
 impl Rates {
-    /// Records the counters of the process `incarnation` on `node`.
+    /// Records the call counters that `node` has reported. `incarnation` identifies the node's process.
     pub(crate) fn record(
         &mut self,
         node: NodeId,
@@ -85,7 +85,7 @@ impl Rates {
         counters: &[FunctionCounters],
         now: Moment,
     ) {
-        // Calls made during a long silence do not belong to the current rate.
+        // If the node has not reported for a long time, do not count the calls from that gap towards the current rate.
         let last = self.last_reports.remove(&node);
         let last = last.filter(|(at, process, _)| *process == incarnation && now.since(*at) < WINDOW);
         let is_known = last.is_some();
@@ -93,7 +93,8 @@ impl Rates {
         let mut counted = CallCounts::new();
         for counters in counters {
             let function = (counters.function.clone(), counters.created);
-            // Before its update, a node may not have reported the function's creation time.
+            // Fall back to the entry without a creation time, because older versions do not report it and the node may
+            // just have been updated.
             let last = before.get(&function);
             let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
             let last = last.copied().unwrap_or_default();
@@ -122,7 +123,7 @@ impl Rates {
         let ended = self.ended.iter().map(|(name, ended)| (name.clone(), ended.all));
         self.samples.push_back((now, ended.collect()));
         self.overall_samples.push_back(self.overall);
-        // A sample as old as the window is kept for comparison.
+        // Keep one sample that is at least `WINDOW` old, as the baseline for the rate.
         while self
             .samples
             .get(1)
@@ -145,8 +146,9 @@ impl Rates {
         self.ended.get(function).copied().unwrap_or_default()
     }
 
-    /// Returns how many calls the gateway of `node` has finished since it started, and how many of those to the
-    /// functions that `may_fail` accepts have failed. Returns `None` without a recent report.
+    /// Returns the number of finished calls and the number of failed calls since the gateway on `node` started.
+    /// Failures count only for functions for which `may_fail` returns `true`. Returns `None` if the node has no recent
+    /// report.
     pub fn finished_at(
         &self,
         node: NodeId,
@@ -279,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn frequent_reports_store_few_samples() {
+    fn number_of_samples_stays_small_despite_frequent_reports() {
         let mut rates = Rates::default();
         (0..100_000).for_each(|ms| rates.record(node(1), 1, &[], at(ms)));
         assert!(rates.samples.len() <= 8, "{}", rates.samples.len());

@@ -36,12 +36,13 @@ use crate::{
     updates,
 };
 
-/// The sender was removed from the bramble. Its report is ignored, and it must be notified.
+/// The reporting node was removed from the bramble. Its report is ignored, and the node must be notified of its
+/// removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotAdmitted;
 
-/// Processes the report of the agent on `from` and returns the actions to propose. The sender has presented a
-/// certificate issued by this bramble, so an unknown node is admitted.
+/// Processes a report from the agent on the node `from`, and returns the actions to propose. An unknown node is
+/// admitted, because it has presented a certificate issued by this bramble.
 ///
 /// # Errors
 /// [`NotAdmitted`] if the node was removed.
@@ -56,7 +57,8 @@ pub fn receive(
         return Err(NotAdmitted);
     }
     memory.sweep(state, now);
-    // A new leader does not repeat earlier notices.
+    // Check whether this is the node's first report to this leader, so that notices from before the election are not
+    // repeated.
     let has_reported = memory.reports.incarnation(from).is_some();
     let on_stick = memory.reports.updates_on_stick(from).to_vec();
     memory.record_report(state, from, request, now);
@@ -72,7 +74,7 @@ pub fn receive(
     };
     let order = order(node, request);
     if order.is_some() && node.phase == NodePhase::Down {
-        // It is this node's turn to power off, and the response carries the order.
+        // Do not mark the node as up. It is this node's turn to power off, and the response instructs it to do so.
         return Ok(Vec::new());
     }
     let is_name_settled =
@@ -100,7 +102,7 @@ pub fn receive(
     Ok(actions)
 }
 
-/// Returns the node's power order, if it applies to the process that sent `request`.
+/// Returns the node's pending shutdown or reboot, if that was ordered for the same process that sent `request`.
 fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
     let order = node
         .power
@@ -108,8 +110,8 @@ fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
     order.map(|order| order.action)
 }
 
-/// Returns an action for the differences between the replicas reported by `from` and the state. Replicas that are not
-/// in the state are ignored, because they are not desired and their agent stops them as strays.
+/// Returns an action that updates the state with the replica phases that the node `from` has reported. Replicas that
+/// are not in the state are ignored, because the agent stops them itself.
 fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Option<Action> {
     let reports = request.replicas.as_ref()?;
     let number = |generation: api::Generation| (generation.epoch, generation.number);
@@ -182,8 +184,8 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
         .collect()
 }
 
-/// Returns the response to `request` if anything changed for `from`. On `None`, which includes a node that is not
-/// admitted yet, the caller holds the request.
+/// Returns the response to `request` if the orders for the node `from` have changed. Returns `None` if they are
+/// unchanged or the node is not admitted yet, and the caller then keeps the request open.
 pub fn orders_if_changed(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let orders = orders_now(state, from, request)?;
     let has_changes = orders.desired.is_some()
@@ -194,9 +196,9 @@ pub fn orders_if_changed(state: &State, from: NodeId, request: &SyncRequest) -> 
     has_changes.then_some(orders)
 }
 
-/// Returns the response to `request` even if nothing has changed, or `None` if the node is not admitted yet. It omits
-/// anything that the agent already has in the same or a newer version. [`LeaderMemory::complete`] adds what only the
-/// leader knows.
+/// Returns the response to `request` even if nothing has changed, or `None` if the node is not admitted yet. The
+/// response omits anything that the agent already has in the same or a newer version. [`LeaderMemory::complete`] then
+/// adds the data from the leader's memory.
 pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let generation = state.generation(from)?;
     let is_outdated = request.generation.is_none_or(|seen| seen < generation);

@@ -31,7 +31,7 @@ pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// The number of nodes that get a copy of the newest totals, in addition to the controllers.
 const COPIES: usize = 32;
 
-/// Whether `node` gets a copy of the totals that are not in the log yet.
+/// Whether the leader sends `node` a copy of the call totals that are not in the Raft log yet.
 pub(super) fn are_sent_to(state: &State, node: NodeId) -> bool {
     let mut up = state
         .nodes()
@@ -40,7 +40,7 @@ pub(super) fn are_sent_to(state: &State, node: NodeId) -> bool {
     up.nth(COPIES - 1).is_none() || state.node(node).is_some_and(|node| node.controller)
 }
 
-/// The leader's running totals.
+/// The leader's up-to-date call totals for each function.
 #[derive(Clone, Debug, Default)]
 pub struct LiveTotals {
     functions: BTreeMap<FunctionName, FunctionTotals>,
@@ -60,7 +60,7 @@ impl LiveTotals {
         live
     }
 
-    /// Merges the totals that another node has received.
+    /// Merges the call totals that a node received from a leader and has sent back.
     pub fn merge(&mut self, state: &State, received: &Totals) {
         for (name, totals) in &received.0 {
             self.join(state, name, totals);
@@ -75,7 +75,7 @@ impl LiveTotals {
         }
     }
 
-    /// Merges the count of the process `incarnation` of `node`.
+    /// Merges the call counts that `node` has reported. `incarnation` identifies the node's process.
     pub fn observe(&mut self, state: &State, node: NodeId, incarnation: u64, counters: &[FunctionCounters]) {
         for counted in counters {
             if let Some(function) = state.function(&counted.function)
@@ -122,7 +122,8 @@ impl LiveTotals {
         self.checkpoint(state)
     }
 
-    /// Returns a checkpoint of the changes since the one in `state`, for use before a planned shutdown.
+    /// Returns an action that saves the totals that have changed since the last checkpoint in `state`. Use it before a
+    /// planned shutdown.
     pub fn checkpoint(&self, state: &State) -> Option<Action> {
         let Totals(totals) = self.unsaved(state);
         (!totals.is_empty()).then_some(Action::Leader(LeaderAction::CheckpointTotals { totals }))
@@ -159,7 +160,7 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Ignores the totals of functions that were removed in the meantime.
+    /// Stores a checkpoint of the call totals, skipping functions that were removed in the meantime.
     pub(crate) fn checkpoint_totals(&mut self, totals: BTreeMap<FunctionName, FunctionTotals>) {
         for (name, totals) in totals {
             if self.state.functions.contains_key(&name) {

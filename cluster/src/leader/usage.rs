@@ -46,12 +46,12 @@ pub struct Used {
     pub gigabyte_seconds: f64,
 }
 
-/// The usage that functions have accumulated under this leader.
+/// The CPU and memory usage that functions have accumulated since this leader was elected.
 #[derive(Clone, Debug, Default)]
 pub struct UsageTotals {
     functions: BTreeMap<FunctionName, Used>,
-    /// The last reported CPU time of each replica. For a replica that was already running at its node's first report,
-    /// it is `None` until it has been measured.
+    /// The last reported CPU time of each replica. `None` if the replica was already running at its node's first report
+    /// and has not been measured yet.
     replicas: BTreeMap<ReplicaId, Option<Duration>>,
     last_report: BTreeMap<NodeId, Moment>,
 }
@@ -71,13 +71,15 @@ impl UsageTotals {
         now: Moment,
     ) {
         let last = self.last_report.insert(node, now);
-        // It is unknown whether replicas ran during a longer silence.
+        // Count at most `SILENCE`, because the replicas may not have been running throughout a longer gap between
+        // reports.
         let seconds = last.map_or(Duration::ZERO, |last| now.since(last).min(SILENCE));
         for (id, report) in reports {
             let Some(replica) = state.replica(*id) else {
                 continue;
             };
-            // A replica that was missing from the first report has started since then.
+            // A replica that was not in the node's first report must have started later, so count its CPU time from
+            // zero.
             let known = self.replicas.entry(*id).or_insert(last.map(|_| Duration::ZERO));
             let Some(usage) = report.usage else { continue };
             let cpu_time = Duration::from_millis(usage.cpu_time_ms);

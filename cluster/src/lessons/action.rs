@@ -17,7 +17,7 @@ use crate::{
 pub enum LessonAction {
     /// Start a lesson.
     StartLesson {
-        /// The code that pupils use to join it.
+        /// The code that pupils use to join the lesson.
         code: String,
         /// The lesson.
         lesson: Lesson,
@@ -42,11 +42,11 @@ pub enum LessonAction {
     PauseLesson {
         /// The code of the lesson.
         code: String,
-        /// Whether to pause it.
+        /// `true` to pause the lesson, `false` to resume it.
         paused: bool,
     },
-    /// Let one pupil's function run for the rest of a pause, so that a teacher can use it in a race. This replaces any
-    /// earlier exemption.
+    /// Let one pupil's function run for the rest of the lesson's pause, so that a teacher can use it in a job such as a
+    /// race. This replaces any earlier exemption.
     ExemptFromPause {
         /// The function.
         function: FunctionName,
@@ -58,14 +58,15 @@ pub enum LessonAction {
         /// Whether to keep the pupils' namespaces and their contents.
         keep: bool,
     },
-    /// Like [`Self::StartLesson`], for a private class. Earlier releases refuse this name instead of ignoring the setting.
+    /// Like [`Self::StartLesson`], for a private class. This is a separate variant so that earlier releases reject it
+    /// instead of ignoring the privacy setting.
     StartClass {
-        /// The code that pupils use to join it.
+        /// The code that pupils use to join the class.
         code: String,
         /// The class.
         lesson: Lesson,
     },
-    /// Change a class's settings. Closing it signs its pupils out.
+    /// Change a class's settings. Closing the class signs its pupils out.
     ChangeClass {
         /// The code of the class.
         code: String,
@@ -93,7 +94,7 @@ pub enum LessonAction {
         /// The pupil's namespace.
         namespace: String,
     },
-    /// Let pupils return on these devices without approval.
+    /// Let pupils sign in on these devices without further approval.
     ApproveDevices {
         /// The code of the class.
         code: String,
@@ -103,7 +104,8 @@ pub enum LessonAction {
 }
 
 impl LessonAction {
-    /// Returns the action that starts `lesson`, in the oldest form that can hold its settings.
+    /// Returns the action that starts `lesson`. Uses the older `StartLesson` variant unless the settings need version
+    /// 0.8.
     pub fn start(code: String, lesson: Lesson) -> Self {
         if lesson.needs_0_8() {
             Self::StartClass { code, lesson }
@@ -112,7 +114,8 @@ impl LessonAction {
         }
     }
 
-    /// Whether the action deletes personal data, so that earlier log entries and snapshots must not stay on the cards.
+    /// Whether the action deletes personal data. If so, earlier log entries and snapshots must be removed from the
+    /// cards too.
     pub fn erases(&self) -> bool {
         matches!(self, Self::DeleteClass { .. } | Self::RemovePupil { .. })
     }

@@ -31,7 +31,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A pupil whose user was removed can rejoin, and their work is still there.
+    /// Adds a pupil to a lesson. A pupil whose user account was removed can rejoin and keeps their work.
     pub(crate) fn join_lesson(
         &mut self,
         code: String,
@@ -110,7 +110,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Sets the exemption, or clears it if the function's class is closed or no longer paused.
+    /// Exempts `function` from its lesson's pause. Clears the exemption instead if the class is closed or no longer
+    /// paused.
     pub(crate) fn exempt_from_pause(&mut self, function: Option<FunctionName>) {
         self.state.exempt_from_pause = function.filter(|function| self.state.is_paused(function));
     }

@@ -1,7 +1,7 @@
 //! Code that pupils have typed but not saved.
 //!
-//! Each open editor has its own draft, so two devices never overwrite each other. The leader collects changes in
-//! [`PendingDrafts`], which also enforces the limits, and writes those of all pupils with one [`DraftAction`].
+//! Each open editor has its own draft, so two devices never overwrite each other's work. The leader collects changes in
+//! [`PendingDrafts`], which also enforces the limits. It then writes all pupils' changes with one [`DraftAction`].
 
 mod pending;
 #[cfg(test)]
@@ -24,14 +24,14 @@ use crate::{
 pub struct Draft {
     /// The function's short name, or an empty string if the function does not exist yet.
     pub function: String,
-    /// Identifies the editor that wrote it.
+    /// The id of the editor in which the draft was typed.
     pub editor: String,
     /// The version of the source code that the pupil started from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub based_on: Option<u64>,
     /// The code.
     pub source: Arc<Source>,
-    /// When it was last changed.
+    /// When the draft was last changed.
     pub at: Timestamp,
 }
 
@@ -53,7 +53,7 @@ impl Draft {
         }
     }
 
-    /// Whether the draft is for a new function, or for one that `namespace` still has.
+    /// Whether the draft is for a new function, or for a function that still exists in `namespace`.
     fn has_target(&self, state: &State, namespace: &str) -> bool {
         self.function.is_empty()
             || FunctionName::new(&self.function, namespace)
@@ -68,7 +68,7 @@ pub type DraftChanges = BTreeMap<String, Option<Arc<Draft>>>;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DraftAction {
-    /// Store and remove drafts. Those of pupils and functions that no longer exist are skipped.
+    /// Store and remove drafts. A draft is skipped if its pupil or function no longer exists.
     WriteDrafts {
         /// The changes, by namespace.
         pupils: BTreeMap<String, DraftChanges>,
@@ -109,7 +109,7 @@ impl fmt::Display for DraftAction {
 }
 
 impl Change<'_> {
-    /// Removes the drafts of the function `name` that are `obsolete`.
+    /// Removes each draft of the function `name` for which `obsolete` returns true.
     pub(crate) fn remove_drafts(&mut self, name: &FunctionName, obsolete: impl Fn(&Draft) -> bool) {
         let mut drafts = stored(self.state, name.namespace()).to_vec();
         drafts.retain(|draft| draft.function != name.name() || !obsolete(draft));
@@ -126,12 +126,13 @@ impl Change<'_> {
     }
 }
 
-/// Returns the short name of the function whose code or draft changed last. Returns `None` if there is none, or if
-/// that draft is for a new function.
+/// Returns the short name of the function whose code or draft changed last. Returns `None` if the namespace has no
+/// code, or if the last change was to a draft of a new function.
 pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
     let own = state.functions_in(namespace);
     let saved = own.filter_map(|(name, function)| Some((name.name(), function.source.as_ref()?)));
-    // A pupil who joins late gets all tasks with one command, so their versions are equal.
+    // A pupil who joins late gets all tasks in one command, so the copies have the same version number. The order of
+    // the tasks breaks the tie.
     let tasks = state.lesson_of(namespace).map_or(&[][..], |lesson| &lesson.tasks);
     let position = |name: &str| tasks.iter().position(|task| task.name() == name);
     let saved = saved.max_by_key(|(name, source)| (source.version, position(name)));
@@ -143,7 +144,7 @@ pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// Returns the drafts of `namespace` that are on the cards, oldest first.
+/// Returns the drafts of `namespace` that have been written to the state, oldest first.
 fn stored<'a>(state: &'a State, namespace: &str) -> &'a [Arc<Draft>] {
     state.pupil(namespace).map_or(&[], |pupil| &pupil.drafts)
 }

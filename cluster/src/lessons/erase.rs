@@ -1,7 +1,7 @@
 //! Deletes classes and pupils, and leaves no mention of their names in the state.
 //!
-//! Events are recognised by their English text, because controllers that once ran an earlier release lack their message
-//! ids. See [`super::LessonAction::erases`] for the log.
+//! Events are recognised by their English text, because events stored by an earlier release have no message id. See
+//! [`super::LessonAction::erases`] for how names are removed from the log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,8 +18,8 @@ use crate::{
 /// The words between a pupil's name and the class's title in the event for joining.
 const JOINED: &str = " joined the lesson ";
 
-/// The words that precede the name of a namespace or a user in events. Without them, removing a pupil who is called
-/// "was" would empty the activity list.
+/// The words that precede the name of a namespace or a user in events. If names matched anywhere in the text, removing
+/// a pupil who is called "was" would empty the activity list.
 const BEFORE_NAME: [&str; 6] = ["namespace", "user", "for", "of", "by", "from"];
 
 /// Whether `event` concerns `namespace`, its user, or one of its functions or secrets.
@@ -77,12 +77,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a pupil's namespace, with everything that is in it or names it. A user with a password remains only if
-    /// an admin has given them rights elsewhere.
+    /// Removes a pupil's namespace, its contents, and everything that mentions it. The pupil's user account remains
+    /// only if it has a password and an admin has given it rights elsewhere.
     pub(crate) fn erase(&mut self, namespace: &str) {
         let in_namespace = |function: &FunctionName| function.namespace() == namespace;
         self.remove_join_events(namespace);
-        // Nodes stop replicas that are missing from their orders. Draining ones would keep the name in the state.
+        // Delete the replicas at once, because draining replicas would keep the pupil's name in the state. Nodes stop
+        // any replica that is missing from the leader's orders.
         let replicas = self
             .state
             .replicas

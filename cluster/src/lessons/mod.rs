@@ -1,4 +1,5 @@
-//! Classes: pupils join with a code, and each gets a namespace. Stored names and API paths call a class a lesson.
+//! Classes, which pupils join with a code to get their own namespace. In stored data and API paths, a class is called a
+//! *lesson*.
 
 mod action;
 pub(crate) mod apply;
@@ -44,24 +45,27 @@ pub struct Lesson {
     pub title: String,
     /// When the lesson started.
     pub began: Timestamp,
-    /// The user who started it.
+    /// The user who started the lesson.
     pub by: String,
     /// The quota of each pupil's namespace.
     #[serde(default)]
     pub quota: Quota,
-    /// Whether it is paused. If so, its pupils cannot make changes, and their functions have no replicas.
+    /// Whether the lesson is paused. If so, its pupils cannot make changes, and their functions have no replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
-    /// Whether it is closed until next time. If so, its pupils are signed out, and their functions have no replicas.
+    /// Whether the class is closed until its next lesson. If so, its pupils are signed out, and their functions have no
+    /// replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
-    /// Whether each pupil's work is hidden from the others, and returning on a new device needs approval.
+    /// Whether pupils' work is hidden from their classmates. If so, a pupil also needs the teacher's approval to sign
+    /// in on a new device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_private: bool,
-    /// Whether new names are refused. Existing pupils can still return.
+    /// Whether new pupils are prevented from joining. Existing pupils can still sign in again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining_closed: bool,
-    /// The teacher's functions that were handed out as tasks, oldest first. A pupil's copy has the same short name.
+    /// The teacher's functions that were handed out as tasks, oldest first. Each pupil's copy has the same name, in the
+    /// pupil's own namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<FunctionName>,
 }
@@ -73,25 +77,27 @@ impl Lesson {
     }
 }
 
-/// The owner of a namespace in a lesson. The pupil's user has the same name as the namespace.
+/// A pupil, who owns one namespace in a lesson. The pupil's user account has the same name as the namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pupil {
     /// The code of the lesson.
     pub lesson: String,
-    /// The name, as typed.
+    /// The pupil's name, as they typed it.
     pub name: String,
-    /// A colour, from 0 to 11.
+    /// The index of the pupil's colour, from 0 to 11.
     pub colour: u8,
-    /// The hashes of the keys of the devices on which the pupil can return without approval, oldest first.
+    /// The devices on which the pupil can sign in without approval, oldest first. Each is stored as the hash of its
+    /// device key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<SessionId>,
     /// Code that has been typed but not saved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drafts: Vec<Arc<Draft>>,
-    /// The latest results, by the function's short name.
+    /// The pupil's latest run and check results, keyed by function name without the namespace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub progress: BTreeMap<String, Arc<Progress>>,
-    /// The short names of the tasks that the pupil has received, so that a deleted copy does not come back.
+    /// The names of the tasks that the pupil has received, without their namespace. This stops a task from being
+    /// delivered again after the pupil has deleted it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub tasks: BTreeSet<String>,
 }
@@ -141,7 +147,7 @@ impl State {
         self.lesson_of(name).is_some_and(|lesson| lesson.is_closed)
     }
 
-    /// Whether lessons have left anything in the state that earlier releases would lose.
+    /// Whether any lesson or pupil has data that releases before 0.8 would lose.
     pub fn lessons_need_0_8(&self) -> bool {
         let mut pupils = self
             .namespaces

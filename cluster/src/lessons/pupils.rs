@@ -48,8 +48,8 @@ impl Change<'_> {
         }
     }
 
-    /// Renames a pupil, and removes the old name from the activity list. That name may be offensive, and could no
-    /// longer be found when the class is deleted.
+    /// Renames a pupil, and removes the old name from the activity list. The old name may be offensive, and deleting
+    /// the class later would erase only the current name.
     pub(crate) fn rename_pupil(&mut self, code: &str, namespace: &str, name: String) -> Result<(), Refusal> {
         let title = self.state.check_pupil(code, namespace)?;
         let is_taken = |(other, pupil): (&str, &Pupil)| other != namespace && pupil.name == name;
@@ -63,7 +63,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Skips pupils who have been removed in the meantime.
+    /// Approves pupils' new devices. Pupils who have been removed since their request are skipped.
     pub(crate) fn approve_devices(
         &mut self,
         code: &str,

@@ -1,7 +1,7 @@
-//! The pupils of private classes who are waiting to return on a new device.
+//! Requests from pupils to rejoin a private class on a new device.
 //!
-//! Only the leader's memory holds them. A waiting browser repeats its request every few seconds, so a new leader soon has
-//! the same list, with the same ids.
+//! The requests are kept only in the leader's memory. A waiting browser repeats its request every few seconds, so a new
+//! leader soon has the same list, with the same ids.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,13 +9,14 @@ use api::{SessionId, Timestamp, v1};
 
 use crate::{state::State, time::Moment};
 
-/// How long a request lasts without being repeated. Browsers repeat it only once a minute in a hidden tab.
+/// How long a request stays valid if it is not repeated. A hidden browser tab repeats its request only once a minute.
 const EXPIRY: Duration = Duration::from_secs(75);
 
-/// The maximum number of requests per pupil. With the limit on namespaces, this bounds the whole list.
+/// The maximum number of requests per pupil. The number of namespaces is limited too, so the total number of requests
+/// is bounded.
 const MAX_PER_PUPIL: usize = 3;
 
-/// A request to return on a new device.
+/// A pupil's request to rejoin a class on a new device.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// The code of the class.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{State, apply::Change, outcome::Refusal};
 
-/// New settings for a class. Those that are `None` stay as they are.
+/// New settings for a class. A field that is `None` leaves its setting unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClassChange {
@@ -32,7 +32,8 @@ impl ClassChange {
     /// Returns the change that carries out `request` for the class `code`.
     pub fn plan(state: &State, code: &str, request: v1::ChangeLesson) -> Self {
         let class = state.lessons().get(code);
-        // Reopening counts too, because the teacher may have handed out copies in the meantime.
+        // Functions are also put to sleep on reopening, because the teacher may have handed out new ones while the
+        // class was closed.
         let switches = class.is_some_and(|class| request.closed == Some(!class.is_closed));
         let awake = state.functions().iter().filter(|(name, function)| {
             switches
@@ -74,7 +75,7 @@ impl Change<'_> {
         };
         self.record(None, None, text);
         if is_private != before.is_private {
-            // Gateways hide the errors of private functions from other callers.
+            // Gateways need the new setting, because they hide a private function's errors from other callers.
             self.routes_changed();
         }
         for name in &new.asleep {

@@ -58,7 +58,7 @@ fn pause(paused: bool) -> Action {
 }
 
 #[test]
-fn a_pupil_gets_a_namespace_with_the_lessons_quota_and_no_access_elsewhere() {
+fn joining_gives_a_pupil_their_own_namespace_with_the_lesson_quota() {
     let world = lesson();
     let namespace = world.state.namespace("zoe").unwrap();
     assert_eq!(namespace.quota.memory, Some(Memory::from_mib(256)));
@@ -123,7 +123,7 @@ fn functions_of_a_paused_lesson_have_no_replicas_and_do_not_wake() {
 }
 
 #[test]
-fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
+fn pausing_a_lesson_holds_back_queued_and_scheduled_calls() {
     let call = QueuedCall::new("ding".to_owned(), name("bell.zoe"));
     let queue = QueueAction::QueueCalls {
         file: "1f".to_owned(),
@@ -146,7 +146,7 @@ fn queued_calls_and_schedules_of_a_paused_lesson_wait() {
 }
 
 #[test]
-fn ending_a_lesson_keeps_or_removes_its_work() {
+fn ending_a_lesson_keeps_pupils_work_only_if_requested() {
     for keep in [true, false] {
         let code = CODE.to_owned();
         let world = lesson()

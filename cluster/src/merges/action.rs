@@ -1,4 +1,4 @@
-//! The action that merges work.
+//! The action that merges another namespace into a pupil's namespace.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MergeAction {
-    /// Give a pupil the contents of another namespace, and remove that one.
+    /// Move the contents of another namespace to a pupil, and remove the emptied namespace.
     MergePupil {
         /// The code of the class.
         code: String,

@@ -1,4 +1,5 @@
-//! Carries out a merge. Neither quotas nor shares apply, because the bramble stores no more than before.
+//! Carries out a merge. Quotas and storage shares are not checked, because a merge does not increase the amount of
+//! stored data.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,7 +12,8 @@ use crate::{
 };
 
 impl Merge {
-    /// Whether the merge still moves everything, drops nothing new, and overwrites nothing.
+    /// Whether the planned merge is still safe in `state`: it must move everything, drop no newer work, and overwrite
+    /// nothing.
     fn is_still_valid(&self, state: &State) -> bool {
         let moves = |name: &FunctionName| self.functions.iter().any(|(old, _)| old == name);
         let is_possible = |(old, new): &(FunctionName, Option<FunctionName>)| {
@@ -54,7 +56,7 @@ impl Change<'_> {
             }
         }
         if let Some(source) = source {
-            // The drafts that remain are those of new functions.
+            // The remaining drafts belong to functions that have not been created yet.
             let drafts = self.state.pupil(&merge.from).map(|rest| rest.drafts.clone());
             self.with_pupil(&merge.into, |pupil| {
                 pupil.drafts.extend(drafts.into_iter().flatten());
@@ -96,7 +98,7 @@ impl Change<'_> {
         });
     }
 
-    /// Moves a function with its history, data files and key-value data. It sleeps until it is called.
+    /// Moves a function with its history, data files and key-value data. The moved function sleeps until it is called.
     fn move_function(&mut self, old: &FunctionName, new: &FunctionName, merge: &Merge) {
         let Some(mut function) = self.state.function(old).cloned() else {
             return;
@@ -131,7 +133,7 @@ impl Change<'_> {
             version: self.revision,
             wanted: 0,
             scaled_by_load: false,
-            // Totals and schedules start again.
+            // The new creation time resets the function's totals and schedules.
             created: self.at,
             earlier_sources: earlier.into(),
             older: BTreeMap::new(),

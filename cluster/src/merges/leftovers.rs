@@ -1,7 +1,8 @@
 //! Recognises the work that pupils left behind when a lesson ended and its functions were kept.
 //!
-//! Ending a lesson removes each pupil's user and the namespace's link to the lesson, and records nothing in their place.
-//! Merging removes a namespace, so only one with all the marks of a pupil's is accepted.
+//! Ending a lesson removes each pupil's user and unlinks their namespace from the lesson, so nothing records that the
+//! namespace was a pupil's. A merge deletes the source namespace, so a namespace is accepted only if it shows every
+//! sign of having belonged to a pupil.
 
 use api::v1;
 
@@ -51,20 +52,21 @@ pub(crate) fn has_pupil_settings(namespace: &Namespace) -> bool {
         && quota.cpu.is_some()
 }
 
-/// Whether a user has the namespace's name, or has been given rights in it.
+/// Whether any user has the same name as the namespace, or has been given rights in the namespace.
 fn is_in_use(state: &State, name: &str) -> bool {
     let mut granted = state.users.values().filter_map(|user| user.namespaces.as_ref());
     state.users.contains_key(name) || granted.any(|namespaces| namespaces.contains(name))
 }
 
-/// A pupil's user has the name of the namespace. Each version of source code records its author, so this evidence
-/// outlasts the activity list. Any other author must be a teacher, or no longer a user.
+/// Whether the code in the namespace was written by its pupil, whose user name equals the namespace's name. Each
+/// version of source code records its author, so this works even after the events have left the activity list. Any
+/// other author must be a teacher or a deleted user.
 fn was_written_by_its_pupil(state: &State, name: &str) -> bool {
     let versions = state
         .functions_in(name)
         .flat_map(|(_, function)| function.sources());
     let versions: Vec<_> = versions.collect();
-    // Functions that run an image have no author, except in their events.
+    // For functions that run an image, only the events record the author.
     let events = state.activity().filter(|event| {
         let function = event.function.as_ref();
         function.is_some_and(|function| function.namespace() == name && state.function(function).is_some())

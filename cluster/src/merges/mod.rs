@@ -1,8 +1,9 @@
-//! Plans merging the work in another namespace into a pupil's own.
+//! Plans how to merge another namespace into a pupil's namespace.
 //!
-//! If both have a function of the same name, one of the two gets a number, as in `dice-2`. The function that a pupil
-//! has worked on keeps the name, because tasks are matched by name. A handed-out copy is dropped if the other function
-//! or the task already has all of its content, so that duplicates do not fill the pupil's quota.
+//! If both namespaces have a function of the same name, one of the two gets a number, as in `dice-2`. The function that
+//! a pupil has worked on keeps the name, because tasks are matched by name. A handed-out copy of a task is dropped if
+//! all of its content is also in the other function or in the task. This keeps duplicates from filling the pupil's
+//! quota.
 
 mod action;
 mod apply;
@@ -26,7 +27,7 @@ use crate::{
     state::{State, command::Actor},
 };
 
-/// The longest stem of a numbered name, which leaves room for the number in a function's name.
+/// The maximum length of a function name before a suffix such as `-2` is added. It leaves room for the suffix.
 const MAX_STEM: usize = 58;
 
 /// The functions and secrets that a merge moves, with their new names.
@@ -34,20 +35,21 @@ const MAX_STEM: usize = 58;
 pub struct Merge {
     /// The namespace that is emptied and removed.
     pub from: String,
-    /// The namespace of the pupil who gets its contents.
+    /// The namespace of the pupil who receives the functions and secrets.
     pub into: String,
-    /// The revision for which this was planned.
+    /// The state revision on which the plan is based.
     pub based_on: Revision,
-    /// The functions that move, in order, each with its new name. One without a new name is dropped.
+    /// The functions that move, in order, each with its new name. A function without a new name is dropped.
     pub functions: Vec<(FunctionName, Option<FunctionName>)>,
-    /// The secrets of `from` by name, each with its new name and its value, sealed for that name.
+    /// Maps the name of each secret in `from` to its new name and its value. The value is re-encrypted for the new
+    /// name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, (SecretName, Sealed)>,
 }
 
 impl Merge {
-    /// Plans moving everything in the namespace `from` to the pupil in `into`. `reseal` encrypts the value of one
-    /// secret for another name.
+    /// Plans moving everything in the namespace `from` to the pupil's namespace `into`. `reseal` re-encrypts a secret's
+    /// value for the secret's new name.
     ///
     /// # Errors
     /// If `reseal` fails.
@@ -78,7 +80,7 @@ impl Merge {
         })
     }
 
-    /// Returns the names that change.
+    /// Returns the old and new names of the functions and secrets that the merge renames.
     pub fn renamed(&self) -> v1::Merged {
         let changed = |old: &str, new: &str| (old != new).then(|| (old.to_owned(), new.to_owned()));
         let (functions, secrets) = (self.functions.iter(), self.secrets.iter());
@@ -93,7 +95,7 @@ impl Merge {
     }
 }
 
-/// Returns `name` with the lowest number that is not `used`, and marks the result as used.
+/// Appends the lowest number to `name` that gives a name not in `used`. Adds the result to `used` and returns it.
 fn numbered(name: &str, used: &mut BTreeSet<String>) -> String {
     let stem: String = name.chars().take(MAX_STEM).collect();
     let mut names = (2..).map(|number: u32| format!("{stem}-{number}"));
@@ -129,7 +131,7 @@ fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<Fun
     moves
 }
 
-/// Whether the function's owner has written any of it, or has a draft of it.
+/// Whether the function's owner has edited the function or has a draft for it.
 fn is_edited(state: &State, function: &Function) -> bool {
     let name = &function.spec.name;
     let owner = Actor::User(name.namespace().to_owned());
@@ -144,8 +146,8 @@ fn is_edited(state: &State, function: &Function) -> bool {
         || drafts.any(|draft| draft.function == name.name())
 }
 
-/// Whether `copy` is untouched, and its code, files and settings all survive in `other` or in the `task`. A teacher may
-/// have changed it while helping the pupil.
+/// Whether `copy` can be dropped: the pupil has not edited it, and its code, files and settings also exist in `other`
+/// or `task`. The contents are compared because a teacher may have changed `copy` while helping the pupil.
 fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
     let retained: Vec<_> = [other]
         .into_iter()
@@ -153,7 +155,7 @@ fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&
         .flat_map(Function::sources)
         .collect();
     let survives = copy.sources().all(|version| {
-        // A copy of a task lacks the teacher's files.
+        // Compare file by file, because a pupil's copy of a task lacks the teacher-only files.
         let has_text = |(path, text)| {
             retained
                 .iter()

@@ -181,7 +181,7 @@ fn the_edited_copy_of_a_task_keeps_its_name() {
 }
 
 #[test]
-fn a_copy_with_its_own_variables_is_kept() {
+fn merge_keeps_a_task_copy_with_different_environment_variables() {
     let world = saved(class(), "admin", "quiz.zoe", "start");
     let world = saved(world, "admin", r#"quiz.zo,"envVars":{"LEVEL":"2"}"#, "start");
     assert_eq!(work(&merged(world)), ["quiz.zoe: start", "quiz-2.zoe: start"]);
@@ -213,7 +213,7 @@ fn a_merge_is_refused_if_it_would_lose_newer_work() {
 }
 
 #[test]
-fn only_pupils_work_counts_as_left_over_even_without_events() {
+fn only_namespaces_of_former_pupils_are_listed_as_leftovers() {
     let limited = || Namespace {
         quota: QUOTA,
         ..Namespace::default()

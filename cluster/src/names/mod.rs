@@ -13,7 +13,8 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// The highest number in an automatic name. A device that claims every name must not cause endless writes.
+/// The highest numeric suffix of an automatically chosen name. Without a limit, a network device that claims every name
+/// would cause endless writes.
 const MAX_NUMBER: u32 = 30;
 
 /// The longest label of a host name.
@@ -34,7 +35,7 @@ fn report(memory: &LeaderMemory, node: NodeId) -> Option<&NameReport> {
     memory.reports.vitals(node)?.name.as_ref()
 }
 
-/// Returns the name that the bramble should take because a node has found its current one in use.
+/// Returns a new name for the bramble if a node has reported that the current name is already in use.
 pub fn automatic_name(state: &State, memory: &LeaderMemory) -> Option<LocalName> {
     let mut reports = state.nodes().keys().filter_map(|node| report(memory, *node));
     reports.find_map(|report| next_name(state, report))
@@ -71,11 +72,12 @@ fn next_name(state: &State, report: &NameReport) -> Option<LocalName> {
 pub enum RenameError {
     /// The text is not a valid name.
     Invalid(Message),
-    /// The bramble's current state does not allow it.
+    /// The bramble's current state does not allow the rename.
     Conflict(Message),
 }
 
-/// Checks the name that an admin typed, which may be a whole address. Empty text restores the name on the SD cards.
+/// Checks the name that an admin typed, which may be a full URL. Empty text reverts to the name that is configured on
+/// the SD cards.
 ///
 /// # Errors
 /// Fails if the name is invalid or belongs to a node, or if a node needs an update first.
@@ -117,7 +119,7 @@ pub fn chosen_name(state: &State, typed: &str) -> Result<Option<LocalName>, Rena
     }))
 }
 
-/// Returns the setting as it applies on the node `node`.
+/// Returns the `.local` name setting that is in effect on `node`.
 pub fn setting(state: &State, memory: &LeaderMemory, node: NodeId) -> LocalNameSetting {
     let usual = report(memory, node).map_or(state.name(), |report| &report.card);
     let local = state.local_name().filter(|local| local.overrides(usual));

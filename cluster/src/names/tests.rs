@@ -5,7 +5,7 @@ use api::Timestamp;
 use super::*;
 use crate::{Command, SettingsAction, testing::bramble};
 
-/// Returns a new bramble with one node of this version, which is called `bramble-3`.
+/// Returns a new bramble whose only node is named `bramble-3` and runs `version`.
 fn state(version: &str) -> State {
     let world = bramble().node_with(1, 900, |facts| {
         version.clone_into(&mut facts.version);
@@ -58,7 +58,7 @@ fn a_long_name_is_shortened_to_make_room_for_the_number() {
 }
 
 #[test]
-fn a_bramble_that_was_changed_or_created_by_0_7_is_never_renamed_automatically() {
+fn automatic_rename_skips_modified_and_pre_0_8_brambles() {
     let proposed = after_conflict(&state("0.8.0"), "bramble");
     let (mut changed, mut created_earlier) = (state("0.8.0"), state("0.8.0"));
     changed.modified_by_user = true;

@@ -21,11 +21,11 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeAction {
-    /// Found the bramble. This happens only once.
+    /// Create the bramble. This happens only once.
     Found {
         /// The bramble's name.
         name: String,
-        /// Whether it may choose another name if this one is in use. Versions before 0.8 omit it.
+        /// Whether the bramble may rename itself if its name is already in use. Versions before 0.8 omit this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         may_rename: bool,
     },
@@ -35,9 +35,9 @@ pub enum NodeAction {
         id: NodeId,
         /// The node's facts.
         facts: Box<NodeFacts>,
-        /// Whether it runs a controller.
+        /// Whether the node runs a controller.
         controller: bool,
-        /// Whether its agent has yet to send its first report. The node takes part only after that.
+        /// Whether the node's agent has yet to send its first report. The node gets no work until then.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         awaited: bool,
     },
@@ -45,12 +45,12 @@ pub enum NodeAction {
     RefuseNode {
         /// Id of the node.
         id: NodeId,
-        /// The name that it reports.
+        /// The name that the node reports.
         name: String,
     },
     /// Add an event to the activity list, such as a rejected join attempt or a function that started failing.
     NoteAttempt {
-        /// The function that the event is about. Earlier releases record the event without it.
+        /// The function that the event is about. Earlier releases ignore this field.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         function: Option<FunctionName>,
         /// The event's text, such as which node was rejected and why.
@@ -61,7 +61,7 @@ pub enum NodeAction {
     SetController {
         /// Id of the node.
         id: NodeId,
-        /// Whether it should run a controller.
+        /// Whether the node should run a controller.
         controller: bool,
     },
     /// Set whether a user wants a node to be a controller.
@@ -75,7 +75,7 @@ pub enum NodeAction {
     },
     /// Set the number of controllers.
     WantControllers {
-        /// The number; `None` chooses it by the number of nodes.
+        /// The number of controllers, or `None` to derive it from the number of nodes.
         count: Option<u8>,
     },
     /// Rename a node.
@@ -92,19 +92,19 @@ pub enum NodeAction {
         /// The node's current facts.
         facts: Box<NodeFacts>,
     },
-    /// Mark a node as down or up. Marking it as up clears its power order, which has been carried out or no longer
-    /// applies.
+    /// Mark a node as down or up. Marking it as up clears any order to shut down or reboot, because that order has been
+    /// carried out or no longer applies.
     MarkNode {
         /// Id of the node.
         id: NodeId,
-        /// Whether it reports to the leader.
+        /// Whether the node is up (reporting to the leader) or down.
         phase: NodePhase,
     },
     /// Cordon a node, so that no new replica is placed on it, or uncordon it.
     Cordon {
         /// Id of the node.
         id: NodeId,
-        /// Whether to cordon it.
+        /// Whether to cordon or uncordon the node.
         cordoned: bool,
     },
     /// Cordon a node and move its replicas to other nodes that have room. Uncordoning it also stops the drain.
@@ -114,13 +114,13 @@ pub enum NodeAction {
     },
     /// Shut down or reboot nodes, once other nodes have taken over their work.
     Power {
-        /// Whether they shut down or reboot.
+        /// Whether the nodes shut down or reboot.
         action: PowerAction,
-        /// The nodes, each with the [incarnation](api::leader::sync::SyncRequest::incarnation) of its process. The order does
-        /// not apply to a later incarnation.
+        /// The nodes, each with the [incarnation](api::leader::sync::SyncRequest::incarnation) of its process. The
+        /// action no longer applies to a node once that process has restarted.
         nodes: BTreeMap<NodeId, u64>,
     },
-    /// Set which devices of a node functions may use.
+    /// Set the devices that functions may use on a node.
     AllowDevices {
         /// Id of the node.
         id: NodeId,
@@ -149,21 +149,22 @@ pub enum NodeAction {
     PutAuthority {
         /// Certificate of the bramble's authority, PEM.
         certificate: String,
-        /// Its key, sealed with the bramble's key.
+        /// The authority's private key, encrypted with the bramble's key.
         key: Sealed,
     },
     /// Make a node identify itself with its status light, or stop doing so.
     Identify {
         /// Id of the node.
         id: NodeId,
-        /// The end time, by the proposer's clock. `None` stops it now.
+        /// When the light stops signalling, by the proposer's clock. `None` stops it now.
         until: Option<Timestamp>,
     },
     /// Dissolve this bramble, so that its nodes move to another one.
     Dissolve {
         /// The other bramble.
         into: BrambleId,
-        /// Whether a user agreed to lose this bramble's data. Without that, the command is refused if there is any.
+        /// Whether a user agreed to lose this bramble's data. If not, the command is refused when the bramble holds
+        /// user data.
         give_up: bool,
     },
 }

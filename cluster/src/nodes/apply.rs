@@ -112,8 +112,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Deletes the copy of the key for a node that is no longer a controller. The last copy is never deleted, because
-    /// all secrets would be lost.
+    /// Deletes a former controller's copy of the bramble's key. The last copy is never deleted, because all secrets
+    /// would be lost.
     fn forget_key_of(&mut self, id: NodeId) {
         let keys = &mut self.state.keyring.keys;
         if keys.len() > 1 {
@@ -175,8 +175,8 @@ impl Change<'_> {
         }
     }
 
-    /// Marks a node as up or down. A lost node's reported phases and draining replicas are discarded, because it stops
-    /// any unwanted replicas when it returns.
+    /// Marks a node as up or down. When a node goes down, its reported replica phases and its draining replicas are
+    /// discarded. The node stops any unwanted replicas itself when it returns.
     pub(crate) fn mark_node(&mut self, id: NodeId, phase: NodePhase) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;
@@ -192,7 +192,7 @@ impl Change<'_> {
         node.epoch = revision;
         let awaited = std::mem::take(&mut node.awaited);
         match phase {
-            // The join event was recorded when it was admitted.
+            // The join event was already recorded when the node was admitted.
             NodePhase::Up if awaited => {}
             NodePhase::Up => {
                 let text = message!("nodes.back-online", "{name} is back online.", name);
@@ -238,7 +238,7 @@ impl Change<'_> {
         }
     }
 
-    /// Uncordoning also cancels a drain or a power order.
+    /// Uncordoning also cancels a drain, or a pending shutdown or reboot.
     pub(crate) fn cordon(&mut self, id: NodeId, cordoned: bool) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;
@@ -268,8 +268,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Carries over what users set for the old node: its name, its preference as a controller, whether it is
-    /// cordoned, which of its devices functions may use, and the apps on its USB disks.
+    /// Transfers the user's settings from the old node to the new one: the name, the controller preference, the cordon
+    /// status, the allowed devices, and the apps on USB disks.
     pub(crate) fn replace_node(&mut self, id: NodeId, old: NodeId) -> Result<(), Refusal> {
         self.node(id)?;
         let old_node = self.node(old)?.clone();

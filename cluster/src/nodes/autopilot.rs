@@ -1,20 +1,22 @@
-//! Chooses the number of controllers, the nodes that run them, and the next step towards that set. The controller
-//! carries out the steps.
+//! Chooses the number of controllers, the nodes that run them, and the next membership change towards that goal. The
+//! controller carries out the steps.
 //!
-//! There is one voter for up to two nodes, three from three nodes, and five from nine. The number is odd because an
-//! even one tolerates no extra failure. A single voter has a learner that holds a copy. Briefly silent nodes are
-//! included, so a bramble that was switched off overnight returns with the same controllers.
+//! A bramble has one voter with up to two nodes, three voters with three to eight nodes, and five with nine or more.
+//! The number is odd because an even one tolerates no extra failure. If there is only one voter, a learner holds a copy
+//! of the state. Briefly silent nodes still count, so a bramble that was switched off overnight returns with the same
+//! controllers.
 //!
 //! Nodes may be unplugged half a minute apart, so after [`ABSENCE_TIMEOUT`] a missing controller is replaced or the
-//! voters shrink. A controller with a failed card is replaced as soon as another node is available.
+//! number of voters is reduced. A controller with a failed card is replaced as soon as another node is available.
 //!
 //! To avoid flapping, a working controller stays unless a user excludes it, and temporary conditions only affect the
-//! choice of a new one. If two numbers of controllers fit, the current one stays. A returning node is eligible within
-//! seconds the first time, and waits longer each further time ([`EligibilityTimers`]).
+//! choice of new controllers. The current number of controllers is kept if it is still suitable. A node becomes
+//! eligible again within seconds of its first return, and must wait longer after each further absence
+//! ([`EligibilityTimers`]).
 //!
 //! Each step is safe in isolation. A new controller catches up before it votes, a replacement is a single change of
-//! voters, and a leader hands over before it is removed. A learner that makes no progress is set aside for a while, and
-//! an interrupted change of voters is finished first.
+//! voters, and a leader transfers leadership before it is removed. A learner that makes no progress is skipped for a
+//! while, and an interrupted change of voters is finished before any other step.
 
 mod choice;
 #[cfg(test)]
@@ -36,18 +38,19 @@ pub use timers::{EligibilityTimers, LEARNER_TIMEOUT};
 
 use choice::{choose, make_odd, standby_learner, target_count};
 
-/// The silence after which a controller is replaced or the voters shrink. It is longer than a node needs to report
-/// again after a ten-second network or process outage, and short enough to finish before the next node is unplugged
-/// half a minute later.
+/// How long a controller may be silent before it is replaced or the number of voters is reduced. This is long enough
+/// for a node to report again after a ten-second network or process outage. It is also short enough for the change to
+/// finish if another node is unplugged half a minute later.
 pub const ABSENCE_TIMEOUT: Duration = Duration::from_secs(16);
 
-/// The silence of a voter after which the voters shrink temporarily, if its replacement is not ready.
+/// If a voter has been silent for this long and its replacement is not ready, the number of voters is reduced
+/// temporarily.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(22);
 
 /// Uptime beyond this does not improve a node's rank.
 const STABLE_UPTIME: Duration = Duration::from_secs(600);
 
-/// A card whose median time for small writes exceeds this slows down every change.
+/// A card counts as slow if its median time for small writes exceeds this. A slow card delays every state change.
 pub const SLOW_CARD: Duration = Duration::from_millis(50);
 
 /// A card is considered to stall if its 99th percentile for small writes exceeds this.
@@ -112,29 +115,29 @@ pub struct ControllerCandidate {
     pub up: bool,
     /// The machine's uptime.
     pub up_for: Duration,
-    /// How long it has been silent; zero while it is up, and while it may be starting.
+    /// How long the node has been silent. Zero while it is up or may still be starting.
     pub silent_for: Duration,
-    /// Whether it is connected by cable, where that is known.
+    /// Whether the node has a wired network connection, if known.
     pub wired: Option<bool>,
-    /// Whether it is, or recently was, undervolted or too hot.
+    /// Whether the node is, or recently was, undervolted or too hot.
     pub throttled: bool,
-    /// Median time of a small synced write to its card, where measured.
+    /// The median time of a small synced write to the node's card, if measured.
     pub fsync_p50: Option<Duration>,
     /// The 99th percentile of the time for a small synced write.
     pub fsync_p99: Option<Duration>,
-    /// Whether it was recently a learner and made no progress.
+    /// Whether the node recently failed to make progress as a learner.
     pub set_aside: bool,
-    /// Whether it has only just returned from an absence and may leave again, or has not reported to this leader yet
-    /// and may already be gone.
+    /// Whether the node's presence is uncertain, because it has only just returned from an absence or has not reported
+    /// to this leader yet.
     pub returned: bool,
-    /// Whether its controller should be running but is not, for example because its card is full.
+    /// Whether the node's controller should be running but is not, for example because the card is full.
     pub is_failing: bool,
     /// The user's preference.
     pub preference: ControllerPreference,
 }
 
 impl ControllerCandidate {
-    /// Whether it can become a controller at all.
+    /// Whether the node can become a controller.
     pub(crate) fn is_eligible(&self) -> bool {
         self.up
             && self.preference != ControllerPreference::Excluded
@@ -152,8 +155,8 @@ impl ControllerCandidate {
             || self.fsync_p99.is_some_and(|fsync| fsync > STALLING_CARD)
     }
 
-    /// Returns a coarse class of write latency: 0 up to 12.5 ms, plus one per doubling. Cards of the same model
-    /// usually share a class. An unmeasured card is treated as average.
+    /// Returns a coarse class for the card's write latency. Class 0 covers up to 12.5 ms, and each doubling of the
+    /// latency adds one. Cards of the same model usually share a class. An unmeasured card is treated as average.
     fn card_class(&self) -> u32 {
         let fsync = self.fsync_p99.or(self.fsync_p50).unwrap_or(AVERAGE_CARD);
         let times = fsync.as_micros().div_ceil(FAST_CARD.as_micros());
@@ -242,7 +245,8 @@ pub fn step(
     let find = |id: &NodeId| candidates.iter().find(|candidate| candidate.id == *id);
     let is_up = |id: &&NodeId| find(id).is_some_and(|candidate| candidate.up);
     if membership.voters_before.is_some() {
-        // Finish the change first. Until then, both the old and the new voters must form a majority.
+        // Finish the interrupted change of voters first. Until then, each command needs a majority of both the old and
+        // the new voters.
         let voters = &membership.voters;
         return match voters.iter().find(is_up) {
             Some(successor) if !voters.contains(&membership.leader) => {
@@ -272,7 +276,8 @@ pub fn step(
     if target == membership.voters {
         return MembershipStep::Nothing;
     }
-    // Change the voters in one step once all new ones have caught up, to avoid an even number in between.
+    // Wait until all new voters have caught up and then add them in one step, so that the number of voters is never
+    // even.
     if !target
         .iter()
         .all(|id| membership.voters.contains(id) || membership.caught_up.contains(id))
@@ -288,7 +293,7 @@ pub fn step(
         // If none of the current voters stays, keep the leader for one more step.
         next.insert(membership.leader);
     }
-    // A majority of each set must confirm the change.
+    // The change needs a majority of both the old and the new voters.
     let has_majority = |ids: &BTreeSet<NodeId>| ids.iter().filter(is_up).count() * 2 > ids.len();
     if next != membership.voters && has_majority(&next) && has_majority(&membership.voters) {
         MembershipStep::SetVoters(next)
@@ -298,7 +303,7 @@ pub fn step(
 }
 
 /// Returns the step to take while a new voter catches up, which is usually none. If a voter has long been silent and
-/// one more loss would break quorum, the voters shrink to those that are up.
+/// losing another would break quorum, the voter set is reduced to nodes that are up.
 fn until_caught_up(
     candidates: &[ControllerCandidate],
     membership: &Membership,

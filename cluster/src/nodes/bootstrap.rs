@@ -1,14 +1,13 @@
 //! Decides whether a new node joins a bramble, founds one, or waits to be admitted.
 //!
-//! A node with a join key joins a visible bramble that has the same key. A node without one asks every visible
+//! A node with a join key joins a visible bramble that has the same key. A node without a key asks every visible
 //! bramble, and waits for a user to admit it. If there is no bramble, the candidate with the lowest id founds one.
-//! These rules produce a single bramble even if nodes boot minutes apart, links come up late or announcements are
-//! lost:
+//! These rules produce a single bramble even if nodes boot minutes apart, links come up late or announcements are lost:
 //!
 //! - The discovery window starts when the link is up.
 //! - A join request is a vote. A founder needs the votes of all visible candidates, or of a majority after some time.
-//!   A vote must be withdrawn before it goes to another candidate. If its holder is unreachable, the voter waits in
-//!   case it has already founded a bramble.
+//!   A vote must be withdrawn before it goes to another candidate. If the candidate that has the vote is unreachable,
+//!   the voter waits, because that candidate may already have founded a bramble.
 //! - A candidate that knows of other nodes but lacks their votes waits for a minute.
 //! - A candidate that knows of no other node founds a bramble within seconds. It cannot tell whether it is alone or a
 //!   switch still blocks its port, so there may be several brambles. When they meet, unmodified ones dissolve
@@ -17,8 +16,8 @@
 //! Announcements are unauthenticated hints. Unreachable or unverified candidates cause only short delays, and forged
 //! ones delay a founder by at most [`BootstrapTimings::unverified_delay_limit`].
 //!
-//! The caller discovers nodes, sends join requests (`transport::join`) and passes the time in. The controller handles
-//! admission.
+//! The caller discovers nodes, sends join requests (`transport::join`) and supplies the current time. The controller
+//! handles admission.
 
 mod meeting;
 mod seen;
@@ -43,8 +42,8 @@ pub use timings::BootstrapTimings;
 use crate::Moment;
 use seen::Seen;
 
-/// The maximum number of remembered candidates and members, which is twice the largest tested bramble. Forged ones
-/// beyond that are ignored.
+/// The maximum number of discovered nodes to remember, which is twice the size of the largest tested bramble. This
+/// limits the effect of forged announcements.
 pub const MAX_SEEN_NODES: usize = 256;
 
 /// The next step.
@@ -52,15 +51,15 @@ pub const MAX_SEEN_NODES: usize = 256;
 pub enum BootstrapStep {
     /// Send this node a join request, and pass the result to [`Bootstrap::record_result`].
     Join {
-        /// The node.
+        /// The node to contact.
         node: NodeId,
-        /// Its addresses, best first. Never empty.
+        /// The node's addresses, best first. Never empty.
         addresses: Vec<SocketAddr>,
-        /// Whether this node votes for it as founder, if it turns out to be a candidate. `false` withdraws an earlier
-        /// vote.
+        /// Whether the request votes for the recipient as founder, should the recipient still be a candidate. `false`
+        /// withdraws an earlier vote.
         vote: bool,
     },
-    /// Found a new bramble, as its first controller.
+    /// Create a new bramble, with this node as its first controller.
     Found,
     /// Keep the connections to these brambles open until a user admits this node to one of them.
     Wait {
@@ -71,27 +70,28 @@ pub enum BootstrapStep {
     Sleep,
 }
 
-/// The next step, and when to ask again even without new input.
+/// The next step, and the time at which to call `decide` again even without new input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
     /// The step.
     pub step: BootstrapStep,
-    /// When to ask again; `None` means "not before there is new input".
+    /// When to call `decide` again. `None` means only after new input.
     pub until: Option<Moment>,
 }
 
-/// The result of a join request. There is no variant for admission, because that ends this phase.
+/// The result of a join request. There is no variant for admission, because admission ends the bootstrap phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JoinResult {
-    /// The peer is also a candidate, with the same key or also without one, and has not founded a bramble yet.
+    /// The peer is still a candidate and has not founded a bramble yet. It has the same join key as this node, or
+    /// neither has a key.
     NotYet,
-    /// We are on the list of nodes that a user can admit, and the connection stays open. If it closes without
-    /// admission, that is reported as another result.
+    /// This node is waiting for a user to admit it, and the connection stays open. If the connection closes first, a
+    /// second result is reported.
     Waiting {
         /// The bramble in which we are waiting.
         bramble: BrambleId,
     },
-    /// The peer is a member without a controller. The listed nodes run one.
+    /// The peer is a member but runs no controller. It redirects to the listed controllers.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
     /// The peer cannot decide yet, which is normal in a bramble's first seconds.
     Busy,
@@ -115,11 +115,11 @@ pub struct Bootstrap {
     waiting_at: BTreeMap<BrambleId, NodeId>,
     /// The candidate that has this node's vote, and when the vote was last sent.
     voted: Option<(NodeId, Moment)>,
-    /// When a candidate with a lower id was last eligible to found.
+    /// When a candidate with a lower id was last eligible to found a bramble.
     outranked: Option<Moment>,
     /// When a candidate last sent a join request here.
     last_join_request: Option<Moment>,
-    /// Whether there is any sign of another node that belongs with this one.
+    /// Whether there is any sign of another node that should be in the same bramble.
     expects_others: bool,
     /// The time until which this node only collects announcements.
     listens_until: Option<Moment>,
@@ -149,8 +149,8 @@ impl Bootstrap {
         self.expects_others = true;
     }
 
-    /// Records that this node has just left a bramble. Others may be dissolving too, so it listens for a moment
-    /// instead of joining the first one that it discovers.
+    /// Records that this node has just left a bramble. Other brambles may be dissolving too, so the node collects
+    /// announcements for a moment instead of joining the first bramble that it discovers.
     pub fn left_bramble(&mut self, now: Moment) {
         self.expect_others();
         self.listens_until = Some(now.after(self.timings.settle));
@@ -170,7 +170,7 @@ impl Bootstrap {
         Standing::Candidate { key: self.key }
     }
 
-    /// Reports whether any interface that could discover other nodes is up and has an address.
+    /// Records whether any network interface used for discovery is up and has an address.
     pub fn link(&mut self, up: bool, now: Moment) {
         self.link_since = if up { self.link_since.or(Some(now)) } else { None };
     }
@@ -258,8 +258,8 @@ impl Bootstrap {
         }
     }
 
-    /// Returns the step to take now. A [`BootstrapStep::Join`] is returned once, and the same node is not contacted
-    /// again until it has a result.
+    /// Returns the step to take now. Each [`BootstrapStep::Join`] is returned once, and the same node is not contacted
+    /// again until the result has been recorded.
     pub fn decide(&mut self, now: Moment) -> Decision {
         self.seen.values_mut().for_each(|seen| seen.expire_ignore(now));
         let Some(link_since) = self.link_since else {
@@ -314,7 +314,8 @@ impl Bootstrap {
                 None => !self.waiting_at.contains_key(bramble) && !self.has_request_in_flight(*bramble),
             })
             .filter(|(_, _, _, seen)| !seen.request_in_flight && !seen.addresses.is_empty())
-            // Choose the node that can be contacted soonest. Ties go to the one most likely to decide.
+            // Choose the node that can be contacted soonest. Ties go to the node whose role makes it most likely to be
+            // able to admit us.
             .min_by_key(|(id, _, role, seen)| (seen.next_try.max(now), *role, *id))
             .map(|(id, _, _, seen)| (id, seen.next_try));
         match target {
@@ -332,8 +333,8 @@ impl Bootstrap {
         }
     }
 
-    /// Whether a node with a key already has a join request in flight. One is enough, since the first bramble that
-    /// proves the key admits it.
+    /// Whether this node has a join key and a join request in flight. One request is enough, because any bramble that
+    /// proves it has the same key will admit this node.
     fn has_keyed_request_in_flight(&self) -> bool {
         self.key.is_some() && self.hosts().any(|(_, _, _, seen)| seen.request_in_flight)
     }
@@ -370,7 +371,8 @@ impl Bootstrap {
         }
     }
 
-    /// Without a key, this node leaves founding to candidates that have one, for as long as founding can take.
+    /// Returns the time until which a node without a join key waits for candidates with a key to found a bramble. The
+    /// wait is as long as founding can take.
     fn deferred_until(&self, now: Moment) -> Option<Moment> {
         if self.key.is_some() {
             return None;
@@ -424,13 +426,15 @@ impl Bootstrap {
         }
         let window = link_since.after(self.timings.discovery);
         let settled = newest.after(self.timings.settle);
-        // Nodes that boot one after another over several minutes do not delay the founding.
+        // Cap the discovery time, so that nodes booting one after another over several minutes cannot keep delaying the
+        // founder.
         let discovery_end = settled.max(window).min(window.after(self.timings.discovery));
         let outranked = self.outranked.unwrap_or(link_since).max(link_since);
         let ready = if others > 0 && votes == others {
             discovery_end
         } else if (1 + votes) * 2 > 1 + others && others > 0 {
-            // A candidate that does not vote may be bound by its vote for a node that is not visible from here.
+            // A candidate that has not voted for this node may already have voted for a node that is not visible from
+            // here.
             discovery_end.max(outranked.after(self.timings.voted_candidate_timeout))
         } else {
             let voted = self.last_join_request.filter(|_| votes == 0);
@@ -444,7 +448,7 @@ impl Bootstrap {
                 until: None,
             };
         }
-        // An expiring vote changes how many are needed.
+        // Decide again when a vote expires, because the vote count changes then.
         sleep(votes_until.map_or(ready, |until| until.min(ready)))
     }
 
@@ -471,7 +475,7 @@ impl Bootstrap {
         else {
             return;
         };
-        // Ignore more controllers than a bramble can have.
+        // Read at most as many entries as a bramble can have controllers.
         for (node, address) in controllers.iter().take(9) {
             let known = self
                 .seen

@@ -1,4 +1,4 @@
-//! Detects silent nodes. Pure: the caller passes the time in.
+//! Detects nodes that have stopped reporting. The logic is pure, so the caller supplies the current time.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,7 +22,7 @@ pub struct Liveness {
     elected: Moment,
     /// Silence is measured from this moment at the earliest.
     listening_since: Moment,
-    /// When the leader was last seen to be awake.
+    /// When the leader last ran a check or received a report, which shows that it was not paused.
     awake: Moment,
     /// When the bramble was last without a quorum.
     standstill: Moment,
@@ -46,13 +46,14 @@ impl Liveness {
         self.last_contact.insert(node, now);
     }
 
-    /// Records that quorum is lost. Agents may be trying the lost controllers, so each node gets a full timeout afterwards.
+    /// Records that quorum is lost. Agents may be busy trying to reach the lost controllers, so each node gets a full
+    /// timeout once quorum returns.
     pub fn record_standstill(&mut self, now: Moment) {
         self.standstill = now;
     }
 
-    /// Reports show that the leader is awake, just as checks do. Checks wait for the leader's card, which may stall
-    /// while reports still arrive.
+    /// Records that the leader is not paused. Both liveness checks and node reports call this, because a stalled card
+    /// on the leader delays the checks while reports still arrive.
     fn note_awake(&mut self, now: Moment) {
         if now.since(self.awake) > MAX_CHECK_INTERVAL {
             self.listening_since = now;
@@ -60,7 +61,7 @@ impl Liveness {
         self.awake = now;
     }
 
-    /// Returns how long `node` has been silent while this leader was awake.
+    /// Returns how long `node` has been silent, counting only the time since this leader was last paused.
     pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let last_contact = self.last_contact.get(&node).copied().unwrap_or_default();
         now.since(last_contact.max(self.listening_since))
@@ -111,7 +112,8 @@ mod tests {
         Moment::new(Duration::from_millis(ms))
     }
 
-    /// Checks twice a second until `until`, while the `reporting` nodes report, and returns the overdue nodes.
+    /// Runs a liveness check twice a second up to `until`, and returns the overdue nodes. Only the nodes in `reporting`
+    /// send reports.
     fn run_checks(
         liveness: &mut Liveness,
         state: &State,
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ten_second_outage_writes_only_down_up_and_the_new_placement() {
+    fn short_outage_writes_only_node_status_and_placement_changes() {
         let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         assert_eq!(writes_during_outage(busy(), 4500), []);
 
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_with_a_stalled_card_still_measures_the_silence_of_others() {
+    fn leader_with_a_stalled_card_still_detects_silent_nodes() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
         liveness.record_contact(pi(2), at(0));

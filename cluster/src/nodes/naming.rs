@@ -1,14 +1,15 @@
-//! Assigns unique node names. A node uses its own name unless that is taken.
+//! Assigns unique node names. A node keeps the name that it reports unless that name is taken.
 //!
-//! The proposer applies these rules when it admits or updates a node. A name set by a user takes precedence.
+//! These rules are applied before proposing a command that admits or updates a node. A name set by a user takes
+//! precedence.
 
 use api::{NodeId, names::is_host_name};
 
 use crate::state::State;
 
 impl State {
-    /// Whether a node can have this name. It must be a valid host name that does not resolve elsewhere, as the
-    /// bramble's own name and `localhost` do.
+    /// Whether a node can have this name. It must be a valid host name, and must not be the bramble's own name or
+    /// `localhost`, which resolve elsewhere.
     pub fn is_node_name(&self, name: &str) -> bool {
         let is_local_name = self.local_name().is_some_and(|local| local.name == name);
         is_host_name(name) && name != self.name() && name != "localhost" && !is_local_name
@@ -90,7 +91,8 @@ mod tests {
                 "{other} resolves elsewhere"
             );
         }
-        // Both keep reporting the same name. That changes nothing, and neither does the name becoming free.
+        // Both nodes keep reporting the same name. Their assigned names do not change, even after the reported name
+        // becomes free.
         assert_eq!(world.state.name_for(one, "pi-4b-7f2a"), "pi-4b-7f2a");
         world = world.does(NodeAction::RemoveNode { id: one });
         assert_eq!(world.state.name_for(other, "pi-4b-7f2a"), "pi-4b-7f2a-abcd");
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_two_simultaneously_admitted_nodes_keeps_the_name() {
+    fn lower_id_wins_a_name_clash_between_simultaneously_admitted_nodes() {
         let mut world = bramble();
         for id in [pi(1), pi(2)] {
             world = world.does(NodeAction::AdmitNode {

@@ -29,8 +29,8 @@ pub struct Node {
     /// Whether a user has drained the node. A drained node is always cordoned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// The pending shutdown or reboot, if any. While the node is up, other nodes take over its work. It powers off once
-    /// it is marked as down.
+    /// The pending shutdown or reboot, if any. Other nodes first take over this node's work. This node is then marked
+    /// as down, and powers off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerOrder>,
     /// Whether the node runs a controller.
@@ -50,7 +50,8 @@ pub struct Node {
     pub devices_allowed: Devices,
     /// When the node was admitted.
     pub joined: Timestamp,
-    /// The revision at which the node's desired set last changed, which is the number of its [`Generation`].
+    /// The revision at which the node's set of desired replicas last changed. It is used as the number in the node's
+    /// [`Generation`].
     pub generation: u64,
     /// The revision at which the node's ability to take replicas last changed (phase, cordon, memory, cores, platforms,
     /// engine or devices). A placement planned at another epoch is stale.
@@ -82,9 +83,9 @@ pub enum NodePhase {
 /// The authority that issues certificates to nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Authority {
-    /// The certificate, PEM. Nodes recognise their bramble by it.
+    /// The authority's certificate in PEM format. Nodes use it to recognise their bramble.
     pub certificate: String,
-    /// The key, sealed with the bramble's key.
+    /// The authority's private key, encrypted with the bramble's key.
     pub key: Sealed,
 }
 
@@ -125,7 +126,7 @@ impl State {
         self.refused.contains(&id)
     }
 
-    /// The number of controllers set by a user; `None` chooses it by the number of nodes.
+    /// The number of controllers set by a user, or `None` if it is derived from the number of nodes.
     pub fn controllers_wanted(&self) -> Option<u8> {
         self.controllers_wanted
     }
@@ -135,17 +136,17 @@ impl State {
         self.authority.as_ref()
     }
 
-    /// The bramble that this one has dissolved into, and that every node moves to.
+    /// If this bramble has been dissolved, the bramble that all its nodes must join.
     pub fn dissolved(&self) -> Option<BrambleId> {
         self.dissolved
     }
 
-    /// The time until which the node `id` identifies itself, if a user requested that.
+    /// The time until which the node `id` identifies itself with its status light, if a user requested that.
     pub fn identify_until(&self, id: NodeId) -> Option<Timestamp> {
         self.identify.get(&id).copied()
     }
 
-    /// Version of the desired set of `node`.
+    /// Returns the version of the set of replicas that `node` should run.
     pub fn generation(&self, node: NodeId) -> Option<Generation> {
         self.node(node).map(|node| Generation {
             epoch: self.epoch,

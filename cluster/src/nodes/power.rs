@@ -1,10 +1,10 @@
 //! Orders to shut down or reboot nodes.
 //!
-//! A node first hands over its replicas and its controller where possible, and is then marked as down. Gateways stop
-//! using it, and its next sync response carries the order.
+//! A node first hands over its replicas and its controller role where possible, and is then marked as down. Gateways
+//! stop using the node, and the leader sends it the order in the next sync response.
 //!
-//! If all nodes are powering off, nothing moves. Nodes without a controller go first. The controllers follow together,
-//! because each change needs a majority of them, and the leader stays on longest.
+//! If all nodes are powering off, no work is moved. Nodes without a controller power off first. The controllers follow
+//! together, because each state change needs a majority of them. The leader powers off last.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -17,9 +17,9 @@ use crate::{
     state::versions::Release,
 };
 
-/// The time that nodes have to boot, since some Pis are slower than others. For this long, a new leader leaves replicas
-/// on nodes that were shut down, and controllers on nodes that are starting. Replicas that could run elsewhere have
-/// already moved, unless all nodes were shut down together.
+/// The time allowed for nodes to boot, since some Pis are slower than others. During this time, a new leader does not
+/// move replicas off nodes that were shut down, or replace the controllers of nodes that are starting. Replicas that
+/// could run elsewhere were already moved before the shutdown, unless all nodes were shut down together.
 pub(crate) const BOOT_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// An order to shut down or reboot. It applies to one run of the node's process, so a Pi that is switched on again
@@ -66,10 +66,11 @@ impl fmt::Display for PowerOrderError {
 
 impl std::error::Error for PowerOrderError {}
 
-/// Returns the action that shuts down or reboots `node`, or all nodes that are up if it is `None`.
+/// Returns the action that shuts down or reboots `node`. If `node` is `None`, the action applies to all nodes that are
+/// up.
 ///
 /// # Errors
-/// [`PowerOrderError`] if one of them cannot receive the order.
+/// [`PowerOrderError`] if one of the nodes cannot receive the order.
 pub fn order(
     state: &State,
     reports: &Reports,
@@ -94,7 +95,7 @@ pub fn order(
     Ok(Action::Node(NodeAction::Power { action, nodes }))
 }
 
-/// Whether any node that stays on could take over a controller.
+/// Whether any node that is not powering off could become a controller.
 pub(crate) fn has_successor(state: &State) -> bool {
     state.nodes().values().any(|node| {
         node.phase == NodePhase::Up
@@ -103,8 +104,8 @@ pub(crate) fn has_successor(state: &State) -> bool {
     })
 }
 
-/// Returns the order for a node that can no longer be marked as down, because all nodes are powering off and quorum is
-/// already lost. `incarnation` identifies the reporting process.
+/// Returns the pending shutdown or reboot of `node` if all nodes are powering off. This is used after quorum is lost,
+/// when the node can no longer be marked as down first. `incarnation` identifies the reporting process.
 pub(crate) fn overdue_order(state: &State, node: NodeId, incarnation: Option<u64>) -> Option<PowerAction> {
     let order = state.node(node)?.power?;
     let is_due = Some(order.incarnation) == incarnation && !has_successor(state);

@@ -1,4 +1,4 @@
-//! Recognises a node whose card was reflashed, which has the same board but a new key.
+//! Recognises a node after its card was reflashed. Such a node has the same board but a new key.
 
 use api::{NodeFacts, NodeId};
 
@@ -8,8 +8,8 @@ use crate::{
 };
 
 impl State {
-    /// Finds the node that `id` appears to have been before its card was reflashed: the latest one that has the same
-    /// board, has reported before and is now down.
+    /// Finds the old record of the node `id` from before its card was reflashed. That is the newest node that has the
+    /// same board serial number, has reported before and is now down.
     ///
     /// Serial numbers can be forged, so a user must confirm the match.
     pub fn find_predecessor(&self, id: NodeId, facts: &NodeFacts) -> Option<(NodeId, &Node)> {

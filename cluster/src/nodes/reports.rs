@@ -36,10 +36,10 @@ pub struct Reports {
 #[derive(Clone, Debug)]
 struct NodeReport {
     incarnation: u64,
-    /// The time of this incarnation's first report.
+    /// When the node's current process first reported.
     since: Moment,
     vitals: NodeVitals,
-    /// The version of the node's image list, and the list.
+    /// The node's list of images, with the list's version number.
     holdings: Option<(u64, Arc<[HeldImage]>)>,
     update: Option<UpdateReport>,
     /// The newest update of each kind on the node's USB sticks.
@@ -159,7 +159,7 @@ impl Reports {
         Some(self.latest.get(&node)?.holdings.as_ref()?.0)
     }
 
-    /// How often nodes reported a changed image list.
+    /// The number of times that nodes have reported a changed image list.
     pub fn holdings_changes(&self) -> u64 {
         self.holdings_changes
     }

@@ -11,7 +11,7 @@ use crate::{
     time::Moment,
 };
 
-/// The silence after which a node is shown as down and a leader is presumed lost.
+/// How long a node must be silent before it is shown as down or, if it is the leader, presumed lost.
 pub const SILENCE_THRESHOLD: Duration = Duration::from_secs(3);
 
 /// The time without a leader after which a standstill is declared, if too many controllers are silent.
@@ -21,10 +21,11 @@ const NO_QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
 /// several seconds on slow cards.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A longer standstill may need intervention, because a Pi that was plugged back in would have started by then.
+/// A loss of quorum that lasts longer than this may need manual recovery, because a Pi that was plugged back in would
+/// have booted by then.
 const LONG_STANDSTILL: Duration = Duration::from_secs(60);
 
-/// Distinguishes a standstill from an election. Each controller polls it several times per second.
+/// Distinguishes a loss of quorum from a normal election. Each controller calls `poll` several times per second.
 #[derive(Clone, Copy, Debug)]
 pub struct StandstillWatch {
     /// The last time that there was a leader.
@@ -44,7 +45,8 @@ impl StandstillWatch {
     /// Returns the start of the standstill, if there is one. `has_leader` is whether this controller has a leader, and
     /// `too_few` whether too few controllers respond to elect one.
     pub fn poll(&mut self, has_leader: bool, too_few: bool, now: Moment) -> Option<Moment> {
-        // After a longer gap, this controller was itself paused and may have missed the leader.
+        // A long gap between polls means that this controller was paused, so there may have been a leader in the
+        // meantime.
         if has_leader || now.since(self.last_poll) > MAX_CHECK_INTERVAL {
             self.leader_seen = now;
         }
@@ -61,7 +63,8 @@ impl StandstillWatch {
 /// The description of a standstill for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standstill {
-    /// Whether too many controllers are silent. Otherwise their nodes respond, but the controllers have a fault.
+    /// Whether too many controllers are silent. If false, enough nodes respond, but a fault stops their controllers
+    /// from electing a leader.
     pub too_few: bool,
     /// The names of the silent controllers, where known.
     pub missing: Vec<String>,
@@ -116,7 +119,7 @@ impl fmt::Display for Standstill {
     }
 }
 
-/// Returns the silent voters, and whether there are too many of them to elect a leader.
+/// Returns the silent voters, and whether the remaining voters are too few to elect a leader.
 pub fn silent_voters(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTreeSet<NodeId>, bool) {
     let voters = members.voters_before.iter().chain([&members.voters]).flatten();
     let (missed, responding): (BTreeSet<NodeId>, BTreeSet<NodeId>) = voters.copied().partition(is_silent);
@@ -136,8 +139,8 @@ pub fn silent_nodes(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTre
 }
 
 impl State {
-    /// Returns the state for display only. The `silent` nodes are down and their replicas stopped, even if that is not
-    /// committed yet, and there is no leader unless `has_leader`.
+    /// Returns a copy of the state for display only. It shows the `silent` nodes as down and their replicas as stopped,
+    /// even if that is not committed yet. It shows no leader if `has_leader` is false.
     pub fn for_display(self: &Arc<Self>, silent: &BTreeSet<NodeId>, has_leader: bool) -> Arc<Self> {
         if silent.is_empty() && has_leader {
             return Arc::clone(self);
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_message_lists_missing_nodes_and_suggests_recovery_after_a_minute() {
+    fn quorum_loss_message_lists_missing_nodes_and_later_suggests_recovery() {
         let text = |too_few, missing: &[&str], seconds| {
             let missing = missing.iter().map(|name| (*name).to_owned()).collect();
             Standstill::new(too_few, missing, Duration::from_secs(seconds)).to_string()
@@ -249,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_nodes_are_shown_as_down_and_no_leader_is_shown() {
+    fn silent_nodes_are_shown_as_down_during_a_loss_of_quorum() {
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let state = Arc::new(world.state);
         let silence = |id| Duration::from_millis(if id == pi(3) { 3_000 } else { 2_999 });

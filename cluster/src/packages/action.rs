@@ -21,20 +21,21 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PackageAction {
-    /// Create a lock, or add the targets that it lacks.
+    /// Create a package lock, or add wheels for more Python targets to an existing lock.
     PutLock {
         /// The function that needs the lock.
         function: FunctionName,
         /// The key of the function's requirements.
         key: String,
-        /// The wheels for each target.
+        /// The wheels for each target (Python version and platform).
         targets: WheelsByTarget,
-        /// The details of those wheels, by SHA-256.
+        /// The details of each wheel in `targets`, by SHA-256.
         wheels: BTreeMap<String, Arc<Wheel>>,
-        /// The targets to remove from the lock, because no node has them any more.
+        /// The Python targets to remove from the lock, because no node uses them any more.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         retire: BTreeSet<String>,
-        /// The locks to remove if they are still unused, with the wheels that were downloaded only for them.
+        /// The package locks to remove if they are still unused. Downloaded wheels that no other lock needs are removed
+        /// too.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         evict: BTreeSet<String>,
     },
@@ -53,7 +54,7 @@ pub enum PackageAction {
         /// The wheel's file name.
         file: String,
     },
-    /// Set the indexes.
+    /// Set the package indexes that wheels are downloaded from.
     SetPackageIndex {
         /// The indexes, or `None` for the default ones.
         index: Option<Index>,
@@ -198,8 +199,8 @@ impl Change<'_> {
         }
     }
 
-    /// Registers a wheel, and removes the unused locks with another version of its package so that the next function
-    /// can use the new wheel.
+    /// Registers a wheel. Unused locks that pin another version of the same package are removed, so that the next
+    /// function to be deployed can use the new wheel.
     fn put_wheel(&mut self, sha256: String, wheel: Arc<Wheel>, evict: &BTreeSet<String>) {
         let text = message!(
             "packages.uploaded",
@@ -240,8 +241,8 @@ impl Change<'_> {
         found.map(|(sha256, _)| sha256.clone()).collect()
     }
 
-    /// Removes the locks that were created for `namespace`, and their wheels. Those that are still needed pass to a
-    /// namespace that needs them.
+    /// Removes the package locks that were created for `namespace`, and their wheels. A lock or wheel that is still in
+    /// use is transferred to a namespace that uses it.
     pub(crate) fn release_packages(&mut self, namespace: &str) {
         self.drop_unused_locks(|_, lock| lock.namespace == namespace);
         let users = self.state.locks_in_use();

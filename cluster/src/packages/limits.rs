@@ -1,7 +1,8 @@
-//! Each namespace's share of wheel storage, downloads and pip's time.
+//! Each namespace's share of wheel storage, downloads and pip run time.
 //!
-//! As with other [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a
-//! second one. Uploaded wheels count towards `openfaas-fn`, and a downloaded one towards the namespace that first needed it.
+//! As with other [shares](crate::access::shares), `openfaas-fn` has its own pool, and all other namespaces share a
+//! second pool. Uploaded wheels count towards `openfaas-fn`. A downloaded wheel counts towards the namespace that first
+//! needed it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,17 +24,19 @@ pub const STORAGE_POOL: u64 = 256 << 20;
 /// The bytes that each pool may download per hour.
 const DOWNLOAD_POOL: u64 = 4 * STORAGE_POOL;
 
-/// The last part of the shared download pool, which is kept for each namespace's first [`FIRST_DOWNLOADS`] bytes.
+/// The part of the shared download pool that is reserved for each namespace's first [`FIRST_DOWNLOADS`] bytes.
 const RESERVE: u64 = DOWNLOAD_POOL / 4;
 const FIRST_DOWNLOADS: u64 = 16 << 20;
 
 /// The minimum storage charged for a wheel, which limits the number of wheels.
 const MIN_WHEEL_BYTES: u64 = 256 << 10;
 
-/// The storage charged for a lock, and again for each wheel in it. This limits the size of the replicated state.
+/// The storage charged for each package lock, and for each wheel that the lock lists. This limits the size of the
+/// replicated state.
 const LOCK_ENTRY: u64 = 32 << 10;
 
-/// The number of targets at which a lock drops the targets that no node has. Until then, a node can roll back offline.
+/// Once a package lock covers this many Python targets, the targets that no node uses are dropped. Keeping them until
+/// then lets a node roll back an update without internet access.
 const MAX_TARGETS: usize = 6;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -48,7 +51,7 @@ fn share(state: &State, namespace: &str, pool: u64) -> u64 {
     }
 }
 
-/// Returns the sum of the amounts of `namespace`, and the sum for its whole pool.
+/// Sums `amounts` twice: for `namespace` alone, and for all namespaces in its pool.
 fn totals<'a>(namespace: &str, amounts: impl Iterator<Item = (&'a str, u64)>) -> (u64, u64) {
     let in_pool =
         amounts.filter(|(other, _)| (*other == DEFAULT_NAMESPACE) == (namespace == DEFAULT_NAMESPACE));
@@ -82,8 +85,9 @@ fn stored(state: &State, namespace: &str) -> (u64, u64) {
     )
 }
 
-/// Checks that `action` fits the storage, and makes it evict unused locks if that is necessary: first those of its own
-/// namespace, then all. The `recent` locks stay, because source code that needs them is about to be saved.
+/// Checks that there is enough storage for `action`. If necessary, the returned action also evicts unused package
+/// locks: first in its own namespace, then in all namespaces. The `recent` locks stay, because source code that needs
+/// them is about to be saved.
 ///
 /// # Errors
 /// A message that names the limit. An action that needs no more storage is always admitted.
@@ -153,7 +157,8 @@ pub struct Work {
     pub bytes: u64,
 }
 
-/// The work that each namespace has caused in the current hour. It is held in the leader's memory.
+/// The pip time and downloads that each namespace has used in the current hour. They are tracked only in the leader's
+/// memory.
 #[derive(Debug, Default)]
 pub struct Allowances {
     since: Option<Moment>,
@@ -161,10 +166,11 @@ pub struct Allowances {
 }
 
 impl Allowances {
-    /// Returns the work that `namespace` may still cause.
+    /// Returns the pip time and download bytes that `namespace` has left in this hour.
     ///
     /// # Errors
-    /// Fails if its time is used up. A namespace without downloads left can still use the stored wheels.
+    /// Fails if the pip time is used up. Running out of downloads is not an error, because stored wheels can still be
+    /// used.
     pub fn left(&mut self, state: &State, namespace: &str, now: Moment) -> Result<Work, Message> {
         if self.since.is_none_or(|since| now.since(since) >= HOUR) {
             self.since = Some(now);
@@ -183,7 +189,8 @@ impl Allowances {
         }
     }
 
-    /// Returns the bytes that are left in the share of `namespace`, and those that it may take from its pool.
+    /// Returns two download limits for `namespace`: the bytes left in its own share, and the bytes that it may still
+    /// take from its pool.
     fn downloads_left(&self, state: &State, namespace: &str) -> (u64, u64) {
         let downloads = self.spent.iter().map(|(name, work)| (name.as_str(), work.bytes));
         let (own, all) = totals(namespace, downloads);
@@ -211,7 +218,7 @@ impl Allowances {
         }
     }
 
-    /// Records work for `namespace`.
+    /// Charges pip time and downloads to `namespace`.
     pub fn spend(&mut self, namespace: &str, work: Work) {
         let spent = self.spent.entry(namespace.to_owned()).or_default();
         spent.time += work.time;

@@ -1,7 +1,9 @@
-//! Python packages: the wheels that the bramble stores, and the locks that select wheels for a set of requirements.
+//! Python packages: the wheels that the bramble stores, and the package locks. Like a lock file, a package lock lists
+//! the exact wheels for a set of requirements.
 //!
-//! A lock is found by the key of a function's `requirements.txt`, so functions with the same requirements share it, and
-//! source code is stored as before. A function whose requirements have no lock runs without packages, as it did in 0.6.
+//! Locks are looked up by a key derived from `requirements.txt`, so functions with the same requirements share a lock,
+//! and stored source code needs no reference to it. A function whose requirements have no lock runs without packages,
+//! as it did in 0.6.
 //!
 //! The controller runs pip and stores the files (docs/internals/architecture.md#runtimes).
 
@@ -30,13 +32,13 @@ use crate::{sealed::Sealed, state::State};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Packages {
-    /// The indexes that an admin has set, or `None` for the default ones.
+    /// The package indexes that an admin has set, or `None` for the defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<Index>,
     /// The stored wheels, by SHA-256.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub wheels: BTreeMap<String, Arc<Wheel>>,
-    /// The locks, by [`Requirements::key`]. Unused ones stay until their space is needed.
+    /// The package locks, by [`Requirements::key`]. Unused locks stay until their storage space is needed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub locks: BTreeMap<String, Arc<Lock>>,
 }
@@ -46,7 +48,7 @@ pub struct Packages {
 pub struct Index {
     /// The index URLs without credentials.
     pub shown: Vec<String>,
-    /// The complete index URLs, one per line.
+    /// The index URLs including credentials, one per line, encrypted.
     pub urls: Sealed,
 }
 
@@ -65,7 +67,7 @@ pub struct Wheel {
 }
 
 impl Wheel {
-    /// Returns the normalised name of its package.
+    /// Returns the wheel's normalised package name.
     fn package(&self) -> Option<String> {
         wheel_name(&self.file).ok().map(|(name, _)| name)
     }
@@ -76,12 +78,12 @@ impl Wheel {
 pub struct Lock {
     /// The namespace that the lock was created for.
     pub namespace: String,
-    /// The wheels for each kind of Python. An entry never changes.
+    /// The wheels for each target (Python version and platform). A target's wheels never change once they are set.
     pub targets: WheelsByTarget,
 }
 
 impl Lock {
-    /// Returns the SHA-256 of the wheels for all targets.
+    /// Returns the SHA-256 hash of every wheel in the lock, across all Python targets.
     pub fn wheels(&self) -> impl Iterator<Item = &String> {
         self.targets.values().flatten()
     }
@@ -92,7 +94,7 @@ impl Packages {
         self.index.is_none() && self.wheels.is_empty() && self.locks.is_empty()
     }
 
-    /// Returns the lock for the requirements of `source`, with its key.
+    /// Returns the key and the package lock for the requirements of `source`.
     pub fn lock_of(&self, source: &Source) -> Option<(&String, &Arc<Lock>)> {
         let text = source.requirements().filter(|_| !self.locks.is_empty())?;
         self.locks.get_key_value(&Requirements::parse(text).ok()?.key()?)
@@ -105,7 +107,8 @@ impl State {
         &self.packages
     }
 
-    /// Returns each function with the locks that its replicas need, including the replicas that are being replaced.
+    /// Returns each function with the package locks that its replicas need. Old replicas that are being replaced count
+    /// too.
     pub(crate) fn locks_in_use(&self) -> impl Iterator<Item = (&FunctionName, &String, &Arc<Lock>)> {
         self.functions.iter().flat_map(move |(name, function)| {
             let sources = function.source.iter().chain(function.older_sources.values());
@@ -114,14 +117,14 @@ impl State {
         })
     }
 
-    /// Returns the keys of the locks that no function needs.
+    /// Returns the keys of the package locks that no function needs.
     pub(crate) fn unused_locks(&self) -> BTreeSet<String> {
         let used: BTreeSet<&String> = self.locks_in_use().map(|(_, key, _)| key).collect();
         let keys = self.packages.locks.keys();
         keys.filter(|key| !used.contains(key)).cloned().collect()
     }
 
-    /// Returns the functions that use each wheel, by its SHA-256.
+    /// Maps each wheel's SHA-256 hash to the functions that use the wheel.
     pub(crate) fn wheel_users(&self) -> BTreeMap<&String, BTreeSet<&FunctionName>> {
         let mut users = BTreeMap::<_, BTreeSet<_>>::new();
         for (name, _, lock) in self.locks_in_use() {

@@ -68,7 +68,7 @@ fn wheel(package: &str, mib: u64, downloaded_for: Option<&FunctionName>) -> Arc<
     })
 }
 
-/// Locks `package` to one wheel, whose hash is the package's name.
+/// Returns an action that pins `package` to one wheel. The package name stands in for the wheel's hash.
 fn lock(function: &str, package: &str, machine: &str, mib: u64) -> PackageAction {
     let function = name(function);
     PackageAction::PutLock {
@@ -99,7 +99,7 @@ fn stored(world: &World) -> Vec<&str> {
 }
 
 #[test]
-fn replicas_run_only_where_the_lock_has_wheels() {
+fn replicas_run_only_on_nodes_with_compatible_wheels() {
     let world = mixed()
         .does(lock("game", "dice", "aarch64", 1))
         .does(deploy("game", "Dice  # rolls"))
@@ -120,7 +120,7 @@ fn replicas_run_only_where_the_lock_has_wheels() {
 }
 
 #[test]
-fn constraints_and_nodes_that_are_down_narrow_the_targets() {
+fn python_targets_cover_only_online_nodes_that_meet_the_constraints() {
     let world = mixed();
     let first = &world.state.node(pi(1)).unwrap().facts.name;
     let pinned = spec(&format!(r#"game,"constraints":["node={first}"]"#));
@@ -133,7 +133,7 @@ fn constraints_and_nodes_that_are_down_narrow_the_targets() {
 }
 
 #[test]
-fn requirements_without_a_lock_have_no_effect() {
+fn unresolved_requirements_do_not_restrict_placement() {
     let world = mixed()
         .does(deploy("game", "-e .\ndice"))
         .scaled("game", 2)
@@ -143,7 +143,7 @@ fn requirements_without_a_lock_have_no_effect() {
 }
 
 #[test]
-fn packages_need_updated_controllers_and_raise_the_state_version() {
+fn package_actions_require_updated_controllers() {
     let old = bramble().node_with(1, 924, |facts| "0.6.0".clone_into(&mut facts.version));
     assert_eq!(outdated(&old.state, &spec("game")).len(), 1);
     let index = PackageAction::SetPackageIndex {
@@ -159,7 +159,7 @@ fn packages_need_updated_controllers_and_raise_the_state_version() {
 }
 
 #[test]
-fn a_wheel_in_use_cannot_be_removed_and_a_locked_target_never_changes() {
+fn wheel_in_use_cannot_be_replaced_or_removed() {
     let mut changed = lock("game", "other", "aarch64", 1);
     if let PackageAction::PutLock { key: changed, .. } = &mut changed {
         *changed = key("dice");
@@ -193,7 +193,7 @@ fn a_user_who_is_limited_to_a_namespace_cannot_change_shared_wheels() {
 }
 
 #[test]
-fn a_namespace_gets_its_share_of_storage_after_unused_wheels_are_evicted() {
+fn unused_wheels_are_evicted_to_keep_a_namespace_within_its_share() {
     let fit = |world: &World, action| admit(&world.state, action, &BTreeSet::new());
     let world = mixed()
         .namespace("lab", Default::default())
@@ -266,7 +266,7 @@ fn heavy_downloaders_leave_room_for_a_classmates_first_package() {
 }
 
 #[test]
-fn a_backup_has_the_uploaded_wheels_and_those_in_use() {
+fn backup_includes_only_wheels_that_were_uploaded_or_are_in_use() {
     let world = mixed()
         .does(upload("spare"))
         .does(lock("game", "cached", "aarch64", 1))

@@ -26,22 +26,23 @@ pub enum PlacementAction {
         name: FunctionName,
         /// The number of replicas, which may be 0.
         replicas: u32,
-        /// The load that requires this number. Empty if a user set it or a call woke the function.
+        /// Describes the load that caused the scaling. Empty if a user set the replica count or a call woke the
+        /// function.
         #[serde(flatten, with = "i18n::reason::or_empty")]
         reason: Message,
     },
-    /// Scale a function automatically. Refused if the function has changed since the decision, so that a user's change
-    /// takes precedence.
+    /// Scale a function automatically. Refused if the function has changed since the leader decided to scale it, so
+    /// that a user's change takes precedence.
     Rescale {
         /// The function.
         name: FunctionName,
-        /// The decision's precondition.
+        /// The function's state on which the scaling decision was based.
         relies_on: FunctionPrecondition,
         /// The expected value of [`crate::functions::Function::scaled_by_load`].
         scaled_by_load: bool,
         /// The number of replicas, which may be 0.
         replicas: u32,
-        /// The load that requires this number. Empty if a call woke the function.
+        /// Describes the load that caused the scaling. Empty if a call woke the function.
         #[serde(flatten, with = "i18n::reason::or_empty")]
         reason: Message,
     },
@@ -54,7 +55,7 @@ pub enum PlacementAction {
         /// Replicas to drain.
         drain: BTreeSet<ReplicaId>,
     },
-    /// Update a node's replicas with the differences between its report and the state.
+    /// Update the state of a node's replicas to match the node's report.
     ReplicaPhases {
         /// The node that reports; replicas elsewhere are not affected.
         node: NodeId,

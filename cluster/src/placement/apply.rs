@@ -40,7 +40,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses an automatic decision if the function has changed since it was made.
+    /// Refuses an automatic scaling action if the function has changed since the action was planned.
     pub(crate) fn check_unchanged(
         &self,
         name: &FunctionName,
@@ -141,8 +141,8 @@ impl Change<'_> {
         self.state.replicas.insert(id, Arc::new(replica));
     }
 
-    /// Takes a replica out of its node's desired set. Its record stays until the node reports it gone, or is removed
-    /// at once if the node is down.
+    /// Removes a replica from the set that its node should run. The replica's record stays until the node reports that
+    /// it has stopped. If the node is down, the record is removed at once.
     pub(crate) fn drain(&mut self, id: ReplicaId) {
         let Some(replica) = self.state.replicas.get_mut(&id) else {
             return;
@@ -264,14 +264,14 @@ impl Change<'_> {
         self.record(Some(function), Some(node), text);
     }
 
-    /// Whether the autoscaler sets the number of replicas. If so, only the number is recorded as an event, not each
-    /// replica.
+    /// Whether the autoscaler sets the number of replicas. If so, events are recorded for changes to the replica count,
+    /// but not for individual replicas.
     fn is_scaled_by_load(&self, function: &FunctionName) -> bool {
         let function = self.state.functions.get(function);
         function.is_some_and(|function| function.scaled_by_load)
     }
 
-    /// Gives the desired set of `node` a new generation.
+    /// Advances the generation of `node`, to signal that its set of desired replicas has changed.
     pub(crate) fn desired_changed(&mut self, node: NodeId) {
         if let Some(node) = self.state.nodes.get_mut(&node) {
             Arc::make_mut(node).generation = self.revision;

@@ -5,8 +5,9 @@
 //! ```
 //!
 //! Load is measured as requests in flight, requests per second, CPU use or queued calls, and includes failed requests.
-//! Without labels, the higher result of the first two applies. A number set by a user stays until the load needs more.
-//! [`mod@crate::placement::plan`] wakes functions that were scaled to zero.
+//! A function without scaling labels uses requests in flight or requests per second, whichever needs more replicas. A
+//! replica count set by a user stays until the load needs more. [`mod@crate::placement::plan`] wakes functions that
+//! were scaled to zero.
 
 mod alert;
 mod policy;
@@ -63,7 +64,7 @@ impl Load {
     }
 }
 
-/// Each function's recommendations from the last few minutes.
+/// Tracks each function's recommended replica counts over the last few minutes.
 #[derive(Clone, Debug, Default)]
 pub struct Autoscaler {
     last_sample: Option<Moment>,
@@ -76,7 +77,8 @@ pub struct Autoscaler {
 struct History {
     /// Requests in flight at the last sample. Used to ignore a spike that lasts only one sample.
     in_flight: u32,
-    /// The replica counts that would have been enough, oldest first. The first entry may be older than the window.
+    /// The replica counts that recent load samples needed, oldest first. The first entry may be older than the
+    /// scale-down window.
     recommended: VecDeque<(Moment, u32)>,
 }
 
@@ -176,7 +178,7 @@ impl History {
         self.recommended
             .push_back((now, policy.recommend(sustained.with_headroom()).0));
         let is_covered = |(at, _): &(Moment, u32)| now.since(*at) >= policy.window;
-        // One entry as old as the window is retained, to show that the whole window is known.
+        // Keep one entry from before the scale-down window, as proof that the history covers the whole window.
         while self.recommended.get(1).is_some_and(is_covered) {
             self.recommended.pop_front();
         }
@@ -224,8 +226,8 @@ impl History {
     }
 }
 
-/// Returns how many replicas of `function` fit, up to `wanted`. It leaves room for one replica of another function,
-/// and does not scale up a version that is not serving yet.
+/// Returns how many replicas of `function` fit, up to `wanted`. Room is left for one replica of another function, and a
+/// version that is not serving yet is not scaled up.
 fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
     let state = draft.state;
     let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);

@@ -1,5 +1,5 @@
-//! Node capacity and replica requests. Scheduling uses *requested* memory and CPU, not the amounts that happen to be
-//! free.
+//! Node capacity and the resource requests of replicas. Scheduling uses *requested* memory and CPU, not the amounts
+//! that happen to be free.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ impl Amounts {
 /// CPU reserved for the system: agent, gateway and engine take about a tenth of one core under load.
 const CPU_RESERVE: Cpu = Cpu::from_millis(100);
 
-/// Returns the total that replicas can request on a node with these facts.
+/// Returns the total memory and CPU available to replicas on a node with these facts.
 pub fn for_replicas(facts: &NodeFacts) -> Amounts {
     Amounts {
         memory: memory_for_replicas(facts.memory),
@@ -52,7 +52,7 @@ pub fn for_replicas(facts: &NodeFacts) -> Amounts {
     }
 }
 
-/// Returns the request of one replica of `spec`.
+/// Returns the memory and CPU that one replica of `spec` requests.
 pub fn request(spec: &FunctionSpec) -> Amounts {
     Amounts {
         memory: spec.memory_request(),
@@ -60,7 +60,7 @@ pub fn request(spec: &FunctionSpec) -> Amounts {
     }
 }
 
-/// Returns the request with which `replica` was placed.
+/// Returns the memory and CPU that were reserved for `replica` when it was placed.
 pub fn request_of(replica: &Replica) -> Amounts {
     Amounts {
         memory: replica.memory,
@@ -68,7 +68,8 @@ pub fn request_of(replica: &Replica) -> Amounts {
     }
 }
 
-/// Returns the total requests of the replicas and apps on each node. Draining replicas count until they are gone.
+/// Returns the total memory and CPU requested by the replicas and apps on each node. Draining replicas count until they
+/// are gone.
 pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
     let mut requested: BTreeMap<NodeId, Amounts> = BTreeMap::new();
     for replica in state.replicas().values() {
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_smaller_than_the_reserve_has_zero_capacity() {
+    fn board_with_less_memory_than_the_system_reserve_has_no_capacity() {
         assert_eq!(memory_for_replicas(100), Memory::ZERO);
     }
 }

@@ -1,7 +1,8 @@
-//! Predicts the result of deployments without making them.
+//! Predicts the result of deployments in a dry run.
 //!
-//! They are applied to a copy of the state, so the refusals match those of `apply`. The cost does not depend on the
-//! number of replicas. Registries are not contacted, and the response shows whether an image is still unknown.
+//! The deployments are applied to a copy of the state, so they are refused for the same reasons as in `apply`. The
+//! computation time does not depend on the number of replicas. Registries are not contacted, and the response shows
+//! whether an image is still unknown.
 
 mod names;
 mod room;
@@ -130,7 +131,7 @@ impl Trial<'_> {
         fit
     }
 
-    /// Returns the room for an existing function, if `submitted` contains only its name.
+    /// Returns how many replicas of an existing function would fit, if `submitted` contains only the function's name.
     fn as_deployed(&self, submitted: &FunctionDeployment) -> Option<Room> {
         let name_only = FunctionDeployment {
             service: submitted.service.clone(),
@@ -174,7 +175,8 @@ impl Trial<'_> {
         let known = match resolve_name(&self.state, self.reports, &spec.image, at) {
             Resolution::Found(facts) => Some(facts),
             Resolution::NotFound(problem) => Some(ImageFacts::not_found(problem, at)),
-            // Nodes fetch only their own platform's variant, whereas a function has the registry's full response.
+            // Take the image details from a function that uses the same image, because it stores the registry's
+            // response for all platforms. A node knows only its own platform's variant.
             Resolution::QueryRegistry { .. } => {
                 let functions = self.state.functions().values();
                 let mut same =

@@ -1,7 +1,7 @@
 //! Places more source code functions on a node than fit in its memory (docs/internals/decisions/0041-sandboxes.md).
 //!
-//! A *guest* is a replica without a reservation. Its node unloads an idle replica to run it, so calls to more functions
-//! than fit need neither the leader nor a write to the cards.
+//! A *guest* is a replica that has no memory reserved. To run a guest, its node unloads an idle replica from memory.
+//! Switching between functions therefore needs neither the leader nor a write to the SD cards.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,15 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// The number of replicas above which a node takes no guests.
+/// A node with this many replicas accepts no more guests (replicas without reserved memory).
 const MAX_REPLICAS: u64 = 400;
 
-/// A node's last 50 slots are reserved for namespaces that have fewer than five replicas on it.
+/// The last 50 of a node's `MAX_REPLICAS` places are reserved for namespaces that have fewer than five replicas on that
+/// node.
 const RESERVED: (u64, u64) = (50, 5);
 
-/// The maximum size of a guest's code, data and secrets, which stay in its node's memory while it is unloaded.
+/// The maximum total size of a guest replica's code, data and secrets. These stay in the node's memory even while the
+/// replica is not running.
 const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// Roughly the number of Python functions that fit on a 1 GB Pi.
@@ -37,7 +39,7 @@ impl Replica {
     }
 }
 
-/// Whether this many `functions` are probably too many to run at once.
+/// Whether the nodes probably lack the memory to run this number of functions at once.
 pub(super) fn is_crowded(state: &State, functions: usize) -> bool {
     functions > FIT_PER_NODE * state.nodes().len()
 }
@@ -86,7 +88,7 @@ pub(crate) fn app_memory(state: &State, node: NodeId) -> Memory {
         .fold(Memory::ZERO, Memory::saturating_add)
 }
 
-/// Returns the capacity that the rotating replicas of `node` share.
+/// Returns the capacity on `node` that is shared by rotating replicas, which the node may unload when they are idle.
 fn shared(state: &State, node: NodeId) -> Amounts {
     let stays = |replica: &Replica| {
         let spec = || state.function(&replica.function)?.spec_of(replica.version);
@@ -103,7 +105,7 @@ fn takes_guests(state: &State, node: NodeId) -> bool {
         .is_some_and(|node| Release::of(&node.facts.version) >= Release::V0_8)
 }
 
-/// Returns the guests that no longer qualify, or whose node could no longer run them.
+/// Returns the guest replicas that may no longer run without a reservation, or that no longer fit on their node.
 pub(super) fn ineligible(state: &State) -> impl Iterator<Item = (ReplicaId, &Function)> {
     let mut rooms = BTreeMap::new();
     let guests = state
@@ -123,7 +125,7 @@ pub(super) fn ineligible(state: &State) -> impl Iterator<Item = (ReplicaId, &Fun
     })
 }
 
-/// The nodes as hosts of rotating replicas, including those of the current plan. Filled on first use.
+/// Each node's shared capacity and replica counts, including the replicas in the current plan. Computed on first use.
 #[derive(Debug, Default)]
 pub(super) struct Hosts<'a>(BTreeMap<NodeId, Host<'a>>);
 
@@ -177,7 +179,8 @@ impl<'a> Host<'a> {
     }
 }
 
-/// Whether a move would only undo [`Hosts::place`], which keeps namespaces together.
+/// Whether the function's replica should stay on `from`. Moving it to `to` would only undo the work of
+/// [`Hosts::place`], which keeps a namespace's replicas together.
 pub(super) fn belongs_on(state: &State, function: &Function, from: NodeId, to: NodeId) -> bool {
     function.wanted == 1
         && is_crowded(state, state.functions().len())
@@ -186,10 +189,11 @@ pub(super) fn belongs_on(state: &State, function: &Function, from: NodeId, to: N
 }
 
 impl<'a> Hosts<'a> {
-    /// Returns the node and the reservation for the only replica of `function`, or `None` to leave it to the scheduler.
+    /// Chooses the node and the reserved resources for a function with a single replica. Returns `None` to leave the
+    /// choice to the scheduler.
     ///
-    /// Sandboxes are recycled only within a namespace, so a namespace stays on its nodes until they are much fuller
-    /// than the others.
+    /// Sandboxes are reused only within a namespace, so a namespace's replicas go to the same nodes until those nodes
+    /// are much fuller than the others.
     pub(super) fn place(&mut self, draft: &Draft<'a>, function: &'a Function) -> Option<(NodeId, Amounts)> {
         let (state, spec) = (draft.state, &*function.spec);
         if !may_be_guest(state, function, spec) {
@@ -216,7 +220,8 @@ impl<'a> Hosts<'a> {
         let suitable: Vec<_> = suitable.collect();
         let lightest = suitable.iter().map(|(_, host)| host.load()).min()?;
         let (node, host) = suitable.into_iter().min_by_key(|(node, host)| {
-            // Only the node that has the old version tests the new one before reporting it as ready.
+            // Prefer the node that runs the old version, because only that node tests the new version before reporting
+            // it as ready.
             let is_replacement = state
                 .replicas_of(&spec.name)
                 .any(|(_, old)| old.node == **node && !old.is_draining());
@@ -263,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn guest_placement_needs_an_updated_node_and_functions_that_can_sleep() {
+    fn overcommitting_needs_an_updated_node_and_functions_that_can_sleep() {
         for (world, first_sleeps, second_sleeps, is_guest) in [
             (bramble().current_node(1), true, true, true),
             (bramble().current_node(1), true, false, false),
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn guest_is_drained_when_an_always_on_function_takes_its_memory() {
+    fn guest_replica_is_drained_if_an_always_on_function_takes_its_memory() {
         let world = deploy(deploy(bramble().current_node(1), "a", 500, true), "b", 500, true);
         let world = deploy(world.scaled("a", 0).settled(), "awake", 500, false);
         assert_eq!(guests(&world), ["b"]);
@@ -295,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn one_namespace_cannot_take_all_slots_on_a_node() {
+    fn one_namespace_cannot_use_up_a_nodes_replica_limit() {
         let world = bramble().current_node(1);
         let mut host = Host::of(&world.state, pi(1));
         for namespace in ["first", "second"] {
@@ -307,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_can_be_updated_on_a_full_node() {
+    fn replica_without_reserved_memory_can_be_updated_on_a_full_node() {
         let world = deploy(deploy(bramble().current_node(1), "a", 500, true), "b", 500, true);
         let world = deploy(world, "b", 400, true);
         let version = world.state.function(&name("b")).unwrap().version;
@@ -315,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn small_namespaces_use_one_node_each_and_a_large_one_is_spread() {
+    fn only_large_namespaces_are_spread_across_nodes() {
         for (namespaces, per_node) in [(20, 5), (1, 1)] {
             let mut world = (1..=4).fold(bramble(), World::current_node);
             for number in 0..namespaces {

@@ -13,7 +13,7 @@ use crate::placement::Replica;
 
 type ById = BTreeMap<ReplicaId, Arc<Replica>>;
 
-/// All replicas. Dereferences to a map by id, which is also the stored form.
+/// All replicas. This type dereferences to a map from id to replica, and is serialised as that map.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ReplicaIndex {
     by_id: ById,

@@ -1,6 +1,8 @@
-//! Tracks the memory that each node reports as available, and the replicas that are too new to show in that figure.
+//! Tracks the memory that each node reports as available, and the replicas that started too recently to be included in
+//! that report.
 //!
-//! Stray replicas on a returning node are not tracked, because its agent stops them before it starts new ones.
+//! Obsolete replicas on a node that comes back online are not tracked, because the node's agent stops them before
+//! starting new ones.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,16 +13,16 @@ use api::{
 
 use crate::{state::State, time::Moment};
 
-/// The delay until a node's free memory reflects a new replica. It is measured every three seconds and reported every
-/// second.
+/// The delay until a node's reported free memory reflects a new replica. Nodes measure their memory every three seconds
+/// and report every second.
 const MEASUREMENT_DELAY: Duration = Duration::from_secs(5);
 
-/// The memory of one node, as it last reported.
+/// A node's memory use, according to its last report.
 #[derive(Clone, Debug, Default)]
 pub struct Occupancy {
     /// The node's available memory.
     pub(crate) available: Memory,
-    /// The requests of replicas that are too new to show in `available`.
+    /// The memory requested by replicas that are too new to be reflected in `available`.
     pub(crate) unmeasured: Memory,
 }
 
@@ -29,7 +31,8 @@ pub struct Occupancy {
 pub(crate) struct OccupancyRecord {
     available: Memory,
     reported: Moment,
-    /// When each replica was first reported as started. Until then, it may wait for its image or for room.
+    /// When each replica was first reported as started. Before that, a replica may be waiting for its image or for free
+    /// memory.
     started: BTreeMap<ReplicaId, Moment>,
 }
 
@@ -51,7 +54,7 @@ impl OccupancyRecord {
     }
 }
 
-/// Returns the occupancy of the nodes that have reported.
+/// Returns the memory use of each node that has reported.
 pub(crate) fn occupancy(
     state: &State,
     records: &BTreeMap<NodeId, &OccupancyRecord>,
@@ -101,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_has_not_started_stays_unmeasured_however_long_it_waits() {
+    fn replica_memory_counts_as_unmeasured_until_the_replica_has_started() {
         let world = bramble()
             .node(1, 100)
             .deployed(&env(64))
@@ -121,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_relies_on_free_memory_only_once_it_reflects_the_newest_replicas() {
+    fn update_waits_until_reported_memory_reflects_the_newest_replicas() {
         for (later_mib, expected) in [(120, (1, 0)), (56, (0, 1))] {
             let world = bramble()
                 .node(1, 100)

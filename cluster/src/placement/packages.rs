@@ -1,4 +1,4 @@
-//! Decides which kinds of Python a function needs wheels for, and which nodes lack them.
+//! Decides which Python versions and platforms a function needs wheels for, and which nodes have no matching wheels.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ fn candidates<'a>(state: &'a State, spec: &FunctionSpec) -> impl Iterator<Item =
     })
 }
 
-/// Returns the kinds of Python that may run `spec`, by [`PythonFacts::target`].
+/// Returns the Python versions and platforms of the nodes that may run `spec`, by [`PythonFacts::target`].
 pub fn targets(state: &State, spec: &FunctionSpec) -> BTreeMap<String, PythonFacts> {
     let pythons = candidates(state, spec).filter_map(|node| node.facts.python.as_ref());
     pythons.map(|python| (python.target(), python.clone())).collect()
 }
 
-/// Returns the names of the nodes that must be updated before `spec` can get packages: controllers that could not read
-/// the lock, and nodes whose replicas would ignore it.
+/// Returns the names of the nodes that must be updated before `spec` can use packages. Old controllers cannot read the
+/// locked package versions, and replicas on old nodes would ignore them.
 pub fn outdated<'a>(state: &'a State, spec: &FunctionSpec) -> Vec<&'a str> {
     let controllers = state
         .nodes()
@@ -40,8 +40,8 @@ pub fn outdated<'a>(state: &'a State, spec: &FunctionSpec) -> Vec<&'a str> {
     names
 }
 
-/// Returns a reason if the function of `spec` has a lock without wheels for the Python of `node`, or data files that
-/// `node` is too old to provide.
+/// Returns a reason if `node` cannot provide the function's packages or data files. Either no wheels are locked for the
+/// node's Python, or the node is too old to support data files.
 pub(crate) fn lacking(state: &State, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
     let source = state.function(&spec.name)?.source.as_ref()?;
     if !source.data.is_empty() && Release::of(&node.facts.version) < Release::V0_8 {

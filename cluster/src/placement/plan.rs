@@ -1,9 +1,10 @@
 //! Plans the next changes that bring the replicas to the desired state.
 //!
-//! The planner is level-triggered: it compares the whole state on every call, until nothing is left to do. Each plan
-//! carries its preconditions, so a stale one is refused (docs/internals/architecture.md#the-core-idea).
+//! The planner is level-triggered: every call compares the whole current state with the desired state. Each plan
+//! carries its preconditions, so a stale plan is refused (docs/internals/architecture.md#the-core-idea).
 //!
-//! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` evens out the nodes.
+//! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` spreads replicas
+//! evenly across nodes.
 
 mod rebalance;
 mod rollout;
@@ -32,12 +33,12 @@ use crate::{
     time::Moment,
 };
 
-/// The leader's unreplicated observations that a plan needs.
+/// The planner's inputs that exist only in the leader's memory, not in the replicated state.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
     /// The leader that computes the plan.
     pub leader: NodeId,
-    /// The functions whose calls are waiting for a replica, and since when.
+    /// The functions whose calls are waiting for a replica, each with the time at which the wait began.
     pub waiting: BTreeMap<FunctionName, Moment>,
     /// Nodes that take no new replicas because they are short of memory.
     pub short_of_memory: BTreeSet<NodeId>,
@@ -58,7 +59,7 @@ pub struct Observed {
 pub struct Plan {
     /// The actions to propose, in order. Each has its own preconditions, so any of them may be refused.
     pub actions: Vec<Action>,
-    /// Functions with a replica that could not be placed, and the reason for every node.
+    /// The functions with a replica that could not be placed, and each node's reason for rejecting the replica.
     pub refusals: BTreeMap<FunctionName, BTreeMap<NodeId, Reason>>,
 }
 
@@ -69,7 +70,8 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         plan.actions
             .push(Action::Node(NodeAction::Lead { id: observed.leader }));
     }
-    // A function is woken and placed in the same plan, which saves its caller a commit.
+    // Wake a function and place its replica in the same plan, so that the waiting call is delayed by one Raft commit
+    // instead of two.
     let woken = woken(state, observed);
     for (name, function) in &woken {
         let reason = message!("scaling.woken", "a call is waiting for a replica");
@@ -134,7 +136,8 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     plan
 }
 
-/// Drains the guests that cannot stay. Checking them all is too slow for every plan.
+/// Drains the guest replicas that can no longer run without reserved memory. This check is too slow to run as part of
+/// every plan.
 pub(crate) fn drain_ineligible_guests(state: &State) -> Vec<Action> {
     let draft = Draft::new(state);
     guests::ineligible(state)
@@ -142,7 +145,8 @@ pub(crate) fn drain_ineligible_guests(state: &State) -> Vec<Action> {
         .collect()
 }
 
-/// Reserves the room that is being freed for a called `function`, so that smaller ones do not take it bit by bit.
+/// Reserves the capacity that is being freed for `function`, which has a call waiting. Otherwise smaller functions
+/// could take that capacity bit by bit.
 fn reserve_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<NodeId, Reason>) {
     let possible = refusals
         .iter()
@@ -152,7 +156,8 @@ fn reserve_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<
     }
 }
 
-/// Returns the functions to wake for waiting calls and jobs, as they will be afterwards.
+/// Returns the sleeping functions that waiting calls and jobs need, each with the replica count that it will have after
+/// waking.
 fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function> {
     let called = observed
         .waiting
@@ -169,9 +174,9 @@ fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function>
         .collect()
 }
 
-/// Returns the replicas to evict, newest first, because their node has become too small for their requests. This
-/// happens when a card moves from a large Pi to a small one, or an app continues from its standby copy. An older
-/// version that runs alongside the current one is ignored until the current one is ready, and is then evicted first.
+/// Returns the replicas to evict because they request more than their node's capacity. The newest replicas go first.
+/// This happens when a card moves from a large Pi to a small one, or when an app fails over to its standby node. An old
+/// replica that runs alongside its replacement is ignored until the replacement is ready, and is then evicted first.
 fn evicted(state: &State) -> BTreeSet<ReplicaId> {
     let mut evicted = BTreeSet::new();
     let requested = capacity::requested(state);
@@ -206,8 +211,8 @@ fn evicted(state: &State) -> BTreeSet<ReplicaId> {
     evicted
 }
 
-/// Whether the function's current version is ready on the same node as this older replica, or `None` if it does not run
-/// there.
+/// Whether the function's current version is ready on the same node as this older replica. Returns `None` if that node
+/// has no replica of the current version.
 fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
     let current = state.function(&replica.function)?.version;
     let is_current = |other: &&Replica| {

@@ -40,8 +40,8 @@ impl FunctionPrecondition {
 pub struct NodePrecondition {
     /// The expected [`crate::nodes::Node::epoch`].
     pub epoch: u64,
-    /// The total memory that the node's replicas may request. The command carries it because the rule that derives it
-    /// may change between versions.
+    /// The total memory that the node's replicas may request. The value is part of the command because different
+    /// Bramble versions may calculate it differently.
     pub memory: Memory,
     /// The total CPU that the node's replicas may request.
     pub cpu: Cpu,

@@ -28,7 +28,7 @@ pub struct Replica {
     /// The reason for the phase, as a sentence. May be empty.
     #[serde(flatten, with = "i18n::reason::or_empty")]
     pub reason: Message,
-    /// How often the node has restarted the replica.
+    /// The number of times that the node has restarted the replica.
     #[serde(default)]
     pub restarts: u32,
     /// When the replica entered its current phase.
@@ -69,7 +69,7 @@ pub struct PhaseChange {
     /// The reason, in a plain sentence; may be empty.
     #[serde(flatten, with = "i18n::reason::or_empty")]
     pub reason: Message,
-    /// How often the replica was restarted after it exited.
+    /// The number of times that the replica was restarted after exiting.
     #[serde(default)]
     pub restarts: u32,
 }

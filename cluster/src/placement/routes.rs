@@ -18,7 +18,8 @@ use crate::{
     state::{State, apply::Change},
 };
 
-/// The number of changes in the journal. A node that has missed more receives all routes.
+/// The maximum number of route changes in the journal. A node that has missed more changes receives the full set of
+/// routes.
 const JOURNAL_LENGTH: usize = 256;
 
 /// Returns the routes for `state`. Draining replicas get no new calls. During an update, ready replicas of both
@@ -84,7 +85,8 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
         .filter(|(_, replica)| state.is_serving(replica))
     {
         route.ready.insert(id, replica.node);
-        // Use the replica's own version, so that the route changes only when the ready replicas do.
+        // Use the spec of the version that this replica runs, so that the route changes only when the set of ready
+        // replicas changes.
         let spec = function.spec_of(replica.version);
         if let Some(limit) = spec.and_then(|spec| spec.max_inflight()) {
             route.limits.insert(id, limit);
@@ -97,7 +99,8 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
     route
 }
 
-/// Lists the functions whose routes changed recently. It is not stored, and does not affect the result of any command.
+/// Lists the functions whose routes changed recently. The journal is not stored, and does not affect the result of any
+/// command.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RouteJournal {
     /// The revision after which every change is listed. `None` until the first change after reading a snapshot.
@@ -122,7 +125,7 @@ impl RouteJournal {
     }
 }
 
-/// Controllers with the same state may have different journals.
+/// Journals always compare as equal, because controllers with the same state may have different journals.
 impl PartialEq for RouteJournal {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -197,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_change_immediately_with_settings_or_when_a_function_becomes_private() {
+    fn routes_reflect_gateway_settings_and_lost_public_access_at_once() {
         let world = bramble()
             .nodes(1)
             .deployed(r#"hook,"labels":{"bramble.public":"true"}"#)
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_available_as_far_back_as_the_journal_reaches() {
+    fn incremental_route_changes_are_limited_to_the_journal_length() {
         let mut world = bramble().nodes(1).deployed("env");
         let since = world.state.routes_revision();
         for count in 1..=JOURNAL_LENGTH {
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_do_not_span_a_snapshot_or_an_epoch() {
+    fn all_routes_are_resent_after_a_snapshot_or_epoch_change() {
         let world = bramble().nodes(1);
         let since = world.state.routes_revision();
         let mut world = world.deployed("env");
@@ -247,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_without_a_new_revision_are_sent_with_the_next_one() {
+    fn deferred_route_changes_are_sent_with_the_next_revision() {
         let world = bramble().nodes(1).deployed("hook");
         let since = world.state.routes_revision();
         let world = world

@@ -1,4 +1,4 @@
-//! Chooses the sandboxes that nodes keep ready. Each agent reduces their number to fit its free memory.
+//! Chooses the sandboxes that nodes keep ready. A node's agent keeps fewer sandboxes if it has too little free memory.
 
 use std::{
     cmp::Reverse,
@@ -9,22 +9,23 @@ use api::functions::sandboxes::{Pool, SandboxKind};
 
 use crate::{placement::guests::is_crowded, state::State};
 
-/// The sizes of a node's pools, from the most widely used kind downwards.
+/// The sizes of a node's sandbox pools, starting with the most widely used kind of sandbox.
 const SIZES: [u8; 4] = [3, 1, 1, 1];
 
-/// The sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
+/// The sandbox pool sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
 const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
 
-/// The number of functions at which a sandbox kind gets a lesson-sized pool even without a lesson.
+/// A sandbox kind that is used by this many functions gets the larger pool size for lessons, even if no lesson is open.
 const MANY_FUNCTIONS: usize = 30;
 
-/// The pool size for a sandbox kind with more functions than fit in memory. Each namespace needs a sandbox before it
-/// can recycle one.
+/// The pool size for a sandbox kind that is used by more functions than fit in memory. Sandboxes are reused only within
+/// a namespace, so each namespace first needs a fresh one from the pool.
 const CROWDED_SIZE: u8 = 16;
 
-/// Returns the pools for the source code functions and classes in `state`. Closed classes need none.
+/// Returns the sandbox pools for the source code functions and classes in `state`. Closed classes need none.
 ///
-/// Kinds are ranked by how many pupils use them, and then by namespaces, so that one user cannot displace the others.
+/// Sandbox kinds are ranked by how many pupils use them, and then by how many namespaces do, so that one user cannot
+/// take over the pools.
 pub fn pools(state: &State) -> Vec<Pool> {
     let mut uses: BTreeMap<SandboxKind, (BTreeSet<&str>, usize)> = BTreeMap::new();
     let mut active = BTreeSet::new();
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn only_source_code_without_devices_gets_a_pool() {
+    fn only_source_code_functions_without_devices_get_a_sandbox_pool() {
         let world = bramble().current_node(1).deployed("env");
         let world = world.deployed(r#"javascript,"annotations":{"bramble.devices":"gpio"}"#);
         assert_eq!(sizes(&world), []);
@@ -97,20 +98,20 @@ mod tests {
     }
 
     #[test]
-    fn a_lesson_has_a_pool_that_suits_its_first_function() {
+    fn new_lesson_gets_a_python_sandbox_pool_in_advance() {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         assert_eq!(sizes(&world), [(Python, 8)]);
         assert_eq!(pools(&world.state), pools(&world.deployed("python.zoe").state));
     }
 
     #[test]
-    fn a_teachers_function_does_not_take_the_pool_of_a_new_lesson() {
+    fn new_lesson_gets_a_larger_sandbox_pool_than_a_teachers_function() {
         let world = bramble().current_node(1).deployed("javascript").lesson(&[]);
         assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
     }
 
     #[test]
-    fn the_largest_pool_follows_the_majority_of_pupils() {
+    fn language_used_by_most_pupils_gets_the_largest_sandbox_pool() {
         let mut world = bramble().current_node(1).lesson(&["ada", "ben", "zoe"]);
         for number in 0..5 {
             world = world.deployed(&format!(r#"f{number}.zoe,"image":"bramble/javascript""#));

@@ -1,7 +1,7 @@
-//! Chooses the node for one more replica.
+//! Chooses the node for a new replica.
 //!
-//! It picks the best suitable node, and returns the reason for each rejection so that users can see why a replica
-//! does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
+//! The scheduler picks the best suitable node, and returns the reason for each rejection so that users can see why a
+//! replica does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
 mod reason;
 
@@ -70,7 +70,8 @@ impl<'a> PlacementRequest<'a> {
     }
 }
 
-/// A node's number of replicas of the function, its unrequested memory and its id. The greatest rank is the best.
+/// The key for ranking a node: how many of the function's replicas it runs, its unreserved memory and its id. The
+/// greatest key is the best.
 type Rank = (Reverse<u32>, Memory, Reverse<NodeId>);
 
 /// The state, plus the placements planned so far.
@@ -134,13 +135,13 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Whether `node` is off but may be about to start, in which case its replicas wait for it.
+    /// Whether `node` is off but may be about to start, in which case its replicas are not moved elsewhere.
     pub fn is_expected(&self, node: &Node) -> bool {
         self.nodes_booting && node.power.is_some() && node.phase == NodePhase::Down
     }
 
-    /// Whether `node` currently has `memory` available, plus a tenth of its total. This may be more than its requests
-    /// suggest.
+    /// Whether `node` reports enough free memory for `memory` plus a margin of a tenth of the node's total. Replicas
+    /// often use less than they request, so this can be true even for a fully reserved node.
     pub fn has_available(&self, node: NodeId, memory: Memory) -> bool {
         let total = self.state.node(node).map(|node| node.facts.memory);
         let spare = Memory::from_bytes(total.unwrap_or_default().bytes() / 10);
@@ -167,19 +168,19 @@ impl<'a> Draft<'a> {
         self.failed_cards.contains(&node)
     }
 
-    /// Total requests on `node`, including planned replicas.
+    /// Returns the total memory and CPU requested on `node`, including by planned replicas.
     pub fn requested(&self, node: NodeId) -> Amounts {
         self.requested.get(&node).copied().unwrap_or_default()
     }
 
-    /// Unrequested memory of `node`.
+    /// Returns the memory on `node` that is not reserved.
     pub fn free_memory(&self, node: NodeId) -> Memory {
         let room = |node: &Node| capacity::for_replicas(&node.facts);
         let room = self.state.node(node).map(room).unwrap_or_default();
         room.minus(self.requested(node)).memory
     }
 
-    /// Counts one more replica on `node`.
+    /// Reserves memory and CPU on `node` for one more replica.
     pub fn add(&mut self, node: NodeId, request: Amounts) {
         let sum = self.requested.entry(node).or_default();
         *sum = sum.plus(request);
@@ -188,11 +189,11 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Chooses the node for one more replica. Among suitable nodes, it prefers the fewest replicas of the function
-    /// (`counts`), then the most unrequested memory, then the lowest id, so the result is deterministic.
+    /// Chooses the node for one more replica. Among suitable nodes, it prefers the one with the fewest replicas of the
+    /// function (`counts`), then the most unreserved memory, then the lowest id, so the result is deterministic.
     ///
     /// # Errors
-    /// The reason for each node.
+    /// If no node is suitable, returns each node's reason for rejecting the replica.
     pub fn schedule(
         &self,
         request: PlacementRequest<'_>,
@@ -230,7 +231,8 @@ impl<'a> Draft<'a> {
         self.state.nodes().keys().map(rank).collect()
     }
 
-    /// Removes nodes from `ranking` until one can take the replica, and returns it with its count.
+    /// Removes nodes from `ranking` until one can take the replica. Returns that node and how many of the function's
+    /// replicas it has.
     fn pop_suitable(
         &self,
         ranking: &mut BinaryHeap<Rank>,
@@ -252,7 +254,8 @@ impl<'a> Draft<'a> {
             .collect()
     }
 
-    /// Returns a reason if the node cannot take one more worker for a job. Workers leave room for an ordinary replica.
+    /// Returns a reason if the node cannot take one more worker for a job. Workers must leave room for one replica that
+    /// is not a worker.
     pub(crate) fn worker_refusal(&self, id: NodeId, request: PlacementRequest<'_>) -> Option<Reason> {
         let Some(node) = self.state.node(id) else {
             return Some(Reason::Unreachable);
@@ -288,15 +291,15 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Whether `node` has freed enough memory for a pupil's function. These sleep by default, so their calls cannot wait
-    /// for the minute after which a shortage ends.
+    /// Whether `node` has freed enough memory for a pupil's function. A memory shortage takes a minute to clear.
+    /// Pupils' functions sleep by default, and a call that wakes one cannot wait that long.
     fn has_recovered_for(&self, node: NodeId, spec: &FunctionSpec) -> bool {
         self.state.is_in_lesson(spec.name.namespace())
             && self.has_available(node, spec.memory_request().saturating_add(self.unmeasured(node)))
     }
 
-    /// Whether a new replica of `spec` would replace an older version on `node`. If so, it needs no more memory than is
-    /// already in use.
+    /// Whether a new replica of `spec` would replace an older version on `node`. Such a replica needs no more memory
+    /// than is already in use.
     fn replaces(&self, node: NodeId, spec: &FunctionSpec) -> bool {
         let version = self.state.function(&spec.name).map(|function| function.version);
         let is_older = |(_, replica): (ReplicaId, &Replica)| {
@@ -404,7 +407,7 @@ pub(super) fn meets(node: &Node, constraint: &Constraint) -> bool {
             facts.platforms.iter().any(os)
         }
         ConstraintKey::Node => facts.name == value,
-        // A node's name consists of its board and the end of its id.
+        // A node's name consists of its board model and the last digits of its id.
         ConstraintKey::Board => facts
             .name
             .rsplit_once('-')

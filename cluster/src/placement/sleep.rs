@@ -1,7 +1,8 @@
 //! Scales idle functions to zero, if their labels, their lesson or the bramble's setting allow it
 //! (docs/reference/openfaas.md, "Sleep"). The next call wakes them.
 //!
-//! `eviction` does so early when memory is needed. The agent separately freezes replicas after a shorter idle time.
+//! The `eviction` module puts functions to sleep early when memory is needed. The agent separately freezes replicas
+//! after a shorter idle time.
 
 mod eviction;
 
@@ -30,7 +31,7 @@ pub struct Calls {
     pub in_flight: u32,
 }
 
-/// Tracks how long each function that may sleep has been idle.
+/// Tracks the idle time of each function that is allowed to sleep.
 #[derive(Clone, Debug, Default)]
 pub struct IdleTracker(BTreeMap<FunctionName, IdleRecord>);
 
@@ -134,7 +135,8 @@ mod tests {
         bramble().nodes(1).deployed(function).reported(Phase::Ready)
     }
 
-    /// Returns the reason for sleeping, if any, after `seconds` and `started` calls.
+    /// Runs the tracker at time `seconds`, with a total of `started` calls. Returns the reason if it puts the function
+    /// to sleep.
     fn decide(
         idle: &mut IdleTracker,
         world: &World,
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_without_the_label_follows_the_sleep_setting() {
+    fn function_without_a_sleep_label_follows_the_global_sleep_setting() {
         let set = SettingsAction::SetSleep { after_s: Some(60) };
         let (mut idle, world) = (IdleTracker::default(), deployed("env").does(set.clone()));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);

@@ -1,4 +1,4 @@
-//! The rules for replicas that exist only as the workers of jobs. They are not part of a function's wanted number.
+//! The rules for replicas that exist only as job workers. They do not count towards a function's desired replica count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,8 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Returns the `replicas`, given oldest first, that are neither among the first `wanted`, nor workers, nor busy.
+    /// Returns the replicas that are not needed. The oldest `wanted` replicas, job workers and busy replicas are all
+    /// kept. `replicas` must be sorted oldest first.
     pub(super) fn surplus(&self, replicas: &[(ReplicaId, &Replica)], wanted: usize) -> Vec<ReplicaId> {
         let mut needed = self.counts.clone();
         let mut surplus = Vec::new();
@@ -34,7 +35,7 @@ impl Workers {
     }
 }
 
-/// Returns the maximum number of replicas that jobs may give `function`.
+/// Returns the maximum number of replicas to which jobs may scale `function`.
 pub(crate) fn max_workers(function: &Function) -> u32 {
     let explicit = function.spec.scale_max();
     explicit.unwrap_or(match Mobility::of(&function.spec) {

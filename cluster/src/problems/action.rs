@@ -1,4 +1,4 @@
-//! The actions that record problems and configure notifications, and their transitions.
+//! The actions that record problems and configure notifications, and the code that applies these actions.
 
 use std::{fmt, sync::Arc};
 
@@ -32,17 +32,17 @@ pub enum ProblemAction {
     RecordOutage {
         /// The outage.
         outage: Box<Outage>,
-        /// The controller that observed it.
+        /// The controller that observed the outage.
         witness: NodeId,
     },
     /// Record the result of a backup to a USB stick.
     RecordBackupResult {
-        /// The node with the stick.
+        /// The node that the USB stick is plugged into.
         node: NodeId,
         /// Why the backup failed, or `None` if it succeeded.
         failure: Option<Reason>,
     },
-    /// Remove notices that the receiver has accepted.
+    /// Remove the notices that the notification service has accepted.
     ConfirmNotices {
         /// The serial numbers of the notices.
         numbers: Vec<u64>,
@@ -168,7 +168,7 @@ impl Change<'_> {
         let at = self.at;
         let problems = self.problems();
         if key == BACKUP_FAILED {
-            // Any remaining failures belong to sticks that were removed.
+            // Any remaining backup failures belong to USB sticks that have been unplugged.
             problems.backup_failures.clear();
         }
         let was_muted = problems.muted.contains_key(key);
@@ -205,7 +205,8 @@ impl Change<'_> {
     fn record_outage(&mut self, outage: Outage, witness: NodeId) {
         let state = &self.state;
         let is_new = !outage.is_obsolete(state);
-        // If the others kept a leader, it will have marked the witness as down.
+        // If only the reporting controller was cut off, the other controllers kept a leader, and that leader marked the
+        // reporting node as down.
         let was_cut_off = state
             .node(witness)
             .is_none_or(|node| node.phase == NodePhase::Down || node.epoch > outage.revision.0);
@@ -293,7 +294,8 @@ impl Problems {
 
     fn queue(&mut self, problem: Problem, at: Timestamp, resolved: bool) {
         let is_same = |notice: &Notice| notice.problem.key == problem.key;
-        // A problem that returns before its first alert was sent only cancels its all-clear.
+        // If a problem returns while its first alert is still unsent, drop the queued all-clear instead of queuing a
+        // second alert.
         if !resolved
             && let Some(alert) = self
                 .outbox

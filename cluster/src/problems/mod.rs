@@ -4,8 +4,10 @@
 //! state and reports ─► Survey ─► Tracker ─► ProblemAction::RecordProblems ─► events, and notices in the outbox
 //! ```
 //!
-//! `views::problems` builds the survey. The state holds only the open problems and the unsent notices, so a new leader
-//! neither repeats an alert nor loses an all-clear. [`outage`] covers the time without a leader.
+//! `views::problems` builds the survey, which lists the current problems. A notice is either an alert, sent when a
+//! problem begins, or an all-clear, sent when it ends. The state holds only the open problems and the unsent notices,
+//! which is enough for a new leader to neither repeat an alert nor lose an all-clear. [`outage`] handles alerts while
+//! there is no leader.
 
 mod action;
 pub mod outage;
@@ -32,7 +34,8 @@ use crate::{
     state::{State, message_ids::stored},
 };
 
-/// The maximum number of recorded problems, and of muted ones. Any others are still listed.
+/// The maximum number of open problems in the state. The same limit applies to muted problems. Problems beyond the
+/// limit are still shown to users.
 pub const MAX_PROBLEMS: usize = 128;
 
 pub(crate) const BACKUP_FAILED: &str = "backup-failed";
@@ -40,7 +43,7 @@ pub(crate) const BACKUP_FAILED: &str = "backup-failed";
 /// The maximum number of unsent notices. The oldest are dropped first.
 const MAX_NOTICES: usize = 2 * MAX_PROBLEMS;
 
-/// The size limit for each text of a problem, which may quote a program's output.
+/// The size limit for each of a problem's texts. A text can be long because it may quote a program's output.
 const MAX_TEXT_BYTES: usize = 600;
 
 /// Something that needs attention.
@@ -59,7 +62,8 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// Creates a problem from its id, its page in the portal, and its title, meaning and fix.
+    /// Creates a problem. `link` is the relevant page in the portal, and `texts` holds the title, the explanation and
+    /// the suggested fix.
     pub fn new(id: &str, severity: Severity, link: &str, texts: [Message; 3]) -> Self {
         let [title, text, fix] = texts.map(bounded);
         Self {
@@ -104,14 +108,14 @@ pub struct Mute {
     pub always: bool,
 }
 
-/// An alert or all-clear that is waiting to be sent.
+/// An unsent notification that a problem has begun (an alert) or ended (an all-clear).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Notice {
     /// The notice's serial number.
     pub number: u64,
     /// When the problem began or ended.
     pub at: Timestamp,
-    /// Whether this is an all-clear.
+    /// Whether the notice reports that the problem has ended.
     pub resolved: bool,
     /// The problem.
     pub problem: Problem,
@@ -140,7 +144,7 @@ pub struct Problems {
     pub outbox: Vec<Notice>,
     /// The reason why the latest backup failed, keyed by the node with the USB stick.
     pub(crate) backup_failures: BTreeMap<NodeId, Reason>,
-    /// When a stick last had a current backup, even if nothing had to be saved.
+    /// When a USB stick was last confirmed to hold an up-to-date backup, even if no new backup had to be written.
     pub(crate) backup_verified: Option<Timestamp>,
     pub(crate) open: BTreeMap<String, OpenProblem>,
     last_notice: u64,
@@ -158,8 +162,8 @@ impl Problems {
         self.receiver.is_some() || self.heartbeat.is_some() || !self.muted.is_empty()
     }
 
-    /// Returns the notices for the next message. They are either all alerts or all all-clears, and never overtake an
-    /// earlier notice about the same problem.
+    /// Returns the notices to send in the next message. One message never mixes new and resolved problems, and notices
+    /// about the same problem are sent in order.
     pub fn next_message(&self) -> Vec<Notice> {
         let resolved = self.outbox.first().is_some_and(|notice| notice.resolved);
         let mut seen = BTreeSet::new();
@@ -173,8 +177,8 @@ impl Problems {
             .collect()
     }
 
-    /// Returns the mutes that a backup includes. Mutes of node problems are omitted, because another bramble has other
-    /// nodes.
+    /// Returns the muted problems to include in a backup. Problems about nodes are omitted, because the backup may be
+    /// restored to a bramble with different nodes.
     pub(crate) fn permanent_mutes(&self) -> Option<Vec<Mute>> {
         let permanent = self
             .muted

@@ -1,5 +1,5 @@
-//! A loss of quorum as a problem. Nothing can be recorded while it lasts, so the surviving controllers agree among
-//! themselves which of them sends the alert. The next leader sends the all-clear.
+//! Reports a loss of quorum as a problem. The state cannot change without a quorum, so the surviving controllers agree
+//! among themselves which of them sends the alert. The next leader sends the all-clear.
 
 use std::time::Duration;
 
@@ -21,17 +21,19 @@ use crate::{
     time::Moment,
 };
 
-/// How long a loss of quorum lasts before it is reported. By then, any leader elsewhere has marked this node as down.
+/// How long a loss of quorum lasts before it is reported. If this node is merely cut off, the leader will have marked
+/// it as down by then.
 const REPORT_AFTER: Duration = Duration::from_secs(20);
 
-/// The reporting delays after a power cut, and during a planned restart.
+/// How long to wait before reporting a loss of quorum after a power cut, and during a planned restart.
 const AFTER_POWER_CUT: Duration = Duration::from_mins(2);
 const DURING_RESTART: Duration = Duration::from_mins(10);
 
 /// A loss of quorum, as one controller saw it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outage {
-    /// The id of the bramble's key, in case the controller later joins another bramble.
+    /// The id of the bramble's key. It identifies the bramble that had the outage, in case the controller later joins
+    /// another one.
     bramble: String,
     /// The last revision before the outage.
     pub revision: Revision,
@@ -39,7 +41,7 @@ pub struct Outage {
     pub since: Timestamp,
     /// The description of the outage.
     pub problem: Problem,
-    /// Whether any controller has sent its alert.
+    /// Whether any controller has sent the alert for this outage.
     pub announced: bool,
 }
 
@@ -66,7 +68,8 @@ impl Outage {
     }
 }
 
-/// Decides when an outage is over. A quorum that comes and goes must hold for longer each time.
+/// Decides when an outage is over. If quorum is lost repeatedly, it must stay stable for longer each time before the
+/// outage counts as over.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stability {
     last_without_leader: Moment,
@@ -98,8 +101,8 @@ impl Stability {
 pub struct OutageStatus {
     /// Whether the controller is in contact with a leader.
     pub has_leader: bool,
-    /// Whether the controller is about to send the alert. It sets this before it queries the others, so two never send
-    /// at once.
+    /// Whether the controller is about to send the alert. Each controller sets this before it queries the others, so
+    /// two controllers never send at once.
     pub sending: bool,
     /// Whether the alert is known to have been sent.
     pub announced: bool,
@@ -114,7 +117,8 @@ impl Versioned for OutageStatus {
 /// it started.
 pub fn delay(state: &State, had_leader: bool) -> Duration {
     let mut controllers = state.nodes().iter().filter(|(_, node)| node.controller);
-    // A Pi keeps its power order while it is shut down, which may be for weeks.
+    // A shutdown order stays in the state while the Pi is off, which may be for weeks, so that order alone does not
+    // indicate a restart.
     let is_restarting = |node: &Node| {
         node.is_leaving()
             || node
@@ -132,7 +136,8 @@ pub fn delay(state: &State, had_leader: bool) -> Duration {
     }
 }
 
-/// Describes a loss of quorum. It names the witness, which cannot tell whether the others are off or it is cut off.
+/// Describes a loss of quorum from the viewpoint of the controller `witness`. The text names that controller, because
+/// it cannot tell whether the other controllers are off or its own connection has failed.
 pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Problem {
     let text = message!(
         "problems.no-leader-text",

@@ -7,23 +7,23 @@ use api::nodes::sensors::Severity;
 use super::Notice;
 use crate::time::Moment;
 
-/// The pause after the first failure, which doubles up to [`MAX_RETRY`].
+/// The retry delay after the first failure. Each further failure doubles the delay, up to [`MAX_RETRY`].
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 const MAX_RETRY: Duration = Duration::from_mins(1);
 
-/// The longest pause that a receiver can request.
+/// The longest retry delay that a notification service can request.
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// After a burst of messages, warnings are collected and sent at this interval.
 const SUSTAINED_INTERVAL: Duration = Duration::from_mins(10);
 const BURST: u32 = 10;
 
-/// The retries and rate limit for one receiver.
+/// The retry and rate limit state for one notification service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pacing {
     retry_at: Moment,
     backoff: Duration,
-    /// When a whole burst will be allowed again.
+    /// When the rate limit will allow a full burst of messages again.
     refilled_at: Moment,
 }
 
@@ -43,7 +43,7 @@ impl Pacing {
         self.refilled_at = now.after(debt.min(SUSTAINED_INTERVAL * BURST));
     }
 
-    /// Records a failure, and the pause that the receiver requested.
+    /// Records a failed delivery, and any retry delay that the notification service requested.
     pub fn failed(&mut self, retry_after: Option<Duration>, now: Moment) {
         self.backoff = (self.backoff * 2).clamp(FIRST_RETRY, MAX_RETRY);
         self.retry_at = now.after(

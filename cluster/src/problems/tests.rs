@@ -70,7 +70,7 @@ impl Leader {
 }
 
 #[test]
-fn brief_problems_are_ignored_and_simultaneous_ones_share_a_message() {
+fn only_lasting_problems_are_reported_and_are_grouped_in_one_message() {
     let mut leader = Leader::new();
     leader
         .observe("a", 8)
@@ -107,7 +107,7 @@ fn problem_that_recurs_while_offline_is_reported_once() {
 }
 
 #[test]
-fn a_mute_ends_with_its_problem_unless_it_is_permanent() {
+fn resolved_problem_is_unmuted_unless_muted_permanently() {
     let mut leader = Leader::new();
     for (id, always) in [("a", false), ("b", true)] {
         leader.world.apply(ProblemAction::MuteProblem {
@@ -145,7 +145,7 @@ fn failing_functions_cannot_crowd_out_other_problems_or_fill_the_state() {
 }
 
 #[test]
-fn outage_is_recorded_once_and_never_from_an_isolated_node() {
+fn outage_report_is_ignored_if_repeated_or_from_an_isolated_node() {
     let mut leader = Leader::new();
     let standstill = Standstill::new(true, Vec::new(), Duration::ZERO);
     let outage = Box::new(Outage::new(
@@ -165,7 +165,7 @@ fn outage_is_recorded_once_and_never_from_an_isolated_node() {
 }
 
 #[test]
-fn serious_problems_bypass_the_rate_limit_but_not_retry_after() {
+fn serious_problems_bypass_the_rate_limit_but_not_the_retry_delay() {
     let mut waiting = [Notice {
         number: 1,
         at: Timestamp::default(),
@@ -185,7 +185,7 @@ fn serious_problems_bypass_the_rate_limit_but_not_retry_after() {
 }
 
 #[test]
-fn a_flapping_quorum_must_hold_for_longer_each_time() {
+fn repeated_outage_takes_longer_to_count_as_resolved() {
     let mut stability = outage::Stability::default();
     for (start, is_over) in [(0, true), (100_000, false)] {
         assert!(!stability.observe(false, moment(start)));
@@ -198,7 +198,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_flapping_problem_is_reported_without_a_flood(present in 2..100_u64, absent in 2..110_u64) {
+    fn flapping_problem_causes_only_a_few_notifications(present in 2..100_u64, absent in 2..110_u64) {
         let mut leader = Leader::new();
         for _ in 0..50 {
             leader.observe("a", present).observe("", absent);

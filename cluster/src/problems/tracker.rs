@@ -8,7 +8,8 @@ use std::{
 use super::{MAX_PROBLEMS, Problem, ProblemAction, Problems};
 use crate::time::Moment;
 
-/// How long a problem must be absent before it ends. Each time it returns, the next value applies.
+/// How long a problem must be absent before it counts as resolved. Each recurrence of the problem uses the next, longer
+/// duration.
 pub(super) const CLEAR_AFTER: [Duration; 4] = [
     Duration::from_secs(15),
     Duration::from_mins(1),
@@ -16,30 +17,33 @@ pub(super) const CLEAR_AFTER: [Duration; 4] = [
     Duration::from_mins(30),
 ];
 
-/// Brief occurrences of a problem add up, unless they are this far apart.
+/// The durations of a problem's brief occurrences are added together, unless the occurrences are this far apart.
 const UNRELATED_AFTER: Duration = Duration::from_mins(2);
 
-/// A problem that returns after this long is not flapping.
+/// A problem that recurs after this long is treated as new, not as flapping.
 pub(super) const FORGET_AFTER: Duration = Duration::from_hours(1);
 
-/// Changes that are due within this time of each other are recorded together, and so share a message.
+/// Problems that begin or end within this time of each other are recorded together, so that they share one
+/// notification.
 const GROUP_WITHIN: Duration = Duration::from_secs(5);
 
-/// The maximum time that one survey can account for. Nothing was observed during a longer gap.
+/// The maximum time that one survey adds to a problem's duration. A longer gap between surveys is not counted in full,
+/// because nothing was observed during it.
 const MAX_STEP: Duration = Duration::from_secs(4);
 
 /// The maximum number of recorded problems for all functions, and for the functions of one namespace.
 const FUNCTIONS_SHARE: usize = MAX_PROBLEMS / 2;
 const NAMESPACE_SHARE: usize = MAX_PROBLEMS / 8;
 
-/// When a problem is listed and recorded.
+/// Controls how soon a problem is shown to users, and how soon it is recorded in the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Onset {
     /// The problem is listed immediately, and recorded once it has lasted this long.
     After(Duration),
-    /// The condition is normal for this long, as during a reboot. It is then listed and recorded.
+    /// The condition is normal for this long, for example during a reboot. If it lasts longer, it is listed and
+    /// recorded as a problem.
     ExpectedFor(Duration),
-    /// The problem is listed but not recorded, for example because the alert about its cause covers it.
+    /// The problem is shown to users but not recorded, for example because its cause already has an alert.
     ListOnly,
 }
 
@@ -56,7 +60,7 @@ impl Onset {
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     pub(crate) found: BTreeMap<String, (Problem, Onset)>,
-    /// The keys of problems that cannot be checked at the moment. They neither begin nor end.
+    /// The keys of problems that cannot be checked at the moment. Their status stays unchanged.
     pub(crate) unknown: BTreeSet<String>,
 }
 
@@ -76,8 +80,8 @@ pub struct Tracker {
 
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// The fraction of the onset delay that has passed, from 0 to 1. The delay can change, as when a starting app
-    /// fails.
+    /// How much of the delay before recording the problem has passed, from 0 to 1. This is a fraction because the delay
+    /// can change, for example when a starting app fails.
     progress: f64,
     absent_for: Duration,
     was_open: bool,
@@ -85,7 +89,8 @@ struct History {
 }
 
 impl Tracker {
-    /// Processes a survey, and returns the changes that are due. They are repeated until `recorded` includes them.
+    /// Processes a survey, and returns an action for the problems that have begun or ended. Later calls return the same
+    /// changes until `recorded` includes them.
     pub fn observe(&mut self, recorded: &Problems, survey: &Survey, now: Moment) -> Option<ProblemAction> {
         let step = now
             .since(self.last_survey.replace(now).unwrap_or(now))
@@ -130,7 +135,7 @@ impl Tracker {
         (!began.is_empty() || !ended.is_empty()).then_some(ProblemAction::RecordProblems { began, ended })
     }
 
-    /// Whether a problem has outlasted its delay.
+    /// Whether a problem has lasted long enough to be recorded.
     pub(crate) fn is_due(&self, key: &str) -> bool {
         self.histories
             .get(key)
@@ -146,7 +151,8 @@ fn all_if_any_is_due<T: Clone>(changes: &[(Duration, &T)]) -> Vec<T> {
     }
 }
 
-/// Whether `problem` can be recorded. Users' functions must not crowd out a lost Pi, or each other.
+/// Whether there is room to record `problem`. Failing functions must leave room for problems such as a lost Pi, and for
+/// the functions of other namespaces.
 fn has_room(open: &[&Problem], problem: &Problem) -> bool {
     let functions = || open.iter().filter_map(|other| other.function.as_ref());
     open.len() < MAX_PROBLEMS

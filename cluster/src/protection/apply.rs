@@ -1,4 +1,4 @@
-//! Sends changed rules to the nodes at once, without waiting for new replicas.
+//! Sends changed access rules to the nodes at once, without waiting for new replicas to start.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,7 +7,7 @@ use api::{FunctionName, message, protection::Policy};
 use crate::state::apply::Change;
 
 impl Change<'_> {
-    /// Announces the rules of the function `name`, unless they are the same as `before`.
+    /// Records an event and notifies the nodes if the access rules of the function `name` differ from `before`.
     pub(crate) fn announce_policy(&mut self, name: &FunctionName, before: Option<Policy>) {
         let after = self.state.policy(name);
         let text = match (&before, &after) {
@@ -28,7 +28,8 @@ impl Change<'_> {
         self.resend(|function| function == name);
     }
 
-    /// Announces whether the namespace `name` requires credentials, unless that is the same as `before`.
+    /// Records an event and notifies the nodes if the namespace `name` has started or stopped requiring credentials.
+    /// `before` is the previous setting.
     pub(crate) fn announce_auth(&mut self, name: &str, before: bool) {
         if self.state.requires_auth(name) == before {
             return;
@@ -50,15 +51,16 @@ impl Change<'_> {
         self.resend(|function| function.namespace() == name);
     }
 
-    /// Removes the grants of the callers in `before` that no longer exist, so that nobody inherits them with the name.
+    /// Revokes the access of the callers in `before` that no longer exist, so that a new caller with the same name does
+    /// not inherit it.
     pub(crate) fn revoke_removed(&mut self, before: &BTreeSet<String>) {
         let removed = before - &self.state.grantees();
         if removed.is_empty() {
             return;
         }
         for (name, mut function) in self.state.functions.clone() {
-            // Grants to functions in the same namespace stay, because only its owners can recreate them, as `deploy
-            // --replace` does.
+            // Keep the grants to functions in the same namespace. Only the namespace's owners can recreate such a
+            // function, and `deploy --replace` does exactly that.
             let suffix = format!(".{}", name.namespace());
             let is_neighbour = |caller: &str| caller.starts_with("function:") && caller.ends_with(&suffix);
             let revoked: BTreeSet<_> = function
@@ -75,8 +77,8 @@ impl Change<'_> {
         }
     }
 
-    /// Resends the complete routes, because they include the tokens, and the orders, because older nodes must stop
-    /// their replicas.
+    /// Resends the complete routes, because they include the tokens. Also resends the desired replicas to the affected
+    /// nodes, because nodes on older versions must stop newly protected replicas.
     fn resend(&mut self, is_affected: impl Fn(&FunctionName) -> bool) {
         let replicas = self
             .state

@@ -1,5 +1,5 @@
-//! Derives the rules of protected functions and the identities of their callers, and withholds both from nodes on older
-//! versions.
+//! Derives the access rules of protected functions and the identities of their callers. Neither is sent to nodes that
+//! run an older version.
 
 mod apply;
 #[cfg(test)]
@@ -34,15 +34,15 @@ impl State {
         spec.is_protected() || self.requires_auth(spec.name.namespace())
     }
 
-    /// Returns the rules for calling `function`, or `None` if it is open or does not exist.
+    /// Returns the access rules for `function`, or `None` if it is unprotected or does not exist.
     pub fn policy(&self, function: &FunctionName) -> Option<Policy> {
         self.function(function)?
             .spec
             .call_policy(self.requires_auth(function.namespace()))
     }
 
-    /// Returns the spec for a copy of `original`. It has the original's protection, and keeps any that was added to an
-    /// earlier copy.
+    /// Returns the spec for a copy of `original`. The copy has the original's access restrictions. If it replaces an
+    /// earlier copy, it also keeps any restrictions that were added to that copy.
     pub fn spec_for_copy(&self, original: &FunctionSpec, name: FunctionName) -> FunctionSpec {
         let mut copy = FunctionSpec {
             name,
@@ -66,8 +66,8 @@ impl State {
                 .any(|function| function.spec.is_protected())
     }
 
-    /// Whether a controller before 0.8 would leave a function unprotected, or give a limited token all of its user's
-    /// rights.
+    /// Whether the state uses access restrictions that need version 0.8. An older controller would leave a function
+    /// unprotected, or give a limited token all of its user's rights.
     pub(crate) fn protection_needs_0_8(&self) -> bool {
         self.has_protection() || self.tokens.values().any(|token| !token.functions.is_empty())
     }
@@ -112,7 +112,7 @@ impl State {
             .collect()
     }
 
-    /// Returns the names of the existing users, tokens and functions that have a grant.
+    /// Returns the names of the existing users, tokens and functions that have been granted access to a function.
     pub(crate) fn grantees(&self) -> BTreeSet<String> {
         let granted: BTreeSet<_> = self
             .functions
@@ -136,18 +136,18 @@ impl State {
             .collect()
     }
 
-    /// Whether `spec` is protected, and `node` is too old to enforce that.
+    /// Whether `spec` restricts its callers but `node` is too old to enforce the restriction.
     pub(crate) fn would_expose(&self, node: &NodeFacts, spec: &FunctionSpec) -> bool {
         self.is_protected(spec) && !is_enforced_by(node)
     }
 }
 
-/// Whether the version on `node` checks callers.
+/// Whether `node` runs a version that enforces access rules for function calls.
 pub fn is_enforced_by(node: &NodeFacts) -> bool {
     Release::of(&node.version) >= Release::V0_8
 }
 
-/// Removes protected functions and tokens from the orders for a `node` that does not check callers.
+/// Removes protected functions and tokens from the leader's orders if `node` is too old to enforce access rules.
 pub(crate) fn withhold(state: &State, node: &NodeFacts, orders: &mut Orders) {
     if is_enforced_by(node) {
         return;

@@ -71,7 +71,7 @@ fn an_older_node_gets_no_protected_routes_replicas_or_tokens() {
 }
 
 #[test]
-fn a_function_stays_protected_when_restored_into_an_open_namespace() {
+fn function_stays_protected_when_restored_to_an_unprotected_namespace() {
     let before = bramble()
         .namespace("home", namespace(true))
         .deployed("door.home")
@@ -87,7 +87,7 @@ fn a_function_stays_protected_when_restored_into_an_open_namespace() {
 }
 
 #[test]
-fn a_copy_from_a_protected_namespace_is_protected() {
+fn function_copied_from_a_protected_namespace_is_protected() {
     let state = bramble()
         .namespace("home", namespace(true))
         .deployed("door.home")
@@ -97,7 +97,7 @@ fn a_copy_from_a_protected_namespace_is_protected() {
 }
 
 #[test]
-fn a_reused_name_does_not_inherit_a_grant() {
+fn removing_a_caller_revokes_its_access_grants() {
     let world = bramble()
         .namespace("garden", namespace(false))
         .user("anna", Role::Invoker, None)
@@ -123,7 +123,7 @@ fn a_reused_name_does_not_inherit_a_grant() {
 }
 
 #[test]
-fn replicas_leave_the_open_network_without_waiting_for_their_replacements() {
+fn protecting_a_function_drains_its_unprotected_replicas_at_once() {
     let world = bramble()
         .current_node(1)
         .deployed("door")

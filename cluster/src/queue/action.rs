@@ -28,21 +28,22 @@ pub enum QueueAction {
         file: String,
         /// The size of the file.
         bytes: u64,
-        /// The calls, in the order of the file.
+        /// The calls, in the same order as their requests in the file.
         calls: Vec<QueuedCall>,
-        /// The functions that their schedules triggered, each with the time of the run.
+        /// The functions that were triggered by a schedule, each with the time of the run.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         fired: BTreeMap<FunctionName, Timestamp>,
     },
     /// Queue the calls for waiting events, and mark the events as handled.
     QueueEvents {
-        /// The numbers of the events that were handled for each function. They must start at its cursor.
+        /// The range of event numbers handled for each function. Each range must start at that function's first
+        /// unhandled event.
         handled: BTreeMap<FunctionName, Range<u64>>,
-        /// The name of the file with the requests. It is empty if there are no calls.
+        /// The name of the file that holds the requests, or an empty string if there are no calls.
         file: String,
         /// The size of the file.
         bytes: u64,
-        /// The calls, in the order of the file.
+        /// The calls, in the same order as their requests in the file.
         calls: Vec<QueuedCall>,
         /// The time to record as each function's last run.
         fired: BTreeMap<FunctionName, Timestamp>,
@@ -60,9 +61,9 @@ pub enum QueueAction {
         /// The numbers of the calls.
         calls: BTreeSet<u64>,
     },
-    /// Record the session at the MQTT broker for the next leader.
+    /// Store the state of the MQTT broker session, so that the next leader can resume it.
     RecordMqtt {
-        /// The whole record.
+        /// The complete session state, which replaces the stored one.
         record: Arc<super::topics::Record>,
     },
 }

@@ -71,7 +71,8 @@ impl Change<'_> {
         }
     }
 
-    /// Changes or removes a call, and returns its function. An empty batch is removed, and its file is deleted later.
+    /// Changes or removes a call, and returns the name of the called function. If the call's batch becomes empty, the
+    /// batch is removed, and its file is deleted later.
     fn change_call(
         &mut self,
         number: u64,

@@ -14,28 +14,29 @@ use crate::{
 /// The number of concurrent calls per serving replica. It is high enough to trigger autoscaling.
 const PER_REPLICA: usize = 4;
 
-/// The number of concurrent calls in each of the two pools (see [`crate::access::shares`]). Each call holds its request
-/// in the leader's memory.
+/// The maximum number of concurrent calls in each pool: one for `openfaas-fn`, and one for all other namespaces (see
+/// [`crate::access::shares`]). The leader holds each running call's request in memory.
 const MAX_RUNNING: u64 = 64;
 
-/// A result takes one extra callback slot per this many bytes, because the leader holds it in memory until it is
-/// delivered.
+/// A large result counts as several callbacks towards the concurrency limit: one extra for each block of this size. The
+/// leader holds each result in memory until it is delivered.
 const BYTES_PER_SLOT: u64 = 512 << 10;
 
-/// The number of attempts if the function does not exist. It allows for a deployment half a minute later.
+/// The number of attempts for a call to a function that does not exist. The call still succeeds if the function is
+/// deployed within half a minute.
 const ATTEMPTS_IF_UNKNOWN: u32 = 3;
 
 /// The leader's record of queued calls. A new leader restarts running calls and resets their attempt counters.
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
-    /// Calls below this number have been read from the queue, unless a user has retried any since.
+    /// Calls below this number have already been read from the queue. It is reset when a user retries a dead letter.
     loaded_until: u64,
     retries: u64,
     queues: BTreeMap<FunctionName, FunctionQueue>,
     attempts: BTreeMap<u64, Attempts>,
     /// The attempts of the calls that became dead letters under this leader.
     dead_letters: BTreeMap<u64, Attempts>,
-    /// Whether `dead_letters` has grown since deleted calls were last removed from it.
+    /// Whether entries have been added to `dead_letters` since it was last pruned of deleted calls.
     has_new_dead_letters: bool,
     stats: BTreeMap<FunctionName, QueueStats>,
 }
@@ -47,11 +48,11 @@ pub struct Attempts {
     pub count: u32,
     /// The reason why the last attempt failed.
     pub error: Option<CallError>,
-    /// The time of the retry, while the call waits for it.
+    /// When the next attempt is due, if the call is waiting for a retry.
     pub next: Option<Moment>,
 }
 
-/// Queued calls of one function since this leader's start, for metrics.
+/// Metrics for one function's queued calls since this leader took over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueStats {
     /// The calls that were accepted.
@@ -68,19 +69,20 @@ struct FunctionQueue {
     waiting: BTreeSet<u64>,
     /// Failed calls, ordered by the time of their retry.
     delayed: BTreeSet<(Moment, u64)>,
-    /// Calls that are running, or have finished but are not settled yet.
+    /// Calls that are running, or whose results are not yet recorded in the state.
     in_flight: BTreeSet<u64>,
     running: usize,
-    /// The slots that the function's results take while they are sent to callback URLs.
+    /// How much of the callback limit is used by this function's undelivered results.
     callbacks: u64,
 }
 
-/// The slots that one result holds until they are passed to [`Dispatcher::release_callback`].
+/// One result's reservation against the limit on concurrent callbacks. Pass it to [`Dispatcher::release_callback`] to
+/// free it.
 #[derive(Debug)]
 pub struct CallbackSlot {
     function: FunctionName,
     slots: u64,
-    /// Whether a failed delivery is retried. False while many results of the function are waiting.
+    /// Whether a failed delivery is retried. False if the function already has many undelivered results.
     pub may_retry: bool,
 }
 
@@ -108,7 +110,7 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the calls to start now, with each function's oldest first.
+    /// Returns the calls to start now. Each function's calls start oldest first.
     pub fn next(&mut self, state: &State, now: Moment) -> Vec<u64> {
         self.load_new_calls(state.queue());
         self.stats.retain(|name, _| state.function(name).is_some());
@@ -118,7 +120,8 @@ impl Dispatcher {
         );
         for (name, queue) in &self.queues {
             running.take(name.namespace(), queue.running as u64);
-            // Calls that were already running can take a function past its share. That must not block other functions.
+            // Results of calls that were already running can push a function past its share of callbacks. The excess is
+            // not counted, so that it does not block other functions.
             let share = share(state, name.namespace(), Resource::Callbacks);
             callbacks.take(name.namespace(), queue.callbacks.min(share));
         }
@@ -172,7 +175,7 @@ impl Dispatcher {
         self.loaded_until = 0;
     }
 
-    /// Lets these calls run without waiting for the time of their retry.
+    /// Skips the remaining retry delay of these calls.
     pub fn end_delays(&mut self, numbers: &BTreeSet<u64>) {
         for queue in self.queues.values_mut() {
             for (_, number) in queue
@@ -191,7 +194,7 @@ impl Dispatcher {
         first.map(|(at, _)| *at).min()
     }
 
-    /// Records the response to a running call, and returns the verdict.
+    /// Records the response to a running call, and returns whether the call is done, will be retried or has failed.
     pub fn record_response(
         &mut self,
         state: &State,
@@ -230,7 +233,7 @@ impl Dispatcher {
         }
     }
 
-    /// Reserves slots for the result of the call `number`, whose size is `bytes`.
+    /// Reserves callback capacity for delivering the result of the call `number`. `bytes` is the size of the result.
     pub fn reserve_callback(&mut self, state: &State, number: u64, bytes: u64) -> Option<CallbackSlot> {
         let function = self.function_of(number)?;
         let queue = self.queues.get_mut(&function)?;
@@ -247,7 +250,7 @@ impl Dispatcher {
         })
     }
 
-    /// Frees the slots of a result that was delivered or abandoned.
+    /// Frees the callback capacity reserved for a result that was delivered or abandoned.
     pub fn release_callback(&mut self, slot: &CallbackSlot) {
         if let Some(queue) = self.queues.get_mut(&slot.function) {
             queue.callbacks = queue.callbacks.saturating_sub(slot.slots);

@@ -39,10 +39,10 @@ pub use settled::Settled;
 pub struct Queue {
     /// Number of the next call.
     pub(crate) next: u64,
-    /// How often users have retried calls.
+    /// The number of times that users have retried dead letters.
     #[serde(default)]
     pub(crate) retries: u64,
-    /// The calls in the batches in which they were accepted, keyed by the number of each batch's first call.
+    /// The calls, grouped into batches that were accepted together. The key is the number of the batch's first call.
     pub(crate) batches: BTreeMap<u64, Arc<CallBatch>>,
     /// When each function was last triggered by its schedule, a message or an event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -50,7 +50,7 @@ pub struct Queue {
     /// Restored functions whose queued calls have not been restored yet, each with the revision of its backup.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) restoring: BTreeMap<FunctionName, Revision>,
-    /// The events that will become calls.
+    /// The events that are waiting to be turned into calls to their subscribers.
     #[serde(default, skip_serializing_if = "events::Outbox::is_unused")]
     pub(crate) events: events::Outbox,
 }
@@ -58,7 +58,7 @@ pub struct Queue {
 /// Calls that were accepted together. Their requests are in one file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CallBatch {
-    /// Name of the file on the controllers.
+    /// The name of the file that holds the batch's requests on the controllers.
     pub file: String,
     /// The size of the file.
     pub bytes: u64,
@@ -95,7 +95,7 @@ impl QueuedCall {
         self.failed.clone().map(without_credentials)
     }
 
-    /// Returns the number of attempts that a dead letter's reason mentions.
+    /// Returns the attempt count from a dead letter's failure message.
     fn recorded_attempts(&self) -> Option<u32> {
         match self.failed.as_ref()?.id()?.args.get("count")? {
             Argument::Text(count) => count.parse().ok(),
@@ -120,7 +120,7 @@ impl Queue {
         Some((batch.calls.get(&number)?, batch, index))
     }
 
-    /// The names of all files with requests.
+    /// Returns the names of all files that hold queued requests.
     pub fn files(&self) -> impl Iterator<Item = &str> {
         self.batches.values().map(|batch| batch.file.as_str())
     }
@@ -132,8 +132,8 @@ impl Queue {
 }
 
 impl CallBatch {
-    /// Returns each namespace in the batch, with the number of its calls and its part of the file's size. A batch has one namespace,
-    /// unless a version before 0.7 wrote it.
+    /// Returns each namespace in the batch, with its number of calls and its share of the file size. Only batches
+    /// written before version 0.7 have more than one namespace.
     pub(crate) fn namespaces(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         let mut counts = BTreeMap::<&str, u64>::new();
         for call in self.calls.values() {
@@ -146,10 +146,10 @@ impl CallBatch {
     }
 }
 
-/// Returns a reason or an event with its callback URL reduced to the origin. Versions before 0.7 stored the whole URL, whose user
-/// name, path and query may hold credentials.
+/// Shortens the callback URL in a failure reason or event text to its origin. Versions before 0.7 stored the whole URL,
+/// whose user name, path and query may hold credentials.
 ///
-/// If that changes the text, the id is dropped, because its arguments contain the URL too.
+/// If the text changes, the message id is dropped, because the message's arguments contain the URL too.
 pub(crate) fn without_credentials(message: Message) -> Message {
     // This matches text that earlier releases stored, so it must not be reworded.
     const BEFORE_URL: &str = "its result could not be sent to ";

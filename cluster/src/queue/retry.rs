@@ -12,7 +12,7 @@ const DEFAULT_ATTEMPTS: u32 = 10;
 const DEFAULT_MIN_WAIT: Duration = Duration::from_secs(10);
 const DEFAULT_MAX_WAIT: Duration = Duration::from_secs(120);
 
-/// The longest delay that a response can request.
+/// The longest retry delay that a response can request.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// A function's response to a queued call.
@@ -22,7 +22,7 @@ pub struct AttemptResponse {
     pub status: u16,
     /// Whether the gateway responded instead of the function.
     pub by_gateway: bool,
-    /// The delay that the response requests.
+    /// The retry delay that the response requests.
     pub retry_after: Option<Duration>,
 }
 
@@ -69,7 +69,7 @@ impl RetryPolicy {
         }
     }
 
-    /// Returns the verdict for the response to attempt number `attempts`.
+    /// Decides whether a call is done, is retried or has failed, given the response to attempt number `attempts`.
     pub fn evaluate(&self, response: AttemptResponse, attempts: u32) -> Verdict {
         if !response.by_gateway && !self.codes.contains(&response.status) {
             return Verdict::Done;

@@ -28,8 +28,8 @@ impl Settled {
         self.done.is_empty() && self.failed.is_empty()
     }
 
-    /// Returns the action that records the calls. Each new dead letter may displace an earlier one in the same
-    /// namespace.
+    /// Returns the action that records the calls' results. Each new dead letter may cause an older one in the same
+    /// namespace to be deleted.
     pub fn action(&self, state: &State) -> Action {
         let mut newly_failed = BTreeMap::<&str, usize>::new();
         for (call, ..) in self
@@ -49,8 +49,8 @@ impl Settled {
     }
 }
 
-/// Returns the dead letters to delete to make room for `new` ones. Dead letters may use a tenth of a namespace's calls
-/// and half of its bytes.
+/// Returns the dead letters to delete to make room for `new` more. Dead letters may use a tenth of a namespace's limit
+/// on queued calls, and half of its limit on queued bytes.
 fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
     let failed = state
         .queue()
@@ -61,7 +61,8 @@ fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
     for (_, call, _) in &failed {
         *counts.entry(&call.function).or_default() += 1;
     }
-    // Calls of functions that do not exist go first, then the oldest calls of the function that has the most.
+    // First delete the dead letters of functions that do not exist. Then delete from the function with the most dead
+    // letters, oldest first.
     failed.sort_by_key(|(_, call, _)| {
         (
             state.function(&call.function).is_some(),

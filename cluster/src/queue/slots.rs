@@ -1,4 +1,4 @@
-//! Divides running calls, or callbacks, among namespaces.
+//! Divides the concurrency limits for queued calls and for callbacks among namespaces.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use api::ids::DEFAULT_NAMESPACE;
 
 use crate::state::State;
 
-/// The slots of one kind that are in use.
+/// Counts each namespace's use of one concurrency limit: either running calls or callbacks.
 #[derive(Debug)]
 pub(super) struct Slots<'a> {
     state: &'a State,
@@ -36,9 +36,9 @@ impl<'a> Slots<'a> {
         }
     }
 
-    /// Whether a function in `namespace` may start a call. The limits are doubled for a function that holds no slot yet
-    /// (`is_first`), and the pool is doubled again for a namespace that holds none, so busy functions never block an
-    /// idle one.
+    /// Whether a function in `namespace` may start a call. The namespace's limit and the pool's limit are doubled if
+    /// the function has nothing in progress (`is_first`). The pool's limit is doubled again if the whole namespace has
+    /// nothing in progress. Busy functions therefore never block an idle one.
     pub(super) fn has_room(&self, namespace: &str, share: u64, is_first: bool) -> bool {
         let used = self.by_namespace.get(self.state.account(namespace));
         let used = used.copied().unwrap_or_default();

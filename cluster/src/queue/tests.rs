@@ -169,7 +169,7 @@ fn a_deleted_call_is_neither_started_nor_retried() {
 }
 
 #[test]
-fn retry_delay_can_be_skipped_and_dead_letters_keep_their_attempt_count() {
+fn attempt_count_survives_skipped_delays_and_permanent_failure() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b"])));
     let attempts = |leader: &Leader| {
         let (call, ..) = leader.world.state.queue().call(0).unwrap();
@@ -196,7 +196,7 @@ fn retry_delay_can_be_skipped_and_dead_letters_keep_their_attempt_count() {
 }
 
 #[test]
-fn the_calls_of_a_function_are_counted() {
+fn queue_stats_count_accepted_running_and_finished_calls() {
     let mut leader = Leader::new(bramble().deployed("env").does(queued(&["env", "env"])));
     (0..2).for_each(|_| leader.dispatcher.record_accepted(&name("env")));
     let assert_counts = |leader: &Leader, settled, running| {
@@ -259,7 +259,7 @@ fn oldest_dead_letter_is_dropped_at_the_limit() {
 }
 
 #[test]
-fn new_dead_letter_displaces_only_one_from_its_own_namespace() {
+fn new_dead_letter_evicts_one_dead_letter_from_the_same_namespace() {
     let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
     let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".into())).collect();
     // Version 0.6 kept more dead letters than a pupil's share allows.
@@ -323,7 +323,7 @@ fn undelivered_results_block_only_their_own_function() {
 }
 
 #[test]
-fn one_namespace_cannot_take_all_running_calls() {
+fn one_namespace_cannot_use_up_the_concurrent_call_limit() {
     let functions: Vec<_> = (0..200).map(|number| format!("f{number}.ada")).collect();
     let mut functions: Vec<_> = functions.iter().map(String::as_str).collect();
     functions.push("zebra.ben");
@@ -357,7 +357,7 @@ fn callback_url_stored_by_an_older_release_is_redacted() {
 }
 
 #[test]
-fn missing_or_noisy_function_does_not_displace_other_dead_letters() {
+fn often_failing_function_does_not_evict_other_functions_dead_letters() {
     for noisy in ["misspelt.ada", "noisy.ada"] {
         let calls = [vec!["env.ada"], vec![noisy; 40]].concat();
         let world = bramble()

@@ -1,10 +1,11 @@
 //! MQTT subscriptions and message routing (docs/internals/architecture.md#triggers-and-timelines).
 //!
-//! A function lists its topics in the annotation `topic`, as for OpenFaaS connectors. If no secret holds a broker's
-//! address, the topics are left to an external connector.
+//! A function lists its topics in the annotation `topic`, as for OpenFaaS connectors. The broker's address is stored in
+//! a secret. Without that secret, the topics are left to an external connector.
 //!
-//! All leaders share one persistent session at the broker. [`Record`] is its replicated description, and [`Session`]
-//! decides the current leader's requests. The controller owns the connection.
+//! Successive leaders use the same persistent session at the broker. [`Record`] describes that session in the
+//! replicated state, and [`Session`] decides which requests the current leader sends to the broker. The controller owns
+//! the connection.
 
 mod delivery;
 mod record;
@@ -49,8 +50,8 @@ fn filters(spec: &FunctionSpec) -> impl Iterator<Item = &str> {
     spec.topics().filter(|filter| topic::check(filter).is_ok())
 }
 
-/// Leaves out the plain `filters` that another one covers, except those to `keep`. Each extra copy of a message would count against
-/// the broker's queue for the whole bramble.
+/// Removes each non-shared filter that a wider filter covers, unless it is in `keep`. Overlapping filters produce extra
+/// copies of a message, which use up the broker's single queue for the whole bramble.
 fn without_covered(mut filters: BTreeSet<String>, keep: &BTreeSet<String>) -> BTreeSet<String> {
     let wide = filters
         .iter()

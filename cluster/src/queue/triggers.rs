@@ -1,6 +1,7 @@
 //! Finds the functions whose schedules are due.
 //!
-//! Runs that were missed without a leader or power are skipped, unless the annotation `bramble.missed-runs` is `once`.
+//! Runs that were missed while the bramble had no leader or no power are skipped, unless the annotation
+//! `bramble.missed-runs` is `once`.
 
 mod preview;
 mod status;
@@ -15,11 +16,12 @@ use crate::{functions::Function, state::State, time::CLOCK_IS_SET_FROM};
 pub use preview::preview;
 pub use status::{Clock, Memory, trigger};
 
-/// The maximum delay of a run. A new leader is elected within seconds.
+/// How late a scheduled run may start before it counts as missed. This allows for a leader election, which takes
+/// seconds.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
-/// For times of day, how far the clock must be behind the last run to be treated as set back. After a power cut it may
-/// be a few minutes slow, which must not cause a second run.
+/// How far the clock must be behind the last run before a time-of-day schedule assumes that the clock was set back.
+/// After a power cut, the clock may be a few minutes slow, and that must not repeat a run.
 const SET_BACK_THRESHOLD: Duration = Duration::from_secs(24 * 3600);
 
 impl State {
@@ -35,7 +37,7 @@ impl State {
 pub struct Due {
     /// The functions that should run now, each with the time to record for the run.
     pub runs: Vec<(FunctionName, Timestamp)>,
-    /// When the next run after these is due.
+    /// The time of the next scheduled run that is not due yet.
     pub next: Option<Timestamp>,
 }
 
@@ -61,8 +63,8 @@ pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
     due
 }
 
-/// Returns the reference times for a function's next run: one for intervals, and one for times of day. The second is
-/// `None` while the clock is not set.
+/// Returns the two times from which a function's next run is calculated: one for interval schedules, and one for
+/// time-of-day schedules. The second is `None` while the clock is not set.
 fn reference_times(
     state: &State,
     memory: &Memory,
@@ -70,9 +72,9 @@ fn reference_times(
     function: &Function,
     now: Timestamp,
 ) -> (Timestamp, Option<Timestamp>) {
-    // The first run is counted from the deployment.
+    // If the function has never run, count from its deployment time.
     let last = state.queue().fired(name).unwrap_or(function.updated);
-    // A skipped run replaces the last one, unless the clock was set back in between.
+    // A skipped run counts as the most recent run, unless the clock has been set back since.
     let skipped = memory.runs(state, name).and_then(|runs| runs.skipped);
     let skipped =
         skipped.filter(|skipped| *skipped <= now && (*skipped > last || last > now.after(MAX_DELAY)));
@@ -83,13 +85,13 @@ fn reference_times(
     let after = if last > now.after(SET_BACK_THRESHOLD) {
         earliest
     } else if missed_runs.is_some_and(|choice| choice.trim() == "once") {
-        // Times before the deployment are not missed runs.
+        // Scheduled times before the deployment do not count as missed runs.
         let deployed = Some(function.updated).filter(|deployed| *deployed <= now);
         last.max(deployed.unwrap_or_default())
     } else {
         last.max(earliest)
     };
-    // If the clock was set back, waiting for the old time could take years.
+    // Ignore a last run that is in the future. The clock was set back, and reaching that time again could take years.
     let is_ahead = last > now.after(MAX_DELAY);
     let last = if is_ahead { Timestamp::default() } else { last };
     (last, (now >= CLOCK_IS_SET_FROM).then_some(after))

@@ -16,19 +16,20 @@ use crate::{
     time::Moment,
 };
 
-/// The number of runs that one user may have at once.
+/// The number of console runs that one user may have at once.
 const USER_SHARE: usize = 2;
 const ADMIN_SHARE: usize = 8;
 
-/// How long a run counts towards its user's share after its last report.
+/// How long a console run still counts towards the per-user limit after its last status report.
 const LEASE: Duration = Duration::from_secs(10);
 
-/// The runs that were recently admitted or reported. A new leader rebuilds the list from their reports.
+/// The console runs that were recently admitted or reported as active. A new leader rebuilds this list from the runs'
+/// status reports.
 #[derive(Debug, Default)]
 pub struct ActiveRuns(BTreeMap<RunKey, Moment>);
 
 impl ActiveRuns {
-    /// Counts a new run.
+    /// Counts a new console run towards its user's limit.
     ///
     /// # Errors
     /// If the user already has the maximum number of runs.
@@ -47,7 +48,7 @@ impl ActiveRuns {
         Ok(())
     }
 
-    /// Stops counting a run.
+    /// Stops counting a console run towards its user's limit.
     pub fn release(&mut self, key: &RunKey) {
         self.0.remove(key);
     }
@@ -66,10 +67,10 @@ impl ActiveRuns {
     }
 }
 
-/// Checks that `user` may have a console for `function` at the moment.
+/// Checks that `user` may currently open a console for `function`.
 ///
 /// # Errors
-/// The user may not change the function, or its lesson is paused.
+/// If the user is not allowed to change the function, or the function's lesson is paused.
 pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Result<(), Message> {
     allows(
         state,
@@ -83,8 +84,8 @@ pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Resul
         .map_or(Ok(()), |suspension| Err(suspension.message()))
 }
 
-/// Returns a reason if a run must stop because its replica is being removed. A replica that is merely surplus drains
-/// until the run ends.
+/// Returns a reason if a run must stop because its replica is being removed. If the replica is only being scaled down,
+/// the run may finish first.
 fn eviction(state: &State, report: &Report) -> Option<Message> {
     let function = state.function(&report.key.function);
     let current = state.replica(report.replica).filter(|replica| {
@@ -105,7 +106,7 @@ fn eviction(state: &State, report: &Report) -> Option<Message> {
     })
 }
 
-/// Chooses the replica for a run. Returns `None` while the function has no ready replica with its current settings.
+/// Chooses the replica for a console run. Returns `None` while no replica of the function's current version is ready.
 ///
 /// # Errors
 /// If all ready replicas are on nodes that are too old to support consoles.

@@ -40,7 +40,7 @@ fn only_users_who_may_change_a_function_get_its_console() {
 }
 
 #[test]
-fn reported_runs_count_until_they_end_or_their_lease_expires() {
+fn runs_count_towards_the_user_limit_until_they_end_or_expire() {
     let (state, mut runs) = (class("0.8.0").build(), ActiveRuns::default());
     for number in 0..USER_SHARE {
         assert_eq!(

@@ -23,9 +23,9 @@ pub enum SettingsAction {
         /// The settings.
         settings: LightSettings,
     },
-    /// Set whether functions without a sleep label go to sleep.
+    /// Set the default idle time before a function goes to sleep. A function's sleep label overrides it.
     SetSleep {
-        /// The idle time in seconds, or `None` to keep them running.
+        /// The idle time in seconds, or `None` to keep idle functions running.
         after_s: Option<u32>,
     },
     /// Change the gateway settings.
@@ -33,7 +33,7 @@ pub enum SettingsAction {
         /// The settings.
         settings: GatewaySettings,
     },
-    /// Switch backups to USB sticks on or off.
+    /// Enable or disable backups to USB sticks.
     SetStickBackups {
         /// The encryption key, or `None` to turn the backups off.
         sticks: Option<StickBackups>,
@@ -48,7 +48,7 @@ pub enum SettingsAction {
         /// The zone's name, such as `Europe/Berlin`, or `None` to use the zone on the leader's card.
         zone: Option<String>,
     },
-    /// Set the code in the projector's link, which lets anyone watch.
+    /// Set the access code in the link to the projector view. Anyone with that link can watch.
     SetShowCode {
         /// The code, or `None` to revoke the link.
         code: Option<String>,
@@ -70,7 +70,7 @@ pub enum SettingsAction {
     },
     /// Set the bramble's `.local` name.
     SetLocalName {
-        /// The name, or `None` to use the one on the SD cards.
+        /// The name, or `None` to use the name configured on the SD cards.
         name: Option<LocalName>,
     },
 }
@@ -192,7 +192,8 @@ impl Change<'_> {
         self.record(None, None, text);
     }
 
-    /// Stores the sleep setting. Every node gets new orders, because these specify whether its replicas may sleep.
+    /// Stores the sleep setting. The leader then resends every node's desired replicas, because each replica's entry
+    /// specifies whether it may sleep.
     pub(crate) fn set_sleep(&mut self, after_s: Option<u32>) {
         if std::mem::replace(&mut self.state.settings.sleep_after_s, after_s) == after_s {
             return;
@@ -247,7 +248,7 @@ impl Change<'_> {
     /// Stores the `.local` name, which nodes receive with their routes.
     fn set_local_name(&mut self, local_name: Option<LocalName>) {
         let text = match &local_name {
-            // A user may have changed the bramble since the leader decided.
+            // Skip an automatic rename if a user has modified the bramble since the leader proposed it.
             Some(LocalName {
                 replaces: Some(_), ..
             }) if self.state.modified_by_user => return,
@@ -323,7 +324,7 @@ impl Change<'_> {
         }
     }
 
-    /// Applies an HTTPS change. The new routes make nodes request their certificates again.
+    /// Applies an HTTPS change. It also marks the routes as changed, so that nodes request their certificates again.
     pub(crate) fn change_https(&mut self, change: HttpsChange) {
         let https = &mut self.state.settings.https;
         let text = match change {

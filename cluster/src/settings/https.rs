@@ -10,8 +10,8 @@ use crate::sealed::Sealed;
 pub struct Https {
     /// The revision of the last change to these settings, or 0 if there has been none.
     pub revision: u64,
-    /// The certificate authority for browsers, created on first use. It is separate from the one that admits nodes, so
-    /// trusting one does not imply trusting the other.
+    /// The certificate authority for browsers, created on first use. It is separate from the authority that issues node
+    /// certificates, so trusting one does not imply trusting the other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<SealedChain>,
     /// The certificate that a user uploaded.
@@ -33,7 +33,7 @@ impl Https {
 pub struct SealedChain {
     /// The certificate, followed by those of its issuers, in PEM format.
     pub chain: String,
-    /// The key, sealed with the bramble's key.
+    /// The certificate's private key, encrypted with the bramble's key.
     pub key: Sealed,
 }
 
@@ -41,9 +41,9 @@ pub struct SealedChain {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HttpsChange {
-    /// Store the certificate authority, unless one exists, because devices may already trust that one.
+    /// Store the certificate authority. An existing authority is never replaced, because devices may already trust it.
     Authority(SealedChain),
-    /// Use this certificate for its names; `None` removes it.
+    /// Serve this uploaded certificate for the host names that it covers. `None` removes the uploaded certificate.
     Given(Option<SealedChain>),
     /// Refuse plain HTTP, or serve it again.
     Only(bool),

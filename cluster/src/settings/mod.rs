@@ -1,7 +1,7 @@
 //! Settings that apply to the whole bramble.
 //!
-//! To add a setting, give it a field and a getter here, and an action with its transition in `action`. If backups should
-//! include it, add it to `saved` too. No other module of this crate needs to change.
+//! To add a setting, add a field and a getter here, and an action that changes it in the `action` module. If backups
+//! should include the setting, add it to the `saved` module too. No other module of this crate needs to change.
 
 mod action;
 pub mod https;
@@ -49,8 +49,8 @@ pub(crate) struct Settings {
     pub(crate) run_limits: RunLimits,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) local_name: Option<LocalName>,
-    /// Whether the founder allowed automatic renaming. A 0.7 controller drops the flag, which merely disables the
-    /// renaming.
+    /// Whether the node that created the bramble allowed automatic renaming. A 0.7 controller drops this flag, which
+    /// only disables automatic renaming.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) may_rename: bool,
 }
@@ -82,7 +82,7 @@ impl Settings {
 }
 
 impl State {
-    /// The name that a user gave the portal.
+    /// The portal's name, if a user has set one.
     pub fn portal_name(&self) -> Option<&str> {
         self.settings.portal_name.as_deref()
     }
@@ -100,7 +100,7 @@ impl State {
         self.portal_name().unwrap_or_else(|| self.default_portal_name())
     }
 
-    /// The `.local` name that replaces the one on the SD cards.
+    /// The `.local` name that overrides the name configured on the SD cards.
     pub fn local_name(&self) -> Option<&LocalName> {
         self.settings.local_name.as_ref()
     }
@@ -110,7 +110,7 @@ impl State {
         self.settings.time_zone.as_deref()
     }
 
-    /// The code in the projector's link, if there is one.
+    /// The access code in the link to the projector view, if such a link exists.
     pub fn show_code(&self) -> Option<&str> {
         self.settings.show_code.as_deref()
     }
@@ -146,7 +146,7 @@ impl State {
         &self.settings.gateway
     }
 
-    /// Backups to USB sticks; `None` while they are switched off.
+    /// The settings for backups to USB sticks, or `None` while these backups are switched off.
     pub fn sticks(&self) -> Option<&StickBackups> {
         self.settings.sticks.as_ref()
     }

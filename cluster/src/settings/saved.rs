@@ -1,7 +1,8 @@
 //! The settings that a backup includes, and how they are restored.
 //!
-//! A backup omits the projector's link and the certificate authority, which belong to the original bramble. It also omits
-//! the `.local` name, which the original may still use, and *HTTPS only*, which could lock out the user who restores it.
+//! A backup omits the projector's link and the certificate authority, which belong to the original bramble. It omits
+//! the `.local` name, because the original bramble may still use that name. It also omits *HTTPS only*, which could
+//! lock out the user who restores the backup.
 
 use std::{fmt, mem::discriminant};
 

@@ -22,7 +22,7 @@ pub struct StickBackups {
 pub struct SavedBackup {
     /// When the backup was saved.
     pub at: Timestamp,
-    /// Name of the node with the stick.
+    /// The name of the node that the USB stick was plugged into.
     pub node: String,
     /// The apps that are missing from the backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -47,7 +47,8 @@ pub(crate) trait FeatureAction: fmt::Display {
         false
     }
 
-    /// Returns a revision that the state must exceed once the action is applied.
+    /// Returns a lower bound for the revision. After the action is applied, the state's revision must be greater than
+    /// this.
     fn follows_revision(&self) -> Option<Revision> {
         None
     }
@@ -134,7 +135,8 @@ actions! {
 }
 
 impl Action {
-    /// Whether the action has a field that controllers before 0.7 would silently drop: shares, or a schedule without the cron topic.
+    /// Whether the action has a field that controllers before 0.7 would silently drop: a namespace's resource shares,
+    /// or a schedule that is not paired with the `cron-function` topic.
     pub fn needs_version_2(&self) -> bool {
         self.feature().needs_version_2()
     }
@@ -145,8 +147,8 @@ impl Action {
         self.feature().needs_version_3()
     }
 
-    /// Whether the action adds lasting data. A controller with a full card refuses such actions, but still accepts those that keep
-    /// the bramble running or free space.
+    /// Whether the action adds permanent data. A controller with a full card refuses such actions, but still accepts
+    /// actions that release space or keep the bramble running.
     pub fn takes_space(&self) -> bool {
         self.feature().takes_space()
     }
@@ -191,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_names_are_unique_across_features() {
+    fn serialised_variant_names_are_unique_across_features() {
         for names in [Action::names(), crate::backup::Item::names()] {
             let unique: BTreeSet<_> = names.iter().collect();
             assert_eq!(unique.len(), names.len(), "{names:?}");

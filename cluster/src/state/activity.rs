@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
 
-/// The maximum number of events: several days of a quiet bramble, and typically about 120 KB in a snapshot.
+/// The maximum number of stored events. This covers several days on a quiet bramble, and typically takes about 120 KB
+/// in a snapshot.
 pub const MAX_EVENTS: usize = 400;
 
 /// The period during which a repeated event is not recorded.
@@ -41,11 +42,11 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Adds an event to the activity list. The bramble's own events are not repeated within [`REPEAT_WINDOW`], because
-    /// a crash loop would push out everything else.
+    /// Adds an event to the activity list. An event that no user caused is skipped if it repeats within
+    /// [`REPEAT_WINDOW`], because a crash loop would otherwise push out all other events.
     ///
-    /// Repeats are recognised by their text, since commands from older releases have no ids. When you reword an event,
-    /// keep its arguments, so that the same events count as repeats.
+    /// Repeats are recognised by their text, since commands from older releases have no message ids. When you reword an
+    /// event, keep its arguments, so that the same events count as repeats.
     pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
         let text = stored(message);
         let is_repeat = |event: &Event| event.text == text && self.is_recent(event);

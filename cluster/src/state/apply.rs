@@ -1,7 +1,7 @@
-//! Applies a command by dispatching to its feature.
+//! Applies a command by dispatching to the feature module that defines its action.
 //!
-//! Every controller of every release must reach the same result, so transitions make no decisions and use no clock or
-//! randomness. A refused command leaves the state unchanged.
+//! Every controller of every release must reach the same result, so applying a command involves no policy decisions,
+//! clock or randomness. A refused command leaves the state unchanged.
 
 use api::{Revision, Timestamp};
 
@@ -66,18 +66,19 @@ pub(crate) struct Change<'a> {
     pub(crate) limits: Limits,
 }
 
-/// The limits on source code and key-value data that hold for a command.
+/// The size limits for source code and key-value data that apply to a command.
 #[derive(Clone, Copy)]
 pub(crate) enum Limits {
-    /// The total limits of version 0.6. They must not change, because the results of its commands depend on them.
+    /// The bramble-wide limits of version 0.6. They must not change, because the results of commands written by 0.6
+    /// depend on them.
     Legacy,
     /// The limits for a command wrapped in [`crate::LeaderAction::Admitted`].
     Admitted { source_bytes: Option<u64> },
 }
 
 impl Limits {
-    /// Returns the total limit that applies, given the `legacy` limit of 0.6. All shares add up to less, even on top of
-    /// data from an older release.
+    /// Returns the bramble-wide limit, given the `legacy` limit of version 0.6. The newer limit is larger than all
+    /// namespaces' shares plus any data stored by an older release.
     pub(crate) const fn total(self, legacy: usize) -> usize {
         match self {
             Self::Legacy => legacy,
@@ -87,7 +88,8 @@ impl Limits {
 }
 
 impl Change<'_> {
-    /// Applies `action`, but refuses users' changes once the bramble has dissolved, because they would be lost.
+    /// Applies `action`. Changes by users are refused once the bramble has been dissolved, because those changes would
+    /// be lost.
     fn apply_checked(&mut self, action: Action) -> Result<(), Refusal> {
         match (self.actor, self.state.dissolved) {
             (Actor::User(_), Some(into)) => Err(Refusal::Dissolved(into)),

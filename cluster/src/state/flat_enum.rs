@@ -1,8 +1,8 @@
-//! Deserialises an enum that wraps other enums as if their variants were its own.
+//! Deserialises a wrapper enum as if the variants of its inner enums were its own.
 //!
-//! `#[serde(untagged)]` would produce the same JSON, but it buffers the input, which breaks maps with integer keys, and it hides the
-//! cause of every error. This module reads the variant's name first and then calls the enum that has it. Serde supplies the names,
-//! so there is no list to maintain.
+//! `#[serde(untagged)]` would produce the same JSON, but it hides the cause of every error. It also buffers the input,
+//! which breaks maps with integer keys. This module reads the variant's name first, and then deserialises the inner
+//! enum that has that variant. Serde supplies the names, so there is no list to maintain.
 
 use std::{fmt, marker::PhantomData};
 
@@ -12,7 +12,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-/// An enum that is stored without the tags of the enums that it wraps.
+/// A wrapper enum that is serialised as just its inner enum, without a tag for the wrapper's variant.
 pub(crate) trait FlatEnum: Sized {
     /// The name of the type, for errors.
     const NAME: &'static str;

@@ -1,14 +1,16 @@
 //! Limits the size of the message ids in the state.
 //!
-//! An id repeats the variable parts of its text, such as a replica's last output. Ids serve only for translation. Older
-//! releases drop them, so no decision may depend on one.
+//! A message id includes the message's arguments, which can be large, such as a replica's last output. Ids are used
+//! only for translation. Older releases drop ids, so no decision may depend on them.
 
 use api::{Message, MessageId, message::Argument};
 
-/// The maximum size of a stored id, in bytes. Text with a larger id is shown in English.
+/// The maximum size of a stored message id with its arguments, in bytes. A message with a larger id is shown in
+/// English.
 const MAX_BYTES: usize = 1536;
 
-/// The size that is counted for the JSON around each value. It also keeps the nesting depth within what a snapshot can hold.
+/// The bytes counted for the JSON syntax around each value. Counting them also limits nesting to a depth that a
+/// snapshot can hold.
 const OVERHEAD: usize = 32;
 
 /// Prepares `message` to be stored in the state. An id that is too large is dropped.

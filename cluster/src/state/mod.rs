@@ -1,8 +1,8 @@
 //! The replicated state of a bramble, as one value. Each feature defines the types and getters for its own fields.
 //!
-//! Only [`State::apply`] and [`State::recover`] change it. It is cloned for every applied batch so that readers have a
-//! consistent view, and large values are shared to keep that cheap. Frequently changing data, such as heartbeats and
-//! load, belongs in [`crate::leader::memory`].
+//! Only [`State::apply`] and [`State::recover`] change the state. It is cloned for every batch of applied commands so
+//! that readers have a consistent view. Large values are shared between clones to keep cloning cheap. Frequently
+//! changing data, such as heartbeats and load, belongs in [`crate::leader::memory`].
 
 pub mod action;
 pub mod activity;
@@ -174,12 +174,14 @@ fn is_unused(queue: &Arc<Queue>) -> bool {
 }
 
 impl State {
-    /// Increases by one with every applied command, and by more after a restore or a recovery.
+    /// Returns the revision, which increases by one with every applied command, and by more after a restore or a
+    /// recovery.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Increases when the bramble is founded, recovered or restored. It is 0 before the founding.
+    /// Returns the epoch, which increases when the bramble is founded, recovered or restored. It is 0 until the bramble
+    /// is founded.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -194,8 +196,8 @@ impl State {
         self.epoch > 0
     }
 
-    /// Whether a user has ever changed anything. An unmodified bramble can dissolve into another one without loss.
-    /// Never reset.
+    /// Whether a user has ever changed anything. This flag is never reset. An unmodified bramble has no data to lose,
+    /// so it can be dissolved to let its nodes join another bramble.
     pub fn is_modified_by_user(&self) -> bool {
         self.modified_by_user
     }

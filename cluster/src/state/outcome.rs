@@ -68,7 +68,7 @@ pub enum Refusal {
     NameTaken(String),
     /// No node with this id is in the bramble.
     NoSuchNode(NodeId),
-    /// The node with this name is up, so its card cannot have been reflashed.
+    /// The named node cannot be replaced. It is still up, so its card cannot have been reflashed.
     StillThere(String),
     /// No user has this name.
     NoSuchUser(String),
@@ -89,13 +89,13 @@ pub enum Refusal {
         /// The author of that version.
         by: Actor,
     },
-    /// The total size of all functions' source code would exceed what controllers store.
+    /// The total size of all functions' source code would exceed the controllers' storage limit.
     NoRoomForSource,
     /// A user with this name already exists.
     UserExists(String),
     /// This user is the last admin.
     LastAdmin(String),
-    /// This pupil would get rights that need a password.
+    /// The change would give this pupil rights that only a user with a password may have.
     NeedsPassword(String),
     /// A namespace with this name already exists.
     NamespaceExists(String),
@@ -105,7 +105,7 @@ pub enum Refusal {
     DefaultNamespace,
     /// The change would exceed a limit of the namespace.
     Quota(Message),
-    /// The function requests more egress than its namespace allows.
+    /// The function requests more outbound network access than its namespace allows.
     Egress {
         /// The requested egress.
         asked: Egress,
@@ -128,17 +128,18 @@ pub enum Refusal {
     MergeOutdated,
     /// The maximum number of some kind of object has been reached.
     TooMany {
-        /// The kind of object, such as `users`. It identifies the limit between versions, so it is never reworded.
+        /// The kind of object, such as `users`. Controllers of different versions identify the limit by this text, so
+        /// it must never be reworded.
         what: String,
         /// The maximum number.
         most: u32,
     },
-    /// Secrets are sealed with a different key.
+    /// The bramble's secrets are encrypted with a different key.
     AnotherKey,
     /// A user has modified this bramble, so it does not dissolve automatically.
     #[serde(rename = "has_work")]
     ModifiedByUser,
-    /// This bramble has dissolved into the given bramble.
+    /// This bramble has been dissolved, and its nodes are moving to the given bramble.
     Dissolved(BrambleId),
     /// No app has this name.
     NoSuchApp(String),
@@ -146,14 +147,15 @@ pub enum Refusal {
     App(Reason),
     /// A precondition no longer holds, and the leader will plan again.
     Stale(Stale),
-    /// A reason that only the leader's newer version recognises.
+    /// A reason that this version does not recognise, sent by a leader with a newer version.
     #[serde(other)]
     Unknown,
 }
 
 impl Refusal {
-    /// Restores the id of a [`Self::Quota`] message, which the leader sends to other controllers as text only. It applies the
-    /// refused `command` to a copy of `state`, and uses that refusal if its text is the same.
+    /// Restores the message id of a [`Self::Quota`] refusal, because the leader sends only the text to other
+    /// controllers. This method applies the refused `command` to a copy of `state`, and returns the resulting refusal
+    /// if the text is the same.
     #[must_use]
     pub fn with_message_id(self, state: &State, command: Command) -> Self {
         if !matches!(&self, Self::Quota(message) if message.id().is_none()) {

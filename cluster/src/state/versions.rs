@@ -7,10 +7,11 @@ use crate::state::{State, action::Action};
 pub enum Release {
     /// The first release.
     V0_1,
-    /// Adds the queue, source code, builds, namespaces, lessons, tokens, backups, updates, power orders and most settings.
+    /// Adds the queue, source code, builds, namespaces, lessons, tokens, backups, updates, shutting down and rebooting
+    /// nodes, and most settings.
     V0_6,
-    /// Adds shares, schedules without the cron topic, the record of the MQTT session, topic prefixes, system updates,
-    /// Python packages and apps.
+    /// Adds per-namespace resource shares, schedules that need no `cron-function` topic, the stored MQTT session, topic
+    /// prefixes, system updates, Python packages and apps.
     V0_7,
     /// Adds the `.local` name, data files, and app updates that can be rolled back.
     V0_8,
@@ -29,7 +30,7 @@ impl Release {
     }
 }
 
-/// Returns the names of the controllers that are older than `first`.
+/// Returns the names of the controllers that run a release older than `first`.
 pub fn controllers_before(state: &State, first: Release) -> Vec<&str> {
     let controllers = state.nodes().values().filter(|node| node.controller);
     controllers
@@ -38,7 +39,7 @@ pub fn controllers_before(state: &State, first: Release) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the names of all nodes that are older than `first`, including workers.
+/// Returns the names of all nodes that run a release older than `first`, whether or not they are controllers.
 pub fn nodes_before(state: &State, first: Release) -> Vec<&str> {
     let facts = state.nodes().values().map(|node| &node.facts);
     facts
@@ -47,7 +48,8 @@ pub fn nodes_before(state: &State, first: Release) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the names of the controllers that would stop at `action` because they cannot read it.
+/// Returns the names of the controllers that are too old to read `action`. They would stop when they reached it in the
+/// log.
 pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str> {
     controllers_before(state, action.first_release())
 }
@@ -60,7 +62,7 @@ mod tests {
     use crate::{BackupAction, backup::Item, settings::SavedSetting, testing::bramble};
 
     #[test]
-    fn a_backup_waits_for_controllers_that_can_restore_it() {
+    fn controllers_too_old_to_restore_a_backup_are_listed() {
         let items = vec![Item::Setting(SavedSetting::TimeZone("Europe/Berlin".to_owned()))];
         let restore = Action::from(BackupAction::Restore {
             revision: Revision(1),
@@ -75,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn outdated_workers_are_found() {
+    fn nodes_with_an_older_release_are_listed() {
         let world = bramble().current_node(1);
         assert_eq!(nodes_before(&world.state, Release::V0_8).len(), 0);
         let world = world.node_with(2, 900, |facts| "0.7.0".clone_into(&mut facts.version));

@@ -10,7 +10,8 @@ use crate::{
     state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
 };
 
-/// A task, and the pupils whose shares have room for a copy. `apply` skips a pupil who can no longer take it.
+/// A task, and the pupils who have enough storage left for a copy. `apply` skips any pupil who can no longer receive
+/// the copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
     /// The teacher's function.
@@ -29,13 +30,13 @@ pub enum TaskAction {
         code: String,
         /// The task, and the pupils who get it at once.
         delivery: Delivery,
-        /// The value to which the function quotas of the class and its pupils are raised before the delivery.
+        /// A higher function quota to set for the class and its pupils before the task is copied.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quota: Option<u32>,
     },
-    /// Give pupils the copies that they have not received yet.
+    /// Give pupils copies of the tasks that they have not received yet.
     DeliverTasks {
-        /// The copies.
+        /// The tasks to copy, each with its recipients.
         deliveries: Vec<Delivery>,
     },
     /// Take a task off a class's list. The pupils keep their copies.

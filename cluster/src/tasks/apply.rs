@@ -61,8 +61,8 @@ impl Change<'_> {
                 continue;
             };
             namespace.quota.functions = raised(namespace.quota.functions);
-            // A pupil who has deleted this task gets it again. Other entries are dropped once both the task and the
-            // copy are gone.
+            // Clear this task from the pupil's list of received tasks, so that a pupil who deleted their copy gets a
+            // new one. Other tasks leave the list once both the task and the pupil's copy are gone.
             if let Some(pupil) = &mut namespace.pupil {
                 pupil.tasks.retain(|received| {
                     let mut others = lesson.tasks.iter().filter(|other| *other != task);
@@ -83,8 +83,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Gives the pupils a copy, unless that would replace their work. Pupils who have had a copy before are skipped
-    /// unless `redeliver` is set.
+    /// Gives each pupil a copy of the task, unless that would replace their work. Pupils who have had a copy before are
+    /// skipped unless `redeliver` is set.
     pub(super) fn deliver_task(&mut self, delivery: &Delivery, redeliver: bool) {
         let Some(starter) = self.state.task(&delivery.task).map(|task| task.starter()) else {
             return;
@@ -120,7 +120,7 @@ impl Change<'_> {
             .as_mut()
     }
 
-    /// Creates a pupil's copy. It starts asleep, so it needs no container until the pupil runs it.
+    /// Creates a pupil's copy of a task. The copy starts asleep, so it needs no container until the pupil runs it.
     fn create_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         self.check_egress(&spec)?;
         if let Some(reason) = self.state.quota_violation(&spec, 0) {

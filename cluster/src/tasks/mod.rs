@@ -1,6 +1,7 @@
-//! Tasks: the teacher's functions that every pupil of a class gets a copy of (docs/teaching/tasks.md).
+//! A task is a teacher's function that is copied to every pupil of a class (docs/teaching/tasks.md).
 //!
-//! [`plan`] decides who gets a copy. The log names only the task and the pupils, so one small command serves a whole class.
+//! [`plan`] decides who gets a copy. The log entry contains only the names of the task and the pupils, so one small
+//! command serves a whole class.
 
 mod action;
 mod apply;
@@ -34,13 +35,13 @@ pub struct Task<'a> {
     function: &'a Function,
 }
 
-/// The state of a pupil's function that has a task's name.
+/// The state of the pupil's function that has the same name as a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CopyState {
     Missing,
-    /// The starter code of some version of the task.
+    /// The function holds the unchanged starter code of the current or an earlier version of the task.
     Starter,
-    /// A copy that someone has worked on.
+    /// The function is a copy of the task that has been edited.
     Edited,
     /// A function that did not come from the task.
     Unrelated,
@@ -63,7 +64,7 @@ impl Task<'_> {
         FunctionName::new(self.name.name(), pupil).expect("both names are in use")
     }
 
-    /// Returns the files of a new copy.
+    /// Returns the files that a pupil's new copy of the task starts with.
     fn starter(&self) -> SourceVersion {
         let mut starter = self.source.clone();
         starter.source = Arc::new(tasks::starter(&starter.source));
@@ -73,7 +74,7 @@ impl Task<'_> {
 }
 
 impl State {
-    /// Returns the function `name` if it is a task. A pupil's function never is, whatever its annotations.
+    /// Returns the function `name` if it is a task. A pupil's function is never a task, whatever its annotations.
     pub fn task(&self, name: &FunctionName) -> Option<Task<'_>> {
         let function = self.function(name)?;
         let task = Task {
@@ -89,7 +90,8 @@ impl State {
         tasks::is_task(spec) && !self.is_in_lesson(spec.name.namespace())
     }
 
-    /// Returns the task for the function `name`: the function itself, or the task that was handed out under its name.
+    /// Returns the task that the function `name` belongs to. For a pupil's function, that is the class's task with the
+    /// same short name. For a teacher's task, it is the function itself.
     pub fn task_of(&self, name: &FunctionName) -> Option<Task<'_>> {
         let Some(lesson) = self.lesson_of(name.namespace()) else {
             return self.task(name);
@@ -102,7 +104,7 @@ impl State {
         tasks::is_for_teacher(path) && self.task(name).is_some()
     }
 
-    /// Returns the spec of a pupil's copy.
+    /// Returns the spec for a pupil's copy of `task`.
     fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
         let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
         spec.annotations.remove(api::functions::spec::TASK);
@@ -110,7 +112,8 @@ impl State {
         self.with_memory_bounds(Arc::new(spec))
     }
 
-    /// Returns the state of a pupil's copy of `task`. `apply` relies on this, so changing it requires a new action.
+    /// Returns the state of a pupil's copy of `task`. `apply` uses this and must give the same result in every release,
+    /// so a change to this logic requires a new action.
     fn copy_state(&self, task: Task<'_>, pupil: &str) -> CopyState {
         let name = task.name.name();
         let (Some(copy), Some(pupil)) = (self.function(&task.copy_name(pupil)), self.pupil(pupil)) else {

@@ -1,5 +1,5 @@
-//! Decides which pupils get a copy of a task. Each copy is tried on a clone of the state, so that the next one is checked
-//! against what is left of the shares.
+//! Decides which pupils get a copy of a task. Each copy is first made in a clone of the state, so that the next copy is
+//! checked against the storage that remains.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,13 +16,13 @@ use crate::{
     state::{State, command::Expect, outcome::Refusal},
 };
 
-/// The number of functions by which a teacher raises a class's quota at a time.
+/// The number of functions that is added to a class's quota each time a teacher raises it.
 const QUOTA_STEP: u32 = 5;
 
 /// Returns the action that hands out `task` to the class `code`, and the report for the teacher.
 ///
 /// # Errors
-/// The refusal that the action would get.
+/// If the action would be refused.
 pub fn hand_out(
     state: &State,
     code: &str,
@@ -58,8 +58,8 @@ pub fn hand_out(
     Ok((action(pupils), report))
 }
 
-/// Returns the action that gives pupils the tasks that they have not had yet, if any of them has room. Closed classes wait until
-/// they are open.
+/// Returns the action that gives pupils the tasks that they have not received yet, if any such pupil has room. Closed
+/// classes are skipped until they reopen.
 pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
     let (mut trial, mut deliveries) = (None, Vec::new());
     for (code, lesson) in state.lessons() {
@@ -101,13 +101,13 @@ fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<(), Refusal> 
     trial.apply(command).into_result().map(drop)
 }
 
-/// Returns the pupil's quota of functions, if it leaves no room for another.
+/// Returns the pupil's function quota if the pupil has reached it.
 fn reached_quota(state: &State, pupil: &str) -> Option<u32> {
     let quota = state.namespace(pupil)?.quota.functions;
     quota.filter(|_| state.used(pupil).functions >= quota)
 }
 
-/// Checks that `pupil` can take a copy, and adds it to `trial`.
+/// Checks that `pupil` has room for a copy of `task`, and adds the copy to `trial`.
 fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Message> {
     let spec = trial.copy_spec(task, pupil);
     let (name, starter) = (spec.name.clone(), task.starter());
@@ -149,7 +149,7 @@ fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Messag
         pupils: vec![pupil.to_owned()],
     }];
     apply_to_trial(trial, TaskAction::DeliverTasks { deliveries }).map_err(|refusal| refusal.message())?;
-    // Without this check, a copy that `apply` skips for another reason would be proposed again and again.
+    // Confirm that the copy was made. Otherwise the leader would keep proposing a copy that `apply` always skips.
     if trial
         .pupil(pupil)
         .is_some_and(|record| record.tasks.contains(name.name()))

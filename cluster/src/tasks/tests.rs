@@ -90,7 +90,7 @@ fn code_of<'a>(world: &'a World, function: &str) -> &'a str {
 }
 
 #[test]
-fn a_copy_starts_asleep_without_the_teachers_files_or_the_annotation() {
+fn task_copy_starts_asleep_and_omits_teacher_only_content() {
     let world = class(&["ada"]);
     let data = ["map.png", "Teacher/solved.png"].map(|path| (path.to_owned(), Some(DataFile::of(b"1"))));
     let based_on = world.state.current_source(&name("greet")).unwrap().version;
@@ -120,7 +120,7 @@ fn a_copy_starts_asleep_without_the_teachers_files_or_the_annotation() {
 }
 
 #[test]
-fn handing_out_again_replaces_only_untouched_copies() {
+fn handing_out_a_task_again_replaces_only_unedited_copies() {
     let mut world = class(&["ada", "ben", "cleo", "dora"]).does(program("greet.dora", "hers"));
     assert_eq!(hand_out(&mut world, "greet", false).unwrap().unrelated, ["dora"]);
     let world = world

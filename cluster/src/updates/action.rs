@@ -1,4 +1,4 @@
-//! The actions that change updates.
+//! The actions that control rolling updates of Bramble.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use crate::{
     updates::UpdateChange,
 };
 
-/// A change to updates.
+/// An action that controls rolling updates.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UpdateAction {

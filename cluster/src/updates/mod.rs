@@ -1,15 +1,16 @@
 //! Rolling updates of Bramble: chooses the next node, and decides when an update ends.
 //!
-//! Nodes update one at a time to keep functions running and preserve quorum. Nodes without a controller go first, and
-//! the leader goes last, after handing over. The next node starts once the previous one has passed its trial and
-//! functions with several replicas would stay available. The first rollback stops the update. Nodes that are off are
-//! updated when they return.
+//! Nodes update one at a time to keep functions running and preserve quorum. Nodes without a controller go first. The
+//! leader goes last, after transferring leadership. The next node starts once the previous node has passed its trial
+//! run of the new version, and only if functions with several replicas would stay available. If any node rolls back,
+//! the update stops. Nodes that are off are updated when they return.
 //!
-//! A system update applies only to nodes with two slots and the right architecture. Once a node has written the new
-//! system, it gets an ordinary reboot order, so its replicas and its controller move to other nodes first.
+//! A system update applies only to nodes with two system slots (A/B partitions) and the right architecture. Once a node
+//! has written the new system, it is rebooted in the usual way, so its replicas and its controller move to other nodes
+//! first.
 //!
-//! A newer version on a USB stick is only offered, never installed automatically. The controller carries out the
-//! steps, and the agent handles files and restarts.
+//! A newer version on a USB stick is only offered, never installed automatically. The controller carries out the steps,
+//! and the agent handles files and restarts.
 
 mod action;
 pub(crate) mod apply;
@@ -44,8 +45,9 @@ use crate::{
 /// The maximum number of nodes that are offered as sources for the update file.
 const MAX_HOLDERS: usize = 4;
 
-/// How long a node's turn can wait for functions after the previous node has restarted. If all of a function's replicas
-/// have ended up on the next node, they are spread out again after a quiet minute.
+/// How long the next node's update waits for its functions to be ready on other nodes, counted from the previous node's
+/// restart. This leaves time for the rebalancer, which needs a minute without changes before it spreads out replicas
+/// that ended up on one node.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The replicated data about updates.
@@ -65,7 +67,7 @@ impl State {
         &self.updates
     }
 
-    /// Whether the node `id` is installing an update, during which it restarts.
+    /// Whether the node `id` is installing an update, and is therefore expected to restart.
     pub(crate) fn is_updating(&self, id: NodeId) -> bool {
         let update = self.updates.active().filter(|update| update.turn == Some(id));
         update
@@ -85,7 +87,7 @@ impl Updates {
         self.latest.as_ref().is_some_and(|update| update.system.is_some())
     }
 
-    /// Returns the latest update unless it was stopped. Nodes with an older version receive it.
+    /// Returns the latest update unless it was stopped. Any node that runs an older version receives this update.
     fn active(&self) -> Option<&Update> {
         self.latest.as_ref().filter(|update| update.stopped.is_none())
     }
@@ -103,7 +105,7 @@ pub struct Update {
     pub system: Option<Architecture>,
     /// The node that the file was uploaded to.
     pub source: NodeId,
-    /// The node that is updating, or was the last to do so.
+    /// The node that is being updated, or was updated most recently.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<NodeId>,
     /// The reason why the update stopped, as a sentence without a full stop.
@@ -120,7 +122,7 @@ impl Update {
         }
     }
 
-    /// Returns whether `node` reports this version or a later one.
+    /// Returns whether `node` reports the update's version or a later one.
     fn is_done_on(&self, node: &Node) -> bool {
         installed(node, self.system).is_some_and(|version| version >= self.version)
     }
@@ -142,7 +144,7 @@ pub enum UpdateChange {
         /// The node that has the file.
         source: NodeId,
     },
-    /// Start installing a system on all nodes that support it.
+    /// Start an operating system update on all nodes that support it.
     StartSystem {
         /// The system's version.
         version: Version,
@@ -203,20 +205,21 @@ pub enum UpdateStep {
     Propose(UpdateChange),
     /// Transfer leadership to this voter, because the leader is next to update.
     HandOver(NodeId),
-    /// Propose this order to reboot the node that has written the new system.
+    /// Propose this action, which reboots the node that has written the new system.
     Reboot(Box<Action>),
-    /// Wait, for the reason in this sentence.
+    /// Wait. The message gives the reason.
     Wait(Message),
-    /// Do nothing, because no update is in progress or all nodes that are up already run its version.
+    /// Do nothing, because no update is in progress or all nodes that are up already run the new version.
     Nothing,
 }
 
-/// Returns the node's version. A node reports a new version only after its trial.
+/// Returns the node's version. A node reports a new version only after that version has passed its trial run.
 fn running_version(node: &Node) -> Version {
     Version::parse_or_zero(&node.facts.version)
 }
 
-/// Returns the version that an update of this kind would replace on `node`, or `None` if it does not apply to the node.
+/// Returns the installed version on `node`: the system version if `system` is set, or else the program version. Returns
+/// `None` if the node cannot install such a system update.
 fn installed(node: &Node, system: Option<Architecture>) -> Option<Version> {
     let Some(architecture) = system else {
         return Some(running_version(node));
@@ -247,7 +250,7 @@ fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
     here.find(|name| !elsewhere.contains(name) && has_several(name))
 }
 
-/// Returns a node's report as a clause about the node `name`.
+/// Formats a node's update report as a clause that starts with the node's `name`.
 fn progress(name: &str, report: &UpdateReport) -> Message {
     message!(
         "updates.node-report",
@@ -264,7 +267,8 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
     };
     let number = update.number;
     let turn = update.turn.and_then(|id| Some((id, state.node(id)?)));
-    // A faulty system on trial may report no version at all, which must not end its turn.
+    // A faulty new system may report no version at all during its trial run. The update must not move on to the next
+    // node in that case.
     if let Some((id, node)) = turn.filter(|(_, node)| !update.is_done_on(node)) {
         let name = &node.facts.name;
         let report = reports.update_report(id).filter(|report| report.number == number);
@@ -333,7 +337,7 @@ fn other_voters(state: &State, members: &Membership, id: NodeId) -> impl Iterato
     voters.filter(move |voter| *voter != id && is_up(state, *voter))
 }
 
-/// Returns a step that waits, if the bramble would lose its quorum while the node `id` restarts.
+/// Returns a `Wait` step if restarting the node `id` would break quorum.
 fn wait_for_quorum(state: &State, members: &Membership, id: NodeId) -> Option<UpdateStep> {
     let is_needed = members.voters_before.is_some()
         || other_voters(state, members, id).count() * 2 <= members.voters.len();
@@ -349,7 +353,7 @@ fn wait_for_quorum(state: &State, members: &Membership, id: NodeId) -> Option<Up
 /// Checks that an update can be installed.
 ///
 /// # Errors
-/// A message if no node would be upgraded, one would be downgraded, or a controller is too old for the update.
+/// A message if no node would be upgraded, any node would be downgraded, or a controller is too old for the update.
 pub fn check(state: &State, id: UpdateId) -> Result<(), Message> {
     let version = id.version;
     let nodes = state.nodes().values();
@@ -398,8 +402,8 @@ fn is_newer(state: &State, id: UpdateId) -> bool {
         && active.is_none_or(|update| update.system != id.system || update.version < id.version)
 }
 
-/// Returns the newest useful update on any USB stick, and the node with that stick. A system update takes precedence over
-/// the program update of the same version, which it contains.
+/// Returns the newest installable update on any USB stick, and the node with that stick. A system update is preferred
+/// to a program update of the same version, because the system includes the program.
 pub fn on_stick(state: &State, reports: &Reports) -> Option<(UpdateId, NodeId)> {
     let up = state.nodes().keys().filter(|id| is_up(state, **id));
     up.filter_map(|node| Some((newest_on_stick(state, reports, *node)?, *node)))
@@ -420,7 +424,7 @@ fn stick_sentence(state: &State, id: UpdateId, node: NodeId) -> Message {
     )
 }
 
-/// Returns an event about the USB stick in `node`, if it holds a newer version.
+/// Returns an action that records an event if the USB stick in `node` holds a newer version.
 pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Option<Action> {
     let sentence = stick_sentence(state, newest_on_stick(state, reports, node)?, node);
     let hint = message!(
@@ -431,7 +435,7 @@ pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Opti
     controllers_without(state, &note).is_empty().then_some(note)
 }
 
-/// Returns the update order for the node `to`, if it is that node's turn.
+/// Returns the instruction for the node `to` to install the update, if it is that node's turn.
 pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
     let update = state
         .updates()

@@ -83,7 +83,7 @@ fn next_after_report(
 }
 
 #[test]
-fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
+fn update_order_is_workers_then_controllers_then_the_leader() {
     let (mut world, mut members) = world(5, 3);
     let mut turns = Vec::new();
     loop {
@@ -121,7 +121,7 @@ fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
 }
 
 #[test]
-fn the_only_controller_updates_without_a_handover() {
+fn sole_controller_is_updated_without_transferring_leadership() {
     let (world, members) = world(2, 1);
     let world = with_version(world, 2, "0.7.0");
     let UpdateStep::Propose(UpdateChange::Turn { node, .. }) = next(&world, &members) else {
@@ -131,7 +131,7 @@ fn the_only_controller_updates_without_a_handover() {
 }
 
 #[test]
-fn the_first_rollback_stops_the_update_and_its_reason_is_shown() {
+fn rollback_on_one_node_stops_the_update() {
     let (world, members) = world(3, 1);
     let UpdateStep::Propose(turn) = next(&world, &members) else {
         panic!("expected a node's turn");
@@ -221,7 +221,7 @@ fn an_older_or_identical_version_is_refused() {
 }
 
 #[test]
-fn the_next_node_waits_a_limited_time_for_functions_to_be_ready_again() {
+fn update_waits_a_limited_time_for_ready_replicas_between_nodes() {
     let (world, members) = world(2, 1);
     let world = world.deployed("env").scaled("env", 2).deployed("alone").settled();
     assert_eq!(world.spread("env"), [(1, 1), (2, 1)]);
@@ -229,7 +229,7 @@ fn the_next_node_waits_a_limited_time_for_functions_to_be_ready_again() {
         panic!("expected the first node to start without waiting");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
-    // The node was silent for so long that its replica must become ready again.
+    // The node was marked as down during its update, so its replica no longer counts as ready.
     let world = with_version(world.down(2).up(2), 2, "0.7.0");
     let UpdateStep::Wait(message) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));

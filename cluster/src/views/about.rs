@@ -30,7 +30,7 @@ pub fn about(node: &Node) -> Vec<Fact> {
 struct Facts(Vec<Fact>);
 
 impl Facts {
-    /// Adds a fact that lists `parts`, unless there are none.
+    /// Adds a fact whose value is the comma-separated `parts`. Does nothing if `parts` is empty.
     fn add(&mut self, title: Message, parts: impl IntoIterator<Item = impl Into<Message>>) {
         let words = Message::join(", ", parts.into_iter().map(Into::into));
         if !words.is_empty() {

@@ -1,4 +1,5 @@
-//! Reports an image's `HEALTHCHECK` that is not used, or one that is enabled but missing.
+//! Reports when an image has a `HEALTHCHECK` that the function does not use, or when a function enables the health
+//! check but its image has none.
 
 use api::{
     Message,
@@ -15,12 +16,13 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// Returns advice if the function's settings do not suit its image. There is none until a node holds the image.
+/// Returns advice if the function's health check setting does not match its image. Returns `None` until a node has the
+/// image.
 pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
     let name = &function.spec.image;
     let is_function_image = |held: &&HeldImage| match &function.image {
         Some(facts) => facts.matches(held),
-        // The image has not been looked up yet, just after a deployment.
+        // Just after a deployment, the image has not been looked up yet, so match it by name.
         None => held.names.contains(name) || held.names.contains(&format!("{name}:latest")),
     };
     let kind = if built_in(name).is_some() {

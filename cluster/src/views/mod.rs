@@ -1,4 +1,5 @@
-//! Builds API responses from the state and the leader's memory. Other controllers respond too, using an empty memory.
+//! Builds API responses from the state and the leader's in-memory data (`LeaderMemory`). Other controllers also serve
+//! these responses, but pass an empty `LeaderMemory`.
 
 mod about;
 mod health_check;
@@ -74,7 +75,7 @@ fn status(state: &State, memory: &LeaderMemory, name: &FunctionName, function: &
     FunctionStatus::new(&function.spec, function.created, numbers)
 }
 
-/// Returns the current usage of the function `name`, or `None` if no replica has been measured.
+/// Returns the current CPU and memory use of the function `name`, or `None` if no replica has been measured.
 pub fn function_usage(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<FunctionUsage> {
     let used = usage::of_functions(state, memory).remove(name)?;
     Some(FunctionUsage::new(used.cpu, used.memory))
@@ -135,7 +136,7 @@ fn last_error(memory: &LeaderMemory, name: &FunctionName, function: &Function) -
     error.map(|error| error.message.clone())
 }
 
-/// Returns the start of the response behind a function's last error, if `user` may change the function.
+/// Returns the beginning of the function's last error response, if `user` is allowed to change the function.
 pub fn error_response(
     state: &State,
     memory: &LeaderMemory,
@@ -147,7 +148,8 @@ pub fn error_response(
     error.response.clone()
 }
 
-/// Returns the reason for a replica's phase, which may be empty. Its node's `report` is more recent than the state.
+/// Returns the reason for a replica's phase, or an empty message. The node's `report` takes precedence, because it is
+/// more recent than the state.
 fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Message {
     if let Some(report) = report.filter(|report| report.phase == replica.phase) {
         return report.reason.clone();
@@ -174,7 +176,7 @@ fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
     count(placed.count())
 }
 
-/// If a replica is missing and cannot be placed, returns each node's reason.
+/// If a replica is missing and cannot be placed, returns each node's reason for rejecting it.
 fn unplaceable(
     state: &State,
     memory: &LeaderMemory,
@@ -214,7 +216,7 @@ fn refusals(
 /// single crash.
 const LASTING_FAILURE: Duration = Duration::from_secs(15);
 
-/// How long an update may take to stop replicas that are in its way.
+/// The time allowed for a function update to stop old replicas to make room for new ones.
 const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Returns a message if no replica of the function `name` is likely to serve soon. `wall` is the leader's clock.
@@ -285,7 +287,7 @@ fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName)
     Message::join(" ", sentences)
 }
 
-/// The number of ignored settings that a function's status mentions.
+/// The maximum number of warnings about ignored settings in a function's status.
 const MAX_WARNINGS: usize = 5;
 
 /// Returns the status of the function `name`, as sentences for users.
@@ -391,12 +393,13 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
             "No replica can be placed, because the bramble has no Pis."
         ));
     }
-    // These come last, because a summary shows only the first problem.
+    // Warnings about ignored settings come last, because a summary shows only the first problem.
     sentences.extend(function.spec.ignored_settings().into_iter().take(MAX_WARNINGS));
     sentences
 }
 
-/// Explains the lack of room: in one sentence if all nodes lack memory, otherwise per node.
+/// Explains why no node has room for a replica. If all nodes lack memory, this is one sentence. Otherwise it gives each
+/// node's reason.
 fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
     let shortage = |reason: &Reason| match reason {
         Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),

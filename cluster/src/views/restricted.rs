@@ -1,5 +1,5 @@
-//! The lists of functions, events and classes, with the audience of each entry. A list is built once and then filtered
-//! for each user.
+//! The lists of functions, events and classes, where each entry records who may see it. A list is built once and then
+//! filtered for each user.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ const FEATURES_WITHOUT_PUPILS: [&str; 8] = [
     "apps", "backup", "clocks", "images", "nodes", "problems", "settings", "updates",
 ];
 
-/// An entry of a list, in a version for each audience. Users get the first version that is meant for them, if any.
+/// A list entry with a different version for each audience. A user gets the first version whose audience includes them,
+/// or nothing if there is no such version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restricted<T>(Vec<(Audience, T)>);
 
@@ -33,7 +34,7 @@ impl<T> Restricted<T> {
         versions.find_map(|(audience, value)| audience.includes(state, user).then_some(value))
     }
 
-    /// Converts each version.
+    /// Applies `convert` to each audience's version of the entry.
     pub fn map<U>(self, convert: impl Fn(T) -> U) -> Restricted<U> {
         let versions = self.0.into_iter();
         Restricted(
@@ -50,7 +51,8 @@ pub fn seen_by<T: Clone>(list: &[Restricted<T>], state: &State, user: &str) -> V
     visible.cloned().collect()
 }
 
-/// Lists the functions that are `wanted`. In a private class, classmates get only an outline.
+/// Lists the functions that match `wanted`. In a private class, pupils see only minimal details of their classmates'
+/// functions.
 pub fn functions(
     state: &State,
     memory: &LeaderMemory,
@@ -69,7 +71,8 @@ pub fn functions(
     summaries.into_iter().map(restrict).collect()
 }
 
-/// Returns just enough to call a function. Nothing in it depends on the code or on how it behaves.
+/// Reduces a summary to the details needed to call the function. The result reveals nothing about the function's code
+/// or behaviour.
 fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
     let sentence = message!(
         "privacy.outline",
@@ -101,7 +104,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
         let shown = event(state, stored);
         let audience = match &stored.function {
             Some(name) if is_private_function(state, name) => Audience::Owners(name.namespace().to_owned()),
-            // A private pupil's own actions, such as changing a secret.
+            // Actions by a pupil in a private class, such as changing a secret.
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
             _ => Audience::Everyone,
@@ -118,8 +121,8 @@ fn may_name_pupil(event: &Event) -> bool {
     event.node.is_none() && !feature.is_some_and(|feature| FEATURES_WITHOUT_PUPILS.contains(&feature))
 }
 
-/// Lists the classes without their codes, because seeing the pupils must not allow a user to join as one. Pupils get
-/// only their own class.
+/// Lists the classes without their join codes, so that a user who may view a class cannot join it as a pupil. Pupils
+/// see only their own class.
 pub fn classes(state: &State) -> Vec<Restricted<v1::Lesson>> {
     let restrict = |mut class: v1::Lesson| {
         let code = std::mem::take(&mut class.code);

@@ -1,7 +1,7 @@
-//! The data that the projector shows. It is visible to anyone with the read-only link, so it contains no addresses, settings,
-//! source code, error messages or codes.
+//! The data that the projector shows, called a scene. Anyone with the read-only link can see it, so it contains no
+//! addresses, settings, source code, error messages or access codes.
 //!
-//! A scene has the pupils of at most one class, and looks the same whether or not their programs work.
+//! A scene shows the pupils of at most one class, and looks the same whether or not their programs work.
 
 #[cfg(test)]
 mod tests;
@@ -28,11 +28,11 @@ const MAX_REPLICAS_SHOWN: usize = 120;
 /// The number of samples in the graphs: five minutes.
 const SAMPLES: usize = 30;
 
-/// The name and image of the function that "Send traffic" calls.
+/// The name and image of the demo function that is called by the "Send traffic" button.
 const BUSYWORK: (&str, &str) = ("busywork", "bramble/primes:latest");
 
-/// The scene keeps showing [`BUSYWORK`] for this many samples after its last call, so that a class can watch it scale
-/// down.
+/// The number of samples for which [`BUSYWORK`] stays visible after it was last called, so that a class can watch it
+/// scale down.
 const LINGERING_SAMPLES: usize = 9;
 
 /// The class that a projector shows.
@@ -55,18 +55,19 @@ impl Audience {
     }
 }
 
-/// The bramble at one moment.
+/// A snapshot of the bramble, as the projector shows it.
 #[derive(Debug, Serialize)]
 pub struct Scene<'a> {
     pis: Vec<Pi<'a>>,
     /// The functions, keyed by `name.namespace`.
     functions: BTreeMap<String, ShownFunction<'a>>,
     class: Option<Class<'a>>,
-    /// The start time of the shown class, for clients of 0.7.
+    /// The start time of the shown class. Kept for compatibility with version 0.7 clients.
     lessons: Vec<String>,
-    /// The number of open classes. When it changes, a teacher's page that has no class yet looks for one.
+    /// The number of open classes. If a teacher's projector page is not showing a class yet, it looks for one whenever
+    /// this number changes.
     open_classes: usize,
-    /// Whether only the function that "Send traffic" calls is shown.
+    /// Whether the scene shows only the demo function for the "Send traffic" button.
     traffic: bool,
     /// The median duration of the recent calls.
     median_ms: Option<u128>,
@@ -102,8 +103,9 @@ struct Pi<'a> {
     gateway: Option<Finished>,
 }
 
-/// The calls that have entered the bramble through one Pi since it started. The Pi counts them itself, so they include
-/// calls that ended during an election. A call to a pupil's program always counts as successful.
+/// Counts of the finished calls that entered through one Pi's gateway since that Pi started. The Pi keeps the counts
+/// itself, so they include calls that ended during an election. A call to a pupil's program always counts as
+/// successful.
 #[derive(Debug, Serialize)]
 struct Finished {
     answered: u64,
@@ -133,7 +135,7 @@ struct ShownFunction<'a> {
 }
 
 impl<'a> Scene<'a> {
-    /// Returns the scene of `state`, whose view of the nodes is `nodes`.
+    /// Builds the scene for `state`. `nodes` is the API view of the nodes in that state.
     pub fn of(
         state: &'a State,
         memory: &LeaderMemory,
@@ -189,7 +191,7 @@ impl<'a> Scene<'a> {
         );
         let samples = &history.samples[history.samples.len().saturating_sub(SAMPLES)..];
         let own_median = busywork.and_then(|_| samples.last()?.as_ref()?.median_ms);
-        // The total includes pupils' errors.
+        // Hide the overall error rate while any class exists, because it would include pupils' errors.
         let hides_errors = busywork.is_none() && !state.lessons().is_empty();
         let sample = |sample: v1::FunctionSample| v1::FunctionSample {
             error_rate: if hides_errors { 0.0 } else { sample.error_rate },
@@ -220,7 +222,8 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// Takes the CPU figures from the load of `nodes`. A virtual Pi measures it against its own share of the computer.
+    /// Derives each Pi's CPU percentage from the load in `nodes`. A virtual Pi reports its load relative to its own
+    /// share of the host computer.
     #[expect(clippy::cast_possible_truncation, reason = "the value is from 0 to 100")]
     pub fn use_virtual_load(&mut self, nodes: &[v1::Node]) {
         for (pi, node) in self.pis.iter_mut().zip(nodes) {
@@ -230,13 +233,13 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// Whether a function may be a pupil's, which includes work that was kept when its class was deleted.
+/// Whether a function might belong to a pupil. This includes functions that were kept when their class was deleted.
 fn belongs_to_pupil(state: &State, name: &FunctionName) -> bool {
     let namespace = state.namespaces.get(name.namespace());
     namespace.is_some_and(|namespace| namespace.pupil.is_some() || has_pupil_settings(namespace))
 }
 
-/// Returns the function that "Send traffic" calls, if it has had traffic lately.
+/// Returns the demo function for the "Send traffic" button, if it has been called recently.
 fn busywork<'a>(state: &'a State, memory: &LeaderMemory) -> Option<(&'a FunctionName, &'a Function)> {
     let name = FunctionName::new(BUSYWORK.0, DEFAULT_NAMESPACE).ok()?;
     let (name, function) = state.functions().get_key_value(&name)?;
@@ -253,7 +256,7 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
     for (name, namespace) in state.namespaces() {
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
-            // Work that a deleted class left behind still has its pupil's name.
+            // Hide namespaces left over from a deleted class, because they still carry pupils' names.
             None => name == DEFAULT_NAMESPACE || !has_pupil_settings(&namespace),
         };
         if is_shown {
@@ -264,7 +267,8 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
     functions
 }
 
-/// A pupil's replica always looks ready, because one that never starts or never sleeps would give away an error.
+/// Returns the phase to display. A pupil's replica is shown as ready, because a replica that never starts or never
+/// sleeps would reveal that the pupil's program has an error.
 fn shown_phase(state: &State, replica: &Replica) -> Phase {
     if belongs_to_pupil(state, &replica.function) && !replica.is_draining() {
         Phase::Ready

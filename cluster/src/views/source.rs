@@ -45,8 +45,8 @@ pub fn source_version(state: &State, name: &FunctionName, version: u64) -> Optio
     })
 }
 
-/// Returns a unified diff to `version` from the version `since`, which defaults to the previous one. Returns `None` if
-/// either is no longer stored.
+/// Returns a unified diff from version `since` to `version`. `since` defaults to the preceding version. Returns `None`
+/// if either version is no longer stored.
 pub fn source_changes(
     state: &State,
     name: &FunctionName,

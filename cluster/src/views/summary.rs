@@ -42,7 +42,7 @@ pub fn function_summaries_where<'a>(
             .filter(|replica| state.is_serving(replica))
             .count();
         let phase = phase(state, memory, name, function, own_replicas, count(ready));
-        // If no replica can run, that is the cause of any failed calls.
+        // If no replica can run, report that instead of the failed calls that it causes.
         let has_other_cause = matches!(phase, v1::FunctionPhase::Failing | v1::FunctionPhase::Waiting);
         let failing = memory.failures.failing(name, function);
         let (phase, sentence) = match failing.filter(|_| !has_other_cause) {

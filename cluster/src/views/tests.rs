@@ -31,7 +31,7 @@ fn leader_memory(world: &World) -> LeaderMemory {
 }
 
 #[test]
-fn a_function_shows_its_desired_and_ready_replicas_and_its_call_count() {
+fn function_status_includes_replica_and_call_counts() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -56,7 +56,7 @@ fn a_function_shows_its_desired_and_ready_replicas_and_its_call_count() {
 }
 
 #[test]
-fn unplaced_replicas_are_explained_for_each_node() {
+fn status_explains_why_each_node_rejected_a_replica() {
     let world = bramble()
         .node(1, 100)
         .node(2, 700)
@@ -104,7 +104,7 @@ fn there_are_no_refusals_if_all_replicas_are_placed() {
 }
 
 #[test]
-fn a_function_shows_the_total_usage_of_its_replicas() {
+fn function_usage_sums_the_cpu_and_memory_of_its_replicas() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let memory = leader_memory(&world);
     let exactly = FunctionUsage::new(Cpu::from_millis(114), Memory::from_bytes(40_000_000));
@@ -167,7 +167,7 @@ fn status_reports_a_bramble_without_nodes() {
 }
 
 #[test]
-fn nodes_show_their_facts_and_status() {
+fn node_list_includes_hardware_details_and_status() {
     let world = bramble()
         .nodes(3)
         .deployed("env")
@@ -194,7 +194,7 @@ fn nodes_show_their_facts_and_status() {
 }
 
 #[test]
-fn a_node_that_is_needed_for_quorum_is_marked_keep_on() {
+fn nodes_needed_for_quorum_have_the_keep_on_flag() {
     let needed = |world: &World, voters: &[u128]| -> Vec<bool> {
         let mut memory = leader_memory(world);
         memory.note_voters(&Membership {
@@ -295,7 +295,7 @@ fn diagnosis_explains_autoscaling_but_not_manual_scaling() {
     ));
 }
 
-/// Returns the problem reported to a waiting call of `env`, a minute after the last change.
+/// Returns the problem that a caller waiting for `env` would be shown, a minute after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
     problem(&world.state, &leader_memory(world), &name("env"), wall).map(String::from)
@@ -345,7 +345,7 @@ fn a_missing_image_is_a_problem_but_a_pending_lookup_is_not() {
 }
 
 #[test]
-fn events_show_their_function_and_the_current_name_of_their_node() {
+fn events_include_the_function_name_and_current_node_name() {
     let placed = |world: &World| {
         let mut all = events(&world.state).into_iter();
         let event = all.find(|event| event.text.contains("was placed")).unwrap();
@@ -365,7 +365,7 @@ fn events_show_their_function_and_the_current_name_of_their_node() {
 }
 
 #[test]
-fn every_sentence_reason_and_event_of_a_function_has_an_id() {
+fn all_status_messages_and_events_have_a_translation_id() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 5000).settled();
     let memory = leader_memory(&world);
     let shown = function(&world.state, &memory, &name("env")).unwrap();

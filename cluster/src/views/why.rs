@@ -113,7 +113,7 @@ pub(super) fn diagnosis(
 /// Returns the event that explains the current number of replicas, unless a user chose that number.
 fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Message> {
     let mut events = state.activity_since(function.updated).rev();
-    // Events stored by older releases have no id, so this matches the text.
+    // Match on the text, because events stored by older releases have no message id.
     let event = events
         .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
     (event.actor == Actor::Bramble).then(|| event.text.clone())

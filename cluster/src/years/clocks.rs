@@ -1,4 +1,4 @@
-//! Long breaks, and clocks that are months wrong.
+//! Tests long shutdowns, and clocks that are wrong by months.
 
 use api::leader::sync::Phase;
 
@@ -11,7 +11,7 @@ const SUMMER: i64 = 60;
 /// The offsets of a wrong clock, in days.
 const ERRORS: [i64; 2] = [-200, 200];
 
-/// Daily schedules, each with the number of runs that it catches up after a break.
+/// Daily schedules, each with the expected number of catch-up runs after a long shutdown.
 const SCHEDULES: [(&str, usize); 3] = [
     (r#""schedule":"0 8 * * *""#, 0),
     (r#""schedule":"0 8 * * *","bramble.missed-runs":"once""#, 1),
@@ -45,7 +45,7 @@ fn schedule_catches_up_at_most_one_run_after_a_long_shutdown() {
 }
 
 #[test]
-fn schedules_keep_their_pace_with_a_wrong_clock_and_after_its_correction() {
+fn daily_schedules_keep_running_daily_after_the_clock_jumps() {
     for (schedule, _) in SCHEDULES {
         for error in ERRORS {
             let mut bramble = Simulation::new();
@@ -61,7 +61,7 @@ fn schedules_keep_their_pace_with_a_wrong_clock_and_after_its_correction() {
 }
 
 #[test]
-fn classes_data_and_tokens_survive_a_wrong_clock() {
+fn wrong_clock_does_not_delete_pupil_data_or_tokens() {
     for error in ERRORS {
         let mut bramble = Simulation::new();
         bramble.change(|world| world.lesson(&["ada"]));
@@ -110,7 +110,7 @@ fn unused_sessions_expire_soon_after_a_long_shutdown() {
 }
 
 #[test]
-fn a_new_leader_closes_no_sessions_before_it_has_reset_its_memory() {
+fn new_leader_does_not_expire_sessions_based_on_stale_timers() {
     let mut bramble = Simulation::new();
     let session = bramble.sign_in();
     bramble.run(1, DAY);
@@ -132,7 +132,7 @@ fn correcting_the_clock_keeps_users_signed_in() {
 }
 
 #[test]
-fn events_from_a_wrong_clock_do_not_suppress_later_ones() {
+fn events_with_wrong_timestamps_do_not_suppress_later_events() {
     for error in ERRORS {
         let mut bramble = Simulation::new();
         bramble.restart(error);

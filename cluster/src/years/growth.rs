@@ -1,4 +1,4 @@
-//! The size of the state and the leader's memory, and counters that outgrow 32 bits.
+//! Tests that the state and the leader's in-memory data stay bounded, and that counters can exceed 32 bits.
 
 use api::{Revision, encoding::versioned::encode};
 
@@ -10,15 +10,15 @@ use crate::{
     testing::{World, counters, name, pi, report},
 };
 
-/// The calls in a week, at 10,000 per second. This exceeds 32 bits.
+/// The number of calls in a week at 10,000 per second. It does not fit in 32 bits.
 const WEEKLY_CALLS: u64 = 10_000 * 7 * 24 * 3600;
 
 /// The largest integer that JavaScript represents exactly.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 impl Simulation {
-    /// Delivers a report from each of `nodes` with a week's calls to `functions`, and runs the leader's pass. The nodes
-    /// restart every week.
+    /// Sends a report from each of `nodes` that counts a week's calls to `functions`, and then runs the leader's
+    /// planning pass. The nodes restart every week.
     fn sync(&mut self, week: u64, nodes: [u128; 2], functions: &[&str]) {
         self.change(World::settled);
         self.run(1, MINUTE);
@@ -50,7 +50,8 @@ impl Simulation {
         }
     }
 
-    /// Spends a week creating, using and removing things whose names are never used again.
+    /// Simulates a week of creating, using and removing objects such as pupils and functions. Their names are never
+    /// reused.
     fn busy_week(&mut self, week: u64, nodes: [u128; 2]) {
         let temporary = format!("temporary-{week:03}");
         let game = format!("game.{temporary}");
@@ -79,7 +80,8 @@ fn the_state_and_the_leaders_memory_stay_bounded_for_five_years() {
     let mut bramble = Simulation::new();
     bramble.schedule(r#""schedule":"@every 24h""#);
     let (mut week, mut sizes) = (0, Vec::new());
-    // The second Pi is replaced every year. The leader never changes, because that would clear its memory.
+    // The second Pi is replaced every year. The leader never changes, because a new leader would start with empty
+    // memory and hide any leak.
     for second in 2..7 {
         for _ in 0..52 {
             week += 1;
@@ -91,7 +93,7 @@ fn the_state_and_the_leaders_memory_stay_bounded_for_five_years() {
         bramble.apply(NodeAction::RemoveNode { id: pi(second) });
         bramble.change(|world| world.current_node(second + 1));
     }
-    // Numbers get longer, and each removed Pi leaves its id and its call totals.
+    // Allow a little growth, because counters gain digits, and the id and call totals of each removed Pi are kept.
     let (second, fifth) = (sizes[1], sizes[4]);
     println!("bytes of state and memory by year: {sizes:?}");
     assert!(fifth.0 < second.0 + 2000 && fifth.1 < second.1 + 2000);
@@ -100,7 +102,7 @@ fn the_state_and_the_leaders_memory_stay_bounded_for_five_years() {
 }
 
 #[test]
-fn only_an_expired_token_makes_room_for_a_new_one() {
+fn only_expired_tokens_are_evicted_at_the_token_limit() {
     let mut bramble = Simulation::new();
     let displaced = |bramble: &Simulation, user| tokens::displaced(bramble.state(), user, bramble.wall);
     let first = bramble.create_token(Some(1));
@@ -116,7 +118,7 @@ fn only_an_expired_token_makes_room_for_a_new_one() {
 }
 
 #[test]
-fn counters_pass_32_bits_and_stay_exact_in_javascript() {
+fn counters_can_exceed_32_bits_but_remain_safe_javascript_integers() {
     let mut bramble = Simulation::new();
     let limit = u64::from(u32::MAX);
     let state = &mut bramble.world.state;
@@ -124,7 +126,7 @@ fn counters_pass_32_bits_and_stay_exact_in_javascript() {
     std::sync::Arc::make_mut(&mut state.queue).next = limit;
     bramble.schedule(r#""schedule":"@every 24h""#);
     bramble.busy_week(1, [1, 2]);
-    // Recoveries skip revisions. This is one a day for five years.
+    // Each recovery skips many revision numbers. Simulate one recovery a day for five years.
     let recovery = Recovery {
         on: pi(1),
         by: "admin".to_owned(),

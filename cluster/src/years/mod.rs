@@ -26,7 +26,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A bramble with its leader's memory and clocks.
+/// A simulated bramble, with the leader's in-memory data and clocks.
 struct Simulation {
     world: World,
     memory: LeaderMemory,
@@ -76,7 +76,8 @@ impl Simulation {
         self.shift_clock(days);
     }
 
-    /// Advances both clocks in steps, and does the leader's timed work after each. Returns the number of scheduled runs.
+    /// Advances the monotonic and wall clocks in steps, and runs the leader's periodic tasks after each step. Returns
+    /// the number of scheduled runs.
     fn run(&mut self, steps: u32, step: Duration) -> usize {
         let mut runs = 0;
         for _ in 0..steps {

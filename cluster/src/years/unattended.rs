@@ -44,7 +44,8 @@ impl Simulation {
         self.apply(AppAction::ForgetCopies { generations });
     }
 
-    /// Turns the waiting event into a dead letter. It is large, so that the namespace soon reaches its limit.
+    /// Queues the call for the pending event, and turns that call into a dead letter. The request is large, so that the
+    /// namespace soon reaches its size limit.
     fn fail_event_call(&mut self, guard: &mut LoopGuard) {
         guard.expire(self.state(), self.uptime);
         let batch = events::plan(self.state(), guard).remove(0);
@@ -61,7 +62,7 @@ impl Simulation {
 }
 
 #[test]
-fn dead_letters_unsent_notifications_and_removed_apps_stay_bounded_for_five_years() {
+fn state_stays_bounded_after_five_years_of_ignored_failures() {
     let (mut bramble, mut guard) = (Simulation::new(), LoopGuard::default());
     bramble.schedule(&format!(r#""bramble.events":"{}""#, EventKind::AppRemoved.name()));
     let receiver = Some(Receiver {

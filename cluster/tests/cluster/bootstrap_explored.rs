@@ -1,5 +1,6 @@
-//! Explores founding exhaustively for a small number of nodes. It covers every order in which nodes boot, announcements
-//! arrive and cables fail, up to a number of steps. A step is one second, with timings shortened accordingly.
+//! Exhaustively tests how a few nodes form a bramble. The search covers every order in which nodes boot, announcements
+//! arrive and cables fail, up to a fixed number of steps. A step is one second, and the timings are shortened
+//! accordingly.
 //!
 //! From every reachable state, the network is then left undisturbed, and exactly one bramble has to remain.
 
@@ -22,7 +23,8 @@ const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A lone node waits as long as any other here, so that the rules for votes alone must prevent a second bramble.
+/// With these timings, a node that sees no other nodes does not found a bramble early. The voting rules must then be
+/// enough to prevent a second bramble.
 const TIMINGS: BootstrapTimings = BootstrapTimings {
     discovery: seconds(3),
     settle: seconds(2),
@@ -49,13 +51,13 @@ struct Scenario {
     nodes: usize,
     key: Option<KeyTag>,
     timings: BootstrapTimings,
-    /// Steps in which events may happen.
+    /// The number of steps during which delays and faults may occur.
     steps: u64,
     /// The step at which all remaining nodes boot.
     all_booted_by: u64,
     /// The maximum number of steps by which an announcement is delayed, for each listener separately.
     max_delay: u64,
-    /// How often one node's cable may fail without its link going down, and for how long.
+    /// How many times a node may be cut off while its link stays up, and how many steps each cut lasts.
     cuts: u8,
     cut_steps: u64,
 }
@@ -71,9 +73,10 @@ enum NodeState {
 struct World {
     at: u64,
     nodes: Vec<NodeState>,
-    /// The last announcement that each node received from every other, and how long a newer one has been pending.
+    /// For each listener and sender, the last announcement received, and how long a newer announcement has been
+    /// delayed.
     received: Vec<Vec<(Option<Standing>, u64)>>,
-    /// Until when each node is cut off.
+    /// The step until which each node is disconnected.
     cut_until: Vec<u64>,
     cuts: u8,
     /// When each bramble was founded, and by which node.
@@ -243,7 +246,7 @@ impl World {
         }
     }
 
-    /// Carries out all steps of a candidate in this second.
+    /// Carries out every bootstrap step that the candidate `node` takes in the current second.
     fn act(&mut self, node: usize, scenario: &Scenario) {
         let now = self.now();
         for _ in 0..10 {
@@ -397,9 +400,9 @@ impl World {
 
 struct Explored {
     states: usize,
-    /// The largest number of brambles founded on one path.
+    /// The largest number of brambles founded in any explored sequence of events.
     founded: usize,
-    /// The events on that path.
+    /// The sequence of events that founded the most brambles.
     trace: String,
 }
 
@@ -526,7 +529,7 @@ fn brambles_founded_during_long_cable_faults_merge_into_one() {
 }
 
 #[test]
-fn nodes_that_found_early_behind_blocked_ports_end_up_in_one_bramble() {
+fn brambles_created_behind_blocked_switch_ports_merge_into_one() {
     for key in [Some(KEY), None] {
         let scenario = Scenario {
             nodes: 3,

@@ -1,5 +1,5 @@
-//! Random histories of commands, node failures, late and stale plans, and the invariants that must hold in all of
-//! them.
+//! Generates random histories of commands, node failures and delayed plans, and checks the invariants that must always
+//! hold.
 //!
 //! `PROPTEST_CASES=10000 cargo test -p cluster --test cluster histories::` runs more cases.
 
@@ -46,7 +46,7 @@ fn facts(node: u8, mib: u32) -> Box<NodeFacts> {
     Box::new(NodeFacts {
         name: format!("pi-3b-000{node}"),
         board: "Raspberry Pi 3 Model B".to_owned(),
-        // A node that changes has often moved to another address as well.
+        // Derive the address from the memory size, so that changing a node's memory often changes its address too.
         address: format!("10.0.{}.{node}:7443", mib % 2).parse().unwrap(),
         memory: Memory::from_mib(mib),
         cpu: Cpu::from_cores(1),
@@ -56,7 +56,7 @@ fn facts(node: u8, mib: u32) -> Box<NodeFacts> {
     })
 }
 
-/// The last function belongs to a pupil.
+/// Returns the namespace of a test function. Function 3 belongs to a pupil.
 fn namespace(function: u8) -> &'static str {
     if function == 3 { "zoe" } else { "openfaas-fn" }
 }
@@ -97,8 +97,8 @@ fn write(function: u8, mib: Option<u32>, text: u8) -> Action {
     })
 }
 
-/// A plan and the state that it was based on. The test compares that state with the current one when the plan arrives,
-/// independently of the checks in `apply`.
+/// A plan and the state that it was based on. When the plan is applied, the test compares that state with the current
+/// state, to check for staleness independently of `apply`.
 struct Planned {
     action: Action,
     state: State,
@@ -369,7 +369,7 @@ impl History {
         panic!("planning does not terminate: {:?}", self.plan(None));
     }
 
-    /// Plans, and lets every node that is up follow its orders, until nothing changes.
+    /// Alternates between running the planner and letting the online nodes carry out the plan, until nothing changes.
     fn settle(&mut self) {
         for _ in 0..100 {
             self.converge();
@@ -424,7 +424,7 @@ proptest! {
     }
 
     #[test]
-    fn amounts_never_wrap(a in any::<(u64, u32)>(), b in any::<(u64, u32)>()) {
+    fn memory_and_cpu_arithmetic_never_wraps_around(a in any::<(u64, u32)>(), b in any::<(u64, u32)>()) {
         let amounts = |(memory, cpu)| Amounts { memory: Memory::from_bytes(memory), cpu: Cpu::from_millis(cpu) };
         let (a, b) = (amounts(a), amounts(b));
         prop_assert!(a.fits(a.plus(b)) && a.minus(b).fits(a));

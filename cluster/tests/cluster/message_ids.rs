@@ -61,9 +61,10 @@ fn golden(name: &str) -> Value {
         .1
 }
 
-/// Each golden state is the result of applying commands, so this also shows that a log without ids has the same effect as before.
+/// Each golden state is the result of applying commands, so this test also shows that commands without message ids have
+/// the same effect as before ids were introduced.
 #[test]
-fn a_state_without_ids_is_read_unchanged_and_differs_only_in_wording() {
+fn older_states_without_message_ids_are_read_unchanged() {
     let earlier = files("golden-without-ids");
     assert!(!earlier.is_empty());
     for (name, stored) in earlier {
@@ -76,8 +77,8 @@ fn a_state_without_ids_is_read_unchanged_and_differs_only_in_wording() {
     }
 }
 
-/// Applies `action` to the golden state `name`, both with its ids and without them as an older release would. Returns
-/// the first result as the next leader reads it from a snapshot.
+/// Applies `action` to the golden state `name` twice: with message ids, and without them as an older release would.
+/// Returns the state with ids after a round trip through a snapshot.
 fn applied(name: &str, action: impl Into<Action>) -> State {
     let command = Command::by_user("ada", Timestamp::from_millis(1_795_228_830_000), action);
     let command: Value = serde_json::from_slice(&encode(&command)).unwrap();
@@ -100,7 +101,7 @@ fn last_event_id(state: &State) -> Value {
 }
 
 #[test]
-fn a_recorded_event_keeps_its_id() {
+fn recorded_event_keeps_its_message_id() {
     let notes = [
         Action::from(NodeAction::note_attempt(reason())),
         BackupAction::note(reason(), None, false).into(),
@@ -111,7 +112,7 @@ fn a_recorded_event_keeps_its_id() {
 }
 
 #[test]
-fn a_reason_keeps_its_id_in_the_event_and_in_the_state() {
+fn message_id_of_a_reason_is_kept_in_the_event_and_the_state() {
     let id = json!(reason().id());
     let name = FunctionName::new("env", "").unwrap();
     let scaled = applied("state-source", PlacementAction::scale(name, 3, reason()));

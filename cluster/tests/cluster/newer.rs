@@ -1,5 +1,5 @@
-//! Checks how a controller handles commands and states written by a newer version. It ignores unknown fields, and never
-//! misreads anything else: it either understands the whole value or asks for an update.
+//! Checks how a controller handles commands and states written by a newer version. The controller ignores unknown
+//! fields. Any other unknown content must cause an error that asks the user to update the node.
 
 use std::{fs, path::Path};
 
@@ -14,7 +14,7 @@ use crate::{
 
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
-/// Enum values to which a newer version may add variants.
+/// The enums to which a newer version may add variants, each as a golden file name and a JSON pointer.
 const EXTENSIBLE_ENUMS: [(&str, &str); 12] = [
     ("command-admit-node", "/action/admit_node/facts/engine"),
     ("command-found", "/action"),
@@ -59,7 +59,7 @@ fn has_fields(message: &Value, pointer: &str) -> bool {
 }
 
 #[test]
-fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
+fn unknown_json_content_is_ignored_or_rejected_but_never_misread() {
     for (name, message) in messages(RELEASED) {
         for pointer in containers(&message) {
             let mut newer = message.clone();
@@ -73,7 +73,7 @@ fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
 }
 
 #[test]
-fn an_unknown_value_asks_for_an_update() {
+fn unknown_enum_variant_causes_an_update_required_error() {
     let messages = messages(RELEASED);
     for (name, pointer) in EXTENSIBLE_ENUMS {
         for unknown in unknown_values() {
@@ -88,11 +88,11 @@ fn an_unknown_value_asks_for_an_update() {
     }
 }
 
-/// The golden files of commands and states that are new, or have a new field, since the released version. Each is
-/// written only once every controller supports it. Read docs/internals/decisions/0023-versions-side-by-side.md before
-/// adding one.
+/// The golden files of commands and states that have been added, or have gained a field, since the last release. The
+/// leader writes such data only when every controller supports it. Read
+/// docs/internals/decisions/0023-versions-side-by-side.md before adding an entry.
 const NEW: &[&str] = &[
-    // `versions::controllers_before`
+    // The leader checks `versions::controllers_before` before it writes any of these.
     "command-admit-node-python",
     "command-admitted",
     "command-app-allow",
@@ -263,7 +263,8 @@ fn replicated_data_unknown_to_a_release_is_listed_as_new() {
         let file = file.unwrap().path();
         let name = file.file_stem().unwrap().to_str().unwrap();
         let golden: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-        // A release ignores message ids, and shows an event's text as it is.
+        // Wording does not affect compatibility, because the released version ignores message ids and shows event texts
+        // verbatim.
         let is_known = released.get(name).map(without_wording) == Some(without_wording(&golden));
         assert!(is_known || NEW.contains(&name), "{name} is new");
     }

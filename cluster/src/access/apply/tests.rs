@@ -75,7 +75,7 @@ fn signed_in(world: &World) -> (Vec<&str>, Vec<&str>) {
 }
 
 #[test]
-fn changing_a_password_revokes_sessions_and_tokens_but_changing_a_role_does_not() {
+fn password_change_signs_the_user_out_but_role_change_does_not() {
     let both = || vec!["ada", "vera"];
     let world = world().does(save("vera", "hash", Role::Deployer));
     assert_eq!(signed_in(&world), (both(), both()));
@@ -127,7 +127,7 @@ fn changing_your_own_password_keeps_your_current_role() {
 }
 
 #[test]
-fn saving_a_user_checks_whether_it_should_exist() {
+fn creating_an_existing_user_or_updating_a_missing_user_fails() {
     let mut world = world();
     let expecting = |name: &str, expect: Expect| match save(name, "hash", Role::Viewer) {
         Action::Access(AccessAction::SaveUser { name, user, .. }) => {
@@ -146,7 +146,7 @@ fn saving_a_user_checks_whether_it_should_exist() {
 }
 
 #[test]
-fn only_deployers_are_limited_to_namespaces_and_those_must_exist() {
+fn only_deployers_can_be_restricted_to_namespaces() {
     let limited = |role: Role, namespace: &str| {
         let user = User {
             password_hash: "hash".to_owned(),
@@ -171,7 +171,7 @@ fn only_deployers_are_limited_to_namespaces_and_those_must_exist() {
 }
 
 #[test]
-fn users_and_their_tokens_do_not_grow_without_bound() {
+fn number_of_users_and_tokens_is_limited() {
     let mut world = world();
     for number in 1..MAX_TOKENS {
         world = world.does(token("vera", &number.to_string()));
@@ -216,7 +216,7 @@ fn the_first_visit_code_is_removed_once_a_user_exists() {
 }
 
 #[test]
-fn sessions_are_limited_and_end_when_the_password_changes() {
+fn sessions_end_on_eviction_or_password_change() {
     let admin = |hash: &str| {
         Action::Access(AccessAction::PutUser {
             name: "admin".to_owned(),
@@ -251,7 +251,7 @@ fn sessions_are_limited_and_end_when_the_password_changes() {
 }
 
 #[test]
-fn a_card_password_works_only_once_even_after_the_password_was_changed() {
+fn reset_password_on_a_card_is_applied_only_once() {
     let hash = |world: &World| world.state.users()["admin"].password_hash.clone();
     let take = |hash: &str| {
         Action::Access(AccessAction::TakeCardPassword {

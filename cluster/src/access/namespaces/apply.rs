@@ -42,7 +42,8 @@ impl Change<'_> {
         }
     }
 
-    /// Replicas whose egress changes restart immediately, because their nodes get new orders.
+    /// Creates or changes a namespace. Replicas whose egress changes restart immediately, because their nodes get new
+    /// orders from the leader.
     pub(crate) fn put_namespace(
         &mut self,
         name: String,
@@ -55,8 +56,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Replicas whose egress would change become an older version that retains the previous egress. The planner then
-    /// replaces them one at a time.
+    /// Changes a namespace. Each function whose egress changes gets a new version, while its running replicas keep the
+    /// previous egress. The planner then replaces those replicas one at a time.
     pub(crate) fn change_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
         for (replica, (_, old_egress)) in self.save_namespace(name, namespace, Expect::Present)? {
             let Some(replica) = self.state.replica(replica) else {
@@ -78,7 +79,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns the replicas whose egress has changed, each with its previous egress.
+    /// Stores a namespace. Returns the replicas whose egress has changed, each with its previous egress.
     fn save_namespace(
         &mut self,
         name: String,
@@ -146,8 +147,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns the egress of a namespace's replicas. They count as unrestricted until the namespace is stored, because
-    /// versions 0.6 and 0.7 started them that way, and their log entries must keep the same results.
+    /// Returns the egress of a namespace's replicas. The replicas count as unrestricted until the namespace is stored.
+    /// Versions 0.6 and 0.7 behaved that way, and replaying log entries from those versions must give the same results.
     fn replica_egress(&self, namespace: &str) -> ReplicaEgress {
         let is_stored = self.state.namespaces.contains_key(namespace);
         let replicas = self.state.replicas.iter();
@@ -181,8 +182,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a namespace and its contents. Users lose their rights to it, so they gain none in a later namespace
-    /// with the same name.
+    /// Removes a namespace and its contents. Also revokes users' rights to the namespace, so that those rights do not
+    /// carry over to a new namespace with the same name.
     pub(crate) fn delete_namespace(&mut self, name: &str) {
         let functions = self.state.functions.keys();
         let names: Vec<FunctionName> = functions
@@ -211,7 +212,7 @@ impl Change<'_> {
     }
 }
 
-/// Returns the event for a change of the topics that a namespace may publish to.
+/// Returns the text of an activity event if the namespace's permitted MQTT topics have changed.
 fn grant_event(name: &str, before: Option<&Namespace>, after: &Namespace) -> Option<Message> {
     let before = before.into_iter().flat_map(|before| &before.publish_prefixes);
     if before.eq(&after.publish_prefixes) {

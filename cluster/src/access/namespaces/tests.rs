@@ -61,7 +61,7 @@ fn with_egress(egress: &str, allowed: &str) -> Namespace {
     }
 }
 
-/// Returns the egress ordered for the only replica on a node.
+/// Returns the egress rules that the leader sends for the only replica on `node`.
 fn ordered_egress(world: &World, node: NodeId) -> Option<String> {
     let desired = desired(&world.state, node);
     let (_, replica) = desired.first_key_value().unwrap();
@@ -71,7 +71,7 @@ fn ordered_egress(world: &World, node: NodeId) -> Option<String> {
 const REQUESTS_LAN_HOST: &str = r#"env.shop,"annotations":{"bramble.egress":"192.168.1.20"}"#;
 
 #[test]
-fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
+fn requested_egress_is_granted_only_within_the_namespace_limit() {
     let world = bramble().current_node(1).deployed("env").settled();
     assert_eq!(
         ordered_egress(&world, pi(1)),
@@ -112,7 +112,7 @@ fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
 const NO_EGRESS: &str = r#"env,"annotations":{"bramble.egress":"none"}"#;
 
 #[test]
-fn egress_applies_in_the_untouched_default_namespace() {
+fn egress_rules_apply_in_the_unmodified_default_namespace() {
     let world = bramble().current_node(1).deployed(NO_EGRESS).planned();
     assert!(world.state.namespaces.is_empty());
     assert_eq!(ordered_egress(&world, pi(1)).unwrap(), "none");
@@ -134,7 +134,7 @@ fn storing_default_namespace_restarts_restricted_replicas_once() {
 }
 
 #[test]
-fn the_first_change_of_the_default_namespace_replays_as_in_0_7() {
+fn first_change_to_default_namespace_has_same_result_as_in_v0_7() {
     let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
     let version = world.state.function(&name("env")).unwrap().version;
     let world = world.does(AccessAction::ChangeNamespace {
@@ -186,7 +186,7 @@ fn replicas_whose_egress_changes_are_replaced_one_at_a_time() {
 }
 
 #[test]
-fn replicas_with_forbidden_egress_are_drained_even_if_the_new_version_fails() {
+fn tightening_egress_drains_old_replicas_even_if_new_replicas_fail() {
     for (before, after, left) in [("internet,lan", "internet", 0), ("internet", "internet,lan", 1)] {
         let world = bramble()
             .current_node(1)
@@ -206,7 +206,7 @@ fn replicas_with_forbidden_egress_are_drained_even_if_the_new_version_fails() {
 }
 
 #[test]
-fn a_node_that_cannot_enforce_egress_runs_no_restricted_functions() {
+fn functions_with_egress_rules_are_not_placed_on_outdated_nodes() {
     let world = bramble()
         .nodes(1)
         .namespace("shop", Namespace::default())

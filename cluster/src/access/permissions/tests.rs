@@ -133,7 +133,8 @@ fn a_deployer_limited_to_one_namespace_cannot_use_global_secrets() {
     assert_eq!(allowed(&world, &secret("key")), "ada dora omar");
     for name in ["payload-secret", "mqtt-broker", "mqtt-broker-ca"] {
         assert_eq!(allowed(&world, &secret(name)), "ada dora", "{name}");
-        // A function could reveal the secret's value.
+        // Deploying a function that uses the secret is refused too, because the function could reveal the secret's
+        // value.
         let reads = |namespace: &str| deploy(&format!(r#"env.{namespace},"secrets":["{name}"]"#));
         assert_eq!(allowed(&world, &reads("openfaas-fn")), "ada dora", "{name}");
         assert_eq!(
@@ -145,7 +146,7 @@ fn a_deployer_limited_to_one_namespace_cannot_use_global_secrets() {
 }
 
 #[test]
-fn users_revoke_their_own_sessions_and_tokens_and_admins_revoke_any() {
+fn only_the_owner_or_an_admin_can_revoke_sessions_and_tokens() {
     let token = |user: &str, text: &str| {
         Action::Access(AccessAction::PutToken {
             id: id(text),
@@ -217,7 +218,7 @@ fn lesson() -> World {
 }
 
 #[test]
-fn only_pupils_are_blocked_from_making_changes_while_a_lesson_is_paused() {
+fn pausing_a_lesson_blocks_changes_by_pupils_only() {
     let world = lesson();
     assert_eq!(allowed(&world, &deploy("dice.zoe")), "ada dora zoe");
     let world = world.does(LessonAction::PauseLesson {
@@ -230,7 +231,7 @@ fn only_pupils_are_blocked_from_making_changes_while_a_lesson_is_paused() {
 }
 
 #[test]
-fn only_the_teacher_can_grant_public_access_devices_or_topics() {
+fn pupils_cannot_enable_public_access_or_devices_or_mqtt_topics() {
     for (function, expected) in [
         (
             r#"lamp.zoe,"labels":{"bramble.public":"true"}"#,
@@ -258,7 +259,7 @@ fn only_the_teacher_can_grant_public_access_devices_or_topics() {
 }
 
 #[test]
-fn a_refusal_says_what_is_missing_and_who_can_help() {
+fn denial_message_names_the_missing_permission_and_whom_to_ask() {
     let world = world();
     let denial = |user: &str, action: Action| check(&world.state, user, &action).unwrap_err().to_string();
     for (user, action, expected) in [

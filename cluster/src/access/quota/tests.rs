@@ -23,7 +23,7 @@ fn limited(world: World, quota: Quota) -> World {
     world.namespace("shop", namespace)
 }
 
-/// Returns the reason why deploying `function` is refused, if it is.
+/// Tries to deploy `function`, and returns the error message if the quota does not allow it.
 fn refused(world: &mut World, function: &str) -> Option<String> {
     let (spec, expect) = (spec(function), Expect::Any);
     match world.apply(FunctionAction::PutFunction { spec, expect }) {
@@ -34,7 +34,7 @@ fn refused(world: &mut World, function: &str) -> Option<String> {
 }
 
 #[test]
-fn a_quota_refusal_names_the_limit_the_amount_needed_and_who_can_help() {
+fn quota_error_states_the_limit_and_the_amount_needed() {
     for (quota, expected) in [
         (
             Quota {
@@ -78,7 +78,7 @@ fn a_quota_refusal_names_the_limit_the_amount_needed_and_who_can_help() {
 }
 
 #[test]
-fn zero_requests_are_charged_the_minimum() {
+fn replicas_that_request_no_resources_still_count_towards_the_quota() {
     let quota = Quota {
         memory: Some(Memory::from_mib(32)),
         cpu: Some(Cpu::from_millis(20)),
@@ -96,7 +96,7 @@ fn zero_requests_are_charged_the_minimum() {
 }
 
 #[test]
-fn a_memory_quota_sets_a_default_limit_and_requests_high_limits_in_full() {
+fn memory_limit_and_request_are_adjusted_under_a_memory_quota() {
     let quota = Quota {
         memory: Some(Memory::from_mib(256)),
         ..NONE
@@ -129,7 +129,7 @@ fn a_memory_quota_sets_a_default_limit_and_requests_high_limits_in_full() {
 }
 
 #[test]
-fn usage_above_a_lowered_quota_can_stay_or_shrink_but_not_grow() {
+fn lowering_a_quota_keeps_existing_usage_but_blocks_growth() {
     let replicas = |max| Quota {
         replicas: Some(max),
         ..NONE
@@ -147,7 +147,7 @@ fn usage_above_a_lowered_quota_can_stay_or_shrink_but_not_grow() {
 }
 
 #[test]
-fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
+fn sleeping_function_is_not_woken_if_the_quota_is_used_up() {
     let quota = Quota {
         replicas: Some(1),
         ..NONE

@@ -97,7 +97,7 @@ fn with_share(resource: Resource, share: u64) -> Namespace {
 }
 
 #[test]
-fn a_full_share_refuses_growth_in_its_own_namespace_only() {
+fn exhausted_share_does_not_affect_other_namespaces() {
     let mut world = bramble().class(&["ada", "ben"]);
     world.request(secret("ada", "a", 512 * KIB)).unwrap();
     let refusal = world.request(secret("ada", "b", 1)).unwrap_err().to_string();
@@ -116,7 +116,7 @@ fn a_full_share_refuses_growth_in_its_own_namespace_only() {
 }
 
 #[test]
-fn a_full_pool_leaves_a_reserve_and_does_not_touch_the_default_namespace() {
+fn namespace_can_use_a_small_reserve_when_the_shared_pool_is_full() {
     let mut world = bramble()
         .class(&["ada"])
         .namespace("lab", with_share(Resource::Secrets, 16 * MIB));
@@ -132,7 +132,7 @@ fn a_full_pool_leaves_a_reserve_and_does_not_touch_the_default_namespace() {
 }
 
 #[test]
-fn old_log_entries_replay_beyond_a_share_without_crowding_others_out() {
+fn existing_data_above_a_share_does_not_block_other_namespaces() {
     let mut world = bramble()
         .class(&["ada", "ben"])
         .does(secret("ada", "huge", 20 * MIB));
@@ -150,7 +150,7 @@ fn pending_changes_count_towards_a_share() {
 }
 
 #[test]
-fn an_admin_lowers_a_share_within_the_allowed_range() {
+fn shares_can_be_customised_within_the_allowed_range() {
     let mut world = bramble().namespace(DEFAULT_NAMESPACE, with_share(Resource::Secrets, KIB));
     world
         .request(secret(DEFAULT_NAMESPACE, "a", 2 * KIB))
@@ -165,7 +165,7 @@ fn an_admin_lowers_a_share_within_the_allowed_range() {
 }
 
 #[test]
-fn long_variables_count_as_settings() {
+fn environment_variables_count_towards_the_settings_share() {
     let mut world = bramble().class(&["ada"]);
     let deploy = |function: &str| {
         Action::Function(FunctionAction::PutFunction {
@@ -186,7 +186,7 @@ fn long_variables_count_as_settings() {
 }
 
 #[test]
-fn earlier_versions_of_any_function_make_room_for_new_code() {
+fn old_source_versions_are_dropped_to_make_room_for_new_code() {
     let mut world = bramble().class(&["ada"]);
     for number in 0..9 {
         world.request(save("one.ada", number, 100 * KIB)).unwrap();
@@ -200,7 +200,7 @@ fn earlier_versions_of_any_function_make_room_for_new_code() {
 }
 
 #[test]
-fn concurrent_saves_that_fit_together_are_both_applied() {
+fn concurrent_saves_succeed_if_both_fit_in_the_share() {
     let mut world = bramble()
         .class(&["ada"])
         .does(save("old.ada", 0, 200 * KIB))
@@ -212,7 +212,7 @@ fn concurrent_saves_that_fit_together_are_both_applied() {
 }
 
 #[test]
-fn full_default_namespace_blocks_neither_pupils_nor_a_restore() {
+fn pupil_saves_and_restores_work_when_the_default_namespace_is_full() {
     let mut world = bramble().class(&["ada"]);
     let fitting = (0..).take_while(|number| world.request(save(&format!("f{number}"), 0, 255 * KIB)).is_ok());
     assert_eq!(fitting.count(), 64);
@@ -233,7 +233,7 @@ fn full_default_namespace_blocks_neither_pupils_nor_a_restore() {
 }
 
 #[test]
-fn one_pupils_keys_leave_room_for_the_others() {
+fn key_value_storage_is_limited_per_pupil() {
     let mut world = bramble()
         .class(&["ada", "ben"])
         .deployed("a.ada")
@@ -272,7 +272,7 @@ fn one_pupils_keys_leave_room_for_the_others() {
 }
 
 #[test]
-fn calls_to_unknown_namespaces_have_a_single_share() {
+fn calls_to_all_unknown_namespaces_count_towards_one_share() {
     let call = |number| QueuedCall::new(String::new(), name(&format!("env.nowhere-{number}")));
     let world = bramble().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),
@@ -289,7 +289,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(30), ..ProptestConfig::default() })]
 
     #[test]
-    fn saving_never_exceeds_the_share_and_never_changes_another_namespace(
+    fn saved_source_code_stays_within_its_own_namespace_share(
         saves in proptest::collection::vec((0..4_u8, 0..250 * KIB), 1..40)
     ) {
         let mut world = bramble().class(&["ada", "ben"]).does(save("own.ben", 0, KIB)).does(save("own.ben", 1, KIB));

@@ -7,19 +7,20 @@ use api::{FunctionSpec, ids::DEFAULT_NAMESPACE};
 use super::{Exhausted, Resource, pool, share, shares_pool};
 use crate::{sealed::Sealed, state::State};
 
-/// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
+/// Each namespace may use the pool size divided by this number, even when the pool is full. With 512 namespaces, these
+/// reserves add up to half a pool.
 const RESERVE_DIVISOR: u64 = 1024;
 
-/// The minimum charge for a secret or a function, which also limits their number.
+/// Each secret or function counts as at least this many bytes, which also limits how many can be stored.
 const MIN_CHARGE_BYTES: u64 = 1024;
 
-/// The bytes that sealing adds to a secret: a nonce and a tag.
+/// The bytes that encryption adds to a secret: a nonce and a tag.
 const SEAL_OVERHEAD: u64 = 28;
 
 /// The approximate memory overhead of one variable, label or annotation.
 const SETTING_OVERHEAD: usize = 64;
 
-/// The account of all calls that are queued for namespaces that do not exist. Anyone can queue such calls.
+/// The name under which queued calls to non-existent namespaces are counted together. Anyone can queue such calls.
 const UNKNOWN_ACCOUNT: &str = "";
 
 /// How much of one resource each namespace uses.
@@ -31,7 +32,8 @@ pub struct Usage<'a> {
 }
 
 impl<'a> Usage<'a> {
-    /// Counts what is stored in `state`. Callbacks, logs and MQTT messages are not stored there, and count as zero.
+    /// Computes each namespace's usage of `resource` from `state`. Callbacks, logs and MQTT messages are not stored in
+    /// the state, and count as zero.
     pub fn of(state: &'a State, resource: Resource) -> Self {
         let used = BTreeMap::new();
         let mut usage = Self {
@@ -79,7 +81,7 @@ impl<'a> Usage<'a> {
         used.copied().unwrap_or_default()
     }
 
-    /// Adds `amount` to the usage of `namespace`, whether or not it fits.
+    /// Adds `amount` to the usage of `namespace`, without checking any limit.
     pub fn add(&mut self, namespace: &str, amount: u64) {
         *self.used.entry(self.state.account(namespace)).or_default() += amount;
     }
@@ -96,11 +98,12 @@ impl<'a> Usage<'a> {
         if namespace == DEFAULT_NAMESPACE {
             return own;
         }
-        // Anyone can queue calls for a closed class, so those must stay within the pool.
+        // Queued calls count towards the pool even for a closed class, because anyone can still queue them.
         let is_queue = matches!(self.resource, Resource::QueuedCalls | Resource::QueuedBytes);
         let counts =
             |other: &str| shares_pool(self.state, namespace, other) || is_queue && other != DEFAULT_NAMESPACE;
-        // Data beyond a share was stored before the share applied. It must not use up the pool for the others.
+        // Count each namespace only up to its share. Any excess was stored before the share applied, and must not
+        // reduce the pool for other namespaces.
         let others = self.used.iter().filter(|(name, _)| counts(name));
         let taken = others.map(|(name, used)| share(self.state, name, self.resource).min(*used));
         let pool = pool(self.resource);
@@ -128,7 +131,8 @@ impl<'a> Usage<'a> {
 }
 
 impl State {
-    /// Returns the name under which the usage of `namespace` is counted. All namespaces that do not exist share one.
+    /// Returns the name under which the usage of `namespace` is counted. All non-existent namespaces are counted under
+    /// the same name.
     pub fn account(&self, namespace: &str) -> &str {
         match self.namespaces.get_key_value(namespace) {
             Some((name, _)) => name,
@@ -138,14 +142,14 @@ impl State {
     }
 }
 
-/// Returns the size of the value inside a sealed secret, which is stored as base64.
+/// Returns the plaintext size of an encrypted, base64-encoded secret, but at least `MIN_CHARGE_BYTES`.
 pub(crate) fn secret_bytes(value: &Sealed) -> u64 {
     (value.0.len() as u64 * 3 / 4)
         .saturating_sub(SEAL_OVERHEAD)
         .max(MIN_CHARGE_BYTES)
 }
 
-/// Returns the size of everything in `spec` that a user can make long.
+/// Returns the total size of the fields in `spec` whose length a user controls.
 pub(crate) fn settings_bytes(spec: &FunctionSpec) -> u64 {
     let pairs = [&spec.env, &spec.labels, &spec.annotations].into_iter().flatten();
     let pairs = pairs.map(|(key, value)| key.len() + value.len());

@@ -54,7 +54,7 @@ fn with_source(world: World, rest: &str, file: &str) -> World {
 }
 
 #[test]
-fn private_work_is_visible_only_to_its_editors_even_when_paused() {
+fn private_function_is_visible_only_to_users_who_manage_it() {
     assert_eq!(viewers(&school(false), "hello.ada"), USERS);
     let mut world = school(true);
     for is_paused in [false, true] {
@@ -78,7 +78,7 @@ fn task_is_hidden_while_any_version_contains_the_model_answer() {
 }
 
 #[test]
-fn classmates_get_an_outline_of_a_function_and_others_get_nothing() {
+fn classmates_see_only_a_summary_of_a_private_function() {
     let state = school(true).state;
     let list = restricted::functions(&state, &LeaderMemory::new(&state, moment(0)), |_| true);
     let json = |user| serde_json::to_string(&seen_by(&list, &state, user)).unwrap();
@@ -88,7 +88,7 @@ fn classmates_get_an_outline_of_a_function_and_others_get_nothing() {
 }
 
 #[test]
-fn only_staff_and_the_class_itself_learn_the_names_in_a_private_class() {
+fn only_staff_and_classmates_see_pupil_names_in_a_private_class() {
     for is_private in [false, true] {
         let state = school(is_private).state;
         let (classes, events) = (restricted::classes(&state), restricted::events(&state));

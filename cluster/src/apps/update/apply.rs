@@ -134,7 +134,8 @@ impl Change<'_> {
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         ports::check(self.state, name, &edition.outline).map_err(refused)?;
-        // Scripts may deploy twice in a row, and the copy suits the second edition too.
+        // If an update is already in progress, only replace its edition. Scripts may deploy twice in a row, and the
+        // same volume copy works for the second deployment.
         let pending = app.updates.pending.as_mut();
         if let Some(incoming) = pending.and_then(|pending| pending.update.as_mut()) {
             incoming.edition = edition;
@@ -148,7 +149,7 @@ impl Change<'_> {
         effects.cancel_transfer(app);
         app.updates.pending = Some(Pending {
             id: self.revision,
-            // The old edition of a stopped app must not start while the images are fetched.
+            // A stopped app skips `Preparing`, so that its old edition does not start while the images are fetched.
             step: if app.stopped {
                 Step::Stopping
             } else {
@@ -190,7 +191,8 @@ impl Change<'_> {
                 (earlier.updated_at, earlier.is_on_trial) = (self.at, true)
             }
             _ => {
-                // Without a newer copy, the older one stays as unused volumes.
+                // Delete the previous rollback copy only if a new copy was made. Otherwise it is kept as unused
+                // volumes.
                 if copied.is_ok() && retention == Retention::Replace {
                     self.forget_earlier(app, effects);
                 }
@@ -232,12 +234,13 @@ impl Change<'_> {
             copy.ok_or_else(|| changed_meanwhile(name))?.clone(),
         );
         if let Some(standby) = &mut app.standby {
-            // The app may be returning to the node of its standby copy.
+            // The rollback may move the app to the node that holds its standby copy.
             let is_at_home = standby.place.node == app.home.node;
             if is_at_home {
                 standby.place = newer.place();
             }
-            // A recovery must not run the earlier images on newer data.
+            // Discard a standby copy that is newer than the restored volumes, so that a recovery cannot run the earlier
+            // images on newer data.
             let outdated = standby
                 .copy
                 .take_if(|(copy, _)| is_at_home || copy.generation > app.home.generation);
@@ -264,7 +267,7 @@ impl Change<'_> {
         })
     }
 
-    /// Deletes the app's earlier version and its copy.
+    /// Deletes the app's rollback version and that version's volume copy.
     pub(in crate::apps) fn forget_earlier(&self, app: &mut App, effects: &mut Effects) {
         let copy = app.updates.earlier.take().and_then(|earlier| earlier.copy);
         effects.discard(copy.and_then(|copy| self.state.apps.unused_copy(copy)).cloned());

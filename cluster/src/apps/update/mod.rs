@@ -1,12 +1,13 @@
-//! Updates that can be undone (docs/internals/decisions/0044-apps.md).
+//! App updates that can be undone (docs/internals/decisions/0044-apps.md).
 //!
 //! ```text
 //! update:   Preparing ─► Stopping ─► Copying ─► new edition, on trial ─► healthy
 //! rollback:              Stopping ─► earlier edition, on the earlier copy
 //! ```
 //!
-//! An update fills a new copy on the home's disk, with the orders of a move. One command then deploys the new [`Edition`] on
-//! the home copy, and records the old edition and the new copy as [`Earlier`]. A rollback swaps both in one command too.
+//! An update first duplicates the app's volumes on the same disk, using the same node orders as a move. One command
+//! then deploys the new [`Edition`] on the original volumes, and records the old edition and the duplicate as
+//! [`Earlier`]. A rollback switches back to that edition and those volumes, also in one command.
 
 mod apply;
 pub mod plan;
@@ -48,7 +49,7 @@ impl Updates {
         self.earlier.as_ref().is_some_and(|earlier| earlier.is_on_trial)
     }
 
-    /// The copy that a rollback returns to.
+    /// The volume copy that a rollback restores.
     pub fn earlier_copy(&self) -> Option<Generation> {
         self.earlier.as_ref()?.copy
     }
@@ -83,16 +84,16 @@ pub struct Pending {
     pub update: Option<Incoming>,
 }
 
-/// An edition that waits until the volumes have been copied.
+/// A new edition of an app, which is deployed once the app's volumes have been copied.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Incoming {
     /// The new edition.
     pub edition: Edition,
-    /// The new copy.
+    /// Where the volumes are copied to, so that the update can be rolled back.
     pub copy: Location,
-    /// Whether the update is abandoned if the copy fails.
+    /// Whether the update is abandoned if copying the volumes fails.
     pub is_copy_required: bool,
-    /// How to treat [`Updates::earlier`].
+    /// What to do with the existing rollback version, [`Updates::earlier`].
     pub retention: Retention,
 }
 
@@ -100,11 +101,11 @@ pub struct Incoming {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// Replace the rollback version, and delete its copy.
+    /// Replace the rollback version, and delete its volume copy.
     Replace,
-    /// Replace the rollback version, but keep its copy as unused volumes.
+    /// Replace the rollback version, but keep its volume copy and list it as unused.
     SetAside,
-    /// Keep the rollback version, and keep the new copy as unused volumes.
+    /// Keep the existing rollback version. The volume copy that this update makes is kept and listed as unused.
     Keep,
 }
 
@@ -113,13 +114,14 @@ pub enum Retention {
 pub struct Earlier {
     /// The earlier edition. Its images are excluded from clean-up.
     pub edition: Edition,
-    /// The unused copy with its data, if one was made.
+    /// The volume copy that holds the data from before the update, if a copy was made.
     pub copy: Option<Generation>,
     /// The reason why the volumes were not copied, unless an admin chose to skip the copy.
     pub no_copy: Option<Reason>,
-    /// When it was replaced.
+    /// When this version was replaced.
     pub replaced_at: Timestamp,
-    /// When the app was last updated. This is later if that update followed a failed one.
+    /// When the app was last updated. This is later than `replaced_at` if a failed update was followed by another
+    /// update.
     pub updated_at: Timestamp,
     /// Whether the app has yet to become healthy after the last update.
     pub is_on_trial: bool,
@@ -129,11 +131,11 @@ pub struct Earlier {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Copying {
-    /// The update is abandoned if the copy fails.
+    /// The update is abandoned if copying the volumes fails.
     Required,
-    /// The update continues if the copy fails.
+    /// The update continues even if copying the volumes fails.
     Preferred,
-    /// No copy is created. The reason is `None` if an admin chose to skip it.
+    /// The volumes are not copied. The reason is `None` if an admin chose to skip the copy.
     Skipped(Option<Reason>),
 }
 
@@ -141,7 +143,7 @@ pub enum Copying {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Update {
-    /// Start an update, or replace the edition of the update in progress.
+    /// Start an update. If an update is already in progress, change the edition that it will deploy.
     Begin {
         /// The version to replace.
         replaces: u64,
@@ -149,7 +151,7 @@ pub enum Update {
         edition: Box<Edition>,
         /// Whether to copy the volumes.
         copying: Copying,
-        /// How to treat the earlier version.
+        /// What to do with the existing rollback version.
         retention: Retention,
         /// The namespaces whose functions may connect to the app, if they change.
         namespaces: Option<BTreeSet<String>>,
@@ -168,7 +170,7 @@ pub enum Update {
         /// The step that is complete.
         done: Step,
     },
-    /// Finish an update whose copy has failed.
+    /// Finish an update although copying the volumes has failed.
     SkipCopy {
         /// The [`Pending::id`].
         id: u64,
@@ -179,15 +181,15 @@ pub enum Update {
     Cancel {
         /// The [`Pending::id`].
         id: u64,
-        /// The cause, unless an admin cancelled it.
+        /// Why the update or rollback failed, or `None` if an admin cancelled it.
         failure: Option<Reason>,
     },
-    /// End the trial.
+    /// Record that the updated app has become healthy, which ends its trial period.
     Healthy {
         /// The version that was healthy.
         version: u64,
     },
-    /// Delete the earlier version and its copy.
+    /// Delete the rollback version and its volume copy.
     Forget,
 }
 
@@ -218,13 +220,14 @@ impl App {
     }
 }
 
-/// Returns the services that would run another image on the app's node with `new`.
+/// Returns the services whose image would change, for the platform of the app's node, if `new` were deployed.
 pub fn image_changes(state: &State, app: &App, new: &Edition) -> Vec<ImageChange> {
     let platforms = state
         .node(app.home.node)
         .map(|node| node.facts.platforms.as_slice());
     let platforms = platforms.unwrap_or_default();
-    // A tag's digest also changes when only the image for another platform does.
+    // Compare the images for this node's platform, because a tag's digest also changes when only another platform's
+    // image is updated.
     let is_same = |old: &ImageFacts, new: &ImageFacts| {
         let variants = old.variant_for(platforms).zip(new.variant_for(platforms));
         match variants.map(|((_, old), (_, new))| (old, new)) {
@@ -241,7 +244,7 @@ pub fn image_changes(state: &State, app: &App, new: &Edition) -> Vec<ImageChange
     let changes = new.outline.services.iter().filter_map(|(service, outline)| {
         let to = &outline.image;
         let before = old.get(service).or_else(|| {
-            // A service with an unknown image may be a removed one under another name.
+            // A new service with a new image may be a renamed service, so compare it with a service that was removed.
             let (_, removed) = old
                 .iter()
                 .find(|(name, _)| !new.outline.services.contains_key(*name))?;

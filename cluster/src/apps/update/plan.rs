@@ -1,4 +1,5 @@
-//! Decides whether an update or a rollback can begin, its next step, and when an updated app is healthy.
+//! Decides whether an app update or rollback can start, which step comes next, and when an updated app counts as
+//! healthy.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,7 +27,7 @@ pub const TRIAL: Duration = Duration::from_secs(10);
 /// The period after an update in which health problems are attributed to that update.
 const RECENT_UPDATE_WINDOW: Duration = Duration::from_secs(86_400);
 
-/// The maximum number of unused copies that updates leave per app, not counting the rollback copy.
+/// The maximum number of unused volume copies that updates may leave behind per app, not counting the rollback copy.
 const MAX_SPARE_COPIES: usize = 3;
 
 /// Checks that the app is not being moved, updated or rolled back.
@@ -102,8 +103,8 @@ pub fn check_room(
     nodes.check_space(needs(nodes, app, edition), &app.home.place())
 }
 
-/// Decides what an update does with the earlier version. Its copy is deleted only if the app is known to be healthy, which a
-/// stopped or silent one is not.
+/// Decides what an update does with the existing rollback version. That version's volume copy is deleted only if the
+/// app is known to be healthy. An app that is stopped, or whose node is silent, does not count as healthy.
 pub fn retention(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Retention {
     if app.updates.is_on_trial() {
         Retention::Keep
@@ -168,13 +169,14 @@ pub fn earlier<'a>(name: &str, app: &'a App) -> Result<&'a Earlier, Message> {
     })
 }
 
-/// Returns the copy on which the app runs after a rollback.
+/// Returns the volume copy that the app would run on after a rollback.
 fn earlier_home<'a>(state: &'a State, app: &'a App, earlier: &Earlier) -> &'a Location {
     let copy = earlier.copy.and_then(|copy| state.apps.unused_copy(copy));
     copy.unwrap_or(&app.home)
 }
 
-/// Returns the next step. Unlike a move, it waits for an offline node, because the app cannot run elsewhere anyway.
+/// Returns the next step of an update or rollback. Unlike a move, an update waits for an offline node to return,
+/// because the app cannot run elsewhere anyway.
 pub(in crate::apps) fn next(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Option<Update> {
     progress(nodes, name, app, pending).unwrap_or_else(|reason| {
         Some(Update::Cancel {
@@ -227,7 +229,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
     let is_prepared = report.phase == CopyPhase::Prepared;
     let is_done = match done {
         Step::Preparing => is_prepared,
-        // The update of a stopped app begins with this step.
+        // Also wait for the images, because the update of a stopped app skips `Preparing` and starts at this step.
         Step::Stopping if pending.update.is_some() => is_prepared && nodes.apps.has_stopped(state, app),
         Step::Stopping => is_present && nodes.apps.has_stopped(state, app),
         Step::Copying => is_present,
@@ -235,7 +237,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
     Ok(is_done.then_some(Update::Advance { id, done }))
 }
 
-/// The leader's observations of the apps that are on trial.
+/// Tracks the health of updated apps that have not yet passed their trial period.
 #[derive(Debug, Default)]
 pub struct Trials {
     /// When each app was first seen healthy, by its name, version and number of restarts.

@@ -20,7 +20,7 @@ fn min_max(min: u32, max: u32) -> String {
 }
 
 #[test]
-fn create_requires_a_new_name_and_update_requires_an_existing_function() {
+fn creating_an_existing_function_or_updating_a_missing_one_fails() {
     let mut world = bramble();
     let missing = Outcome::Refused(Refusal::NoSuchFunction(name("env")));
     assert_eq!(world.apply(put("env", Expect::Present)), missing);
@@ -53,7 +53,7 @@ fn update_keeps_replica_count_unless_a_label_sets_it() {
 }
 
 #[test]
-fn scaling_stays_within_the_labels_and_zero_is_allowed() {
+fn non_zero_replica_count_is_clamped_to_the_min_and_max_labels() {
     let world = bramble().deployed(&min_max(2, 5)).scaled("env", 9);
     assert_eq!(wanted(&world), 5);
     let world = world.scaled("env", 1);
@@ -63,7 +63,7 @@ fn scaling_stays_within_the_labels_and_zero_is_allowed() {
 }
 
 #[test]
-fn a_late_scaling_decision_does_not_override_a_user() {
+fn stale_autoscaling_decision_does_not_override_manual_scaling() {
     let decided = |world: &World, replicas| {
         let function = world.state.function(&name("env")).unwrap();
         Action::Placement(PlacementAction::Rescale {
@@ -80,7 +80,7 @@ fn a_late_scaling_decision_does_not_override_a_user() {
     assert_eq!(wanted(&world), 5);
     let stale = Outcome::Refused(Refusal::Stale(Stale::Function(name("env"))));
     assert_eq!(world.apply(late), stale);
-    // The number is unchanged, but now a user has set it.
+    // A user sets the same replica count manually, which also makes the autoscaler's decision stale.
     let late = decided(&world, 1);
     world = world.scaled("env", 5);
     assert_eq!(world.apply(late), stale);
@@ -98,7 +98,7 @@ fn a_removed_and_redeployed_function_has_a_new_version() {
 }
 
 #[test]
-fn removing_a_function_drains_its_replicas_until_they_are_reported_gone() {
+fn removing_a_function_drains_its_replicas() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -116,7 +116,7 @@ fn removing_a_function_drains_its_replicas_until_they_are_reported_gone() {
 }
 
 #[test]
-fn users_are_stored_and_totals_are_kept_only_for_existing_functions() {
+fn call_totals_are_kept_only_for_existing_functions() {
     let world = bramble().deployed("env").does(AccessAction::PutUser {
         name: "admin".to_owned(),
         password_hash: "$argon2id$…".to_owned(),

@@ -11,10 +11,11 @@ use api::{
 use super::{FileChanges, check_path};
 use crate::{functions::source::SourceVersion, state::State};
 
-/// The size up to which runs can grow the source code. The rest stays free for the user's edits.
+/// Console runs may enlarge a function's source files only up to this total size. The rest of the size limit is
+/// reserved for the user's edits.
 const MAX_GROWN_BYTES: usize = MAX_SOURCE_BYTES / 2;
 
-/// The number of files that a report names.
+/// The maximum number of skipped files that are listed by name in the report.
 const MAX_REPORTED_FILES: usize = 3;
 
 /// Returns the changes that save the files of `run`, and a report of any skipped files. `written` describes each file
@@ -36,7 +37,7 @@ pub fn merge(
     writes_first.sort_by_key(|(_, contents)| contents.is_none());
     for (path, contents) in writes_first {
         let (text, stored) = (current.source.files.get(path), current.data.get(path));
-        // This also makes a repeated request harmless.
+        // Skip unchanged files. This also makes a repeated request harmless.
         let is_same = match text {
             Some(text) => contents.as_deref() == Some(text.as_bytes()),
             None => written.get(path) == stored.map(|stored| &stored.file),
@@ -57,7 +58,8 @@ pub fn merge(
                 name = path.as_str()
             ));
         } else if contents.is_none() && !problems.is_empty() {
-            // The file may have been renamed to one that was refused, so this could be its only copy.
+            // Do not delete the file. The run may have renamed it to a name that was refused, so this could be the only
+            // copy.
         } else if let Some(source) = contents
             .as_ref()
             .and_then(|contents| with_text(source, path, contents))
@@ -83,7 +85,8 @@ pub fn merge(
     (changes, report)
 }
 
-/// Returns `source` with new contents for its file `path`, if it has that file and the contents are text that fits.
+/// Returns `source` with the contents of the file `path` replaced. Returns `None` if there is no such file, or if
+/// `contents` is too large or is not text.
 fn with_text(source: &Source, path: &str, contents: &[u8]) -> Option<Source> {
     let bytes = source.bytes() - source.files.get(path)?.len() + contents.len();
     if bytes > source.bytes().max(MAX_GROWN_BYTES) {

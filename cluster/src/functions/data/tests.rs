@@ -58,7 +58,7 @@ fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result
     Ok(())
 }
 
-/// Saves the files of a run, and returns its report.
+/// Saves the files that a console run wrote, and returns the report of skipped files.
 fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
     let changes = files
         .iter()
@@ -79,7 +79,7 @@ fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> Str
     report.unwrap_or_default().to_string()
 }
 
-/// Uploads a file whose contents are identified by its path.
+/// Uploads a fake file. Its hash is derived from `path`, so equal paths count as identical contents.
 fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(), Message> {
     let file = DataFile {
         bytes: mib << 20,
@@ -97,7 +97,7 @@ fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(),
 }
 
 #[test]
-fn edit_conflicts_only_if_it_overwrites_files_saved_by_a_run() {
+fn edit_is_refused_only_if_it_overwrites_files_saved_by_a_run() {
     let mut world = game();
     let opened = current(&world).version;
     save_run(&mut world, opened, &[("log.txt", Some("1"))]);
@@ -119,7 +119,7 @@ fn edit_conflicts_only_if_it_overwrites_files_saved_by_a_run() {
 }
 
 #[test]
-fn a_run_never_overwrites_a_newer_file_and_keeps_the_rest() {
+fn console_run_does_not_overwrite_newer_files() {
     let mut world = game();
     let base = current(&world).version;
     world = world.does(edit(&[("handler.py", "two"), ("best.txt", "edited")], base));
@@ -142,7 +142,7 @@ fn a_run_never_overwrites_a_newer_file_and_keeps_the_rest() {
         source(&[("handler.py", "two"), ("best.txt", "edited")])
     );
     assert_eq!(Vec::from_iter(stored.data.keys()), ["cat.png", "log.txt"]);
-    // The same request again, as after a change of leader.
+    // Repeat the request, as a node would after a change of leader.
     assert_eq!(
         (save_run(&mut world, base, &files), current(&world)),
         (report, stored)
@@ -150,7 +150,7 @@ fn a_run_never_overwrites_a_newer_file_and_keeps_the_rest() {
 }
 
 #[test]
-fn frequent_runs_leave_the_history_intact() {
+fn frequent_runs_do_not_evict_user_edits_from_the_history() {
     let mut world = game();
     for round in 0..15 {
         let (base, best, next) = (
@@ -174,7 +174,7 @@ fn frequent_runs_leave_the_history_intact() {
 }
 
 #[test]
-fn a_text_file_becomes_a_data_file_when_it_outgrows_the_source_code() {
+fn oversized_text_file_becomes_a_data_file() {
     let mut world = game();
     let base = current(&world).version;
     save_run(&mut world, base, &[("best.txt", Some(&"9".repeat(200_000)))]);
@@ -188,7 +188,7 @@ fn a_text_file_becomes_a_data_file_when_it_outgrows_the_source_code() {
 }
 
 #[test]
-fn functions_namespaces_and_the_pool_have_limits() {
+fn data_storage_is_limited_per_function_per_namespace_and_in_total() {
     let pupils: Vec<String> = (0..16).map(|number| format!("p{number}")).collect();
     let mut world = game().lesson(&Vec::from_iter(pupils.iter().map(String::as_str)));
     for pupil in &pupils {
@@ -220,7 +220,7 @@ fn functions_namespaces_and_the_pool_have_limits() {
 }
 
 #[test]
-fn older_nodes_never_run_a_function_without_its_data_files() {
+fn functions_with_data_files_never_run_on_outdated_nodes() {
     let old = |facts: &mut api::NodeFacts| "0.7.0".clone_into(&mut facts.version);
     let mut world = game().node_with(2, 924, old).scaled("game", 2).settled();
     assert!(

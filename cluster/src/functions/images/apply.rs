@@ -14,8 +14,8 @@ use crate::state::{
 };
 
 impl Change<'_> {
-    /// Applies only to the version that was looked up. The result stays until the next deployment; facts may only be
-    /// added to it.
+    /// Stores the result of an image lookup, if the function is still at `version`. The image then stays pinned until
+    /// the next deployment, and later calls may only add details about it.
     pub(crate) fn pin_image(
         &mut self,
         name: &FunctionName,

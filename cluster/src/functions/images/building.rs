@@ -28,11 +28,14 @@ pub struct PlannedBuild<'a> {
     pub context_bytes: u64,
 }
 
-/// Chooses the node that builds for each platform, skipping platforms that no node has.
+/// Chooses a build node for each platform, skipping platforms that no node has.
 ///
-/// Among the nodes with enough disk space, it prefers one whose version supports builds, then one that is not low on
-/// memory, then one that holds the most named images (it need not fetch them, and may have a build cache), then the one
-/// with the most free memory.
+/// Only nodes with enough disk space are considered. In order of priority, a node is preferred if it:
+///
+/// - runs a version that supports builds
+/// - is not low on memory
+/// - holds the most images in `build.names`, because it need not fetch them and may have a build cache
+/// - has the most free memory
 ///
 /// # Errors
 /// A message with the cause and the fix, if no node is suitable.
@@ -93,8 +96,8 @@ pub fn builders(
         .collect())
 }
 
-/// Returns the facts of an image that these nodes have built. No variant of the name's previous image is retained,
-/// because it contains different code.
+/// Returns the metadata of an image that these nodes have built. All platform variants of the previous image with that
+/// name are dropped, because they contain different code.
 pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp) -> ImageFacts {
     let nodes: Vec<_> = images.keys().map(|id| state.node_name(*id)).collect();
     let digest = images.values().next().map(|image| image.id.clone());
@@ -188,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_the_base_image_is_preferred_to_one_with_more_memory() {
+    fn build_prefers_the_node_that_has_the_base_image() {
         let world = bramble().nodes(3);
         let base: &[&str] = &["python:3"];
         let memory = memory_after_reports(

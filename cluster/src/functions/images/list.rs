@@ -21,7 +21,7 @@ struct Entry<'a> {
     digest: &'a str,
     platforms: BTreeSet<Platform>,
     size_bytes: u64,
-    /// The content by which its copies are recognised.
+    /// The platforms and content hashes that identify copies of this image.
     contents: BTreeSet<(&'a Platform, &'a str)>,
 }
 
@@ -71,7 +71,7 @@ pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
         .collect()
 }
 
-/// Returns one image of the list, with its id on each node that holds it.
+/// Returns the list entry for the image `name`, and the image's id on each node that holds it.
 pub fn copies(state: &State, reports: &Reports, name: &str) -> Option<(v1::Image, Vec<(NodeId, String)>)> {
     let images: Vec<NodeImage<'_>> = node_images(state, reports).collect();
     let entries = entries(state, &images);
@@ -111,7 +111,7 @@ fn entries<'a>(state: &'a State, images: &[NodeImage<'a>]) -> BTreeMap<String, E
             .entry(familiar_name(name))
             .or_insert_with(|| Entry::of(facts, images));
     }
-    // Images that lost their name to a newer one, and copies of them.
+    // Also list, by id, the images whose name now refers to a newer image, and any copies of those images.
     for found in images.iter().filter(|found| found.image.brought.is_some()) {
         if !entries.values().any(|entry| entry.has_copy(found)) {
             let entry = entries.entry(found.image.id.clone()).or_default();
@@ -147,7 +147,8 @@ fn view(state: &State, images: &[NodeImage<'_>], name: &str, entry: &Entry<'_>) 
     }
 }
 
-/// Whether a function runs this image. The image pinned at deployment decides, or the name if none is pinned yet.
+/// Whether `function` runs this image. Compares the image that was pinned at deployment, or the image name if nothing
+/// is pinned yet.
 fn uses(function: &Function, images: &[NodeImage<'_>], name: &str, entry: &Entry<'_>) -> bool {
     let is_found = |facts: &&Arc<ImageFacts>| facts.problem.is_none();
     let by_name =

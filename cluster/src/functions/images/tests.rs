@@ -67,7 +67,7 @@ fn the_newer_of_two_builds_with_the_same_name_wins() {
 }
 
 #[test]
-fn a_registry_image_is_looked_up_again_with_the_fetched_copy_as_fallback() {
+fn registry_lookup_uses_the_cached_image_only_as_a_fallback() {
     let world = bramble().nodes(1);
     let image = fetched(held(1, 0, &["ghcr.io/x/y:latest"]), "ghcr.io/x/y@sha256:list");
     let memory = memory_after_reports(&world, &[(1, vec![image])]);
@@ -84,7 +84,7 @@ fn a_registry_image_is_looked_up_again_with_the_fetched_copy_as_fallback() {
 }
 
 #[test]
-fn a_lookup_is_marked_as_early_until_all_nodes_have_reported_their_images() {
+fn lookup_is_provisional_until_all_nodes_have_reported_their_images() {
     let world = bramble().nodes(2);
     let memory = memory_after_reports(&world, &[(1, vec![])]);
     let early = |memory: &LeaderMemory| match resolve_name(&world.state, &memory.reports, "ghcr.io/x/y", at())
@@ -98,7 +98,7 @@ fn a_lookup_is_marked_as_early_until_all_nodes_have_reported_their_images() {
 }
 
 #[test]
-fn a_pushed_image_takes_precedence() {
+fn pushed_image_takes_precedence_over_an_older_build() {
     let world = bramble().nodes(2);
     let sent = held(5, 1, &["team/hello:1"]);
     let facts = pushed(&world.state, "team/hello:1", &sent, pi(2), at());
@@ -126,7 +126,7 @@ fn a_pushed_image_takes_precedence() {
 }
 
 #[test]
-fn a_build_after_a_push_takes_over_the_name() {
+fn later_build_takes_precedence_over_a_pushed_image() {
     let sent = HeldImage {
         brought: Some(ImageOrigin::Pushed),
         ..held(5, 1, &["hello:1"])
@@ -150,7 +150,8 @@ fn a_build_after_a_push_takes_over_the_name() {
     let built = |created| vec![held(6, created, &["hello:1"])];
     assert_eq!(resolved(vec![sent.clone()], built(49)), "sha256:5");
     assert_eq!(resolved(vec![sent.clone()], built(51)), "sha256:6");
-    // Rebuilding earlier code reproduces the earlier image, and the name on that node moves to it.
+    // Rebuilding earlier code reproduces the earlier image. On that node, the name then refers to the rebuilt image
+    // instead of the pushed one.
     let nameless = HeldImage {
         names: [].into(),
         ..sent
@@ -175,7 +176,7 @@ fn a_refreshed_image_list_replaces_the_previous_one() {
 }
 
 #[test]
-fn an_image_pushed_for_another_platform_is_added_to_the_name() {
+fn pushing_for_another_platform_adds_an_image_variant() {
     let world = bramble().nodes(1);
     let arm64 = pushed(&world.state, "hello:1", &held(1, 0, &[]), pi(1), at());
     let world = world.does(FunctionAction::PutImage {
@@ -197,7 +198,7 @@ fn an_image_pushed_for_another_platform_is_added_to_the_name() {
 }
 
 #[test]
-fn holders_are_matched_by_content_if_their_image_ids_differ() {
+fn image_copies_with_different_ids_are_matched_by_content() {
     let world = bramble()
         .nodes(3)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -233,7 +234,7 @@ fn holders_are_matched_by_content_if_their_image_ids_differ() {
 }
 
 #[test]
-fn image_copies_are_found_after_the_first_holder_goes_down() {
+fn image_copies_are_found_after_the_node_with_the_original_goes_down() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -267,7 +268,7 @@ fn image_copies_are_found_after_the_first_holder_goes_down() {
 }
 
 #[test]
-fn orders_list_holders_only_for_images_that_the_node_lacks() {
+fn leader_lists_source_nodes_only_for_images_that_a_node_lacks() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -290,7 +291,7 @@ fn orders_list_holders_only_for_images_that_the_node_lacks() {
 }
 
 #[test]
-fn holdings_are_remembered_until_new_ones_are_reported() {
+fn leader_keeps_an_image_list_until_the_node_reports_a_new_list() {
     let world = bramble().nodes(1);
     let mut memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &[])])]);
     let mut request = report(&world.state, 1);
@@ -332,7 +333,7 @@ fn redeploy_resolves_image_again_without_changing_old_replicas() {
 }
 
 #[test]
-fn a_late_lookup_overwrites_neither_a_newer_version_nor_a_pinned_image() {
+fn stale_image_lookup_result_is_refused() {
     let figlet = r#"figlet,"image":"ghcr.io/x/figlet""#;
     let world = bramble().nodes(1).deployed(figlet);
     let version = world.state.function(&name("figlet")).unwrap().version;
@@ -356,7 +357,7 @@ fn a_late_lookup_overwrites_neither_a_newer_version_nor_a_pinned_image() {
 }
 
 #[test]
-fn the_list_shows_names_holders_and_users() {
+fn image_list_shows_where_each_image_is_stored_and_used() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -391,7 +392,7 @@ fn the_list_shows_names_holders_and_users() {
 }
 
 #[test]
-fn push_picks_the_node_with_most_space_or_fails_if_all_are_full() {
+fn pushed_image_goes_to_the_node_with_the_most_free_space() {
     let world = bramble().nodes(2);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (number, free) in [(1, 1_000_000_000), (2, 2_000_000_000)] {
@@ -450,7 +451,7 @@ fn a_function_uses_the_image_that_was_pinned_at_deployment() {
 }
 
 #[test]
-fn the_latest_push_wins_while_the_clock_is_behind() {
+fn latest_push_wins_even_if_the_clock_is_behind() {
     let [old, new] = [5, 6].map(|number| HeldImage {
         brought: Some(ImageOrigin::Pushed),
         ..held(number, 10_000_000 + i64::from(number), &["hello:1"])

@@ -49,8 +49,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Stores the bramble's key, encrypted so that only the controller `node` can open it. A key that another
-    /// controller already stored is never replaced, because secrets are encrypted with it.
+    /// Stores a copy of the bramble's key that only the controller `node` can decrypt. Refuses a key that differs from
+    /// the one already stored, because existing secrets are encrypted with the stored key.
     pub(crate) fn put_key(&mut self, node: NodeId, id: String, key: Sealed) -> Result<(), Refusal> {
         let keyring = &mut self.state.keyring;
         if !keyring.keys.is_empty() && keyring.id != id {
@@ -61,7 +61,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Notifies the nodes that run a function which uses the secret.
+    /// Notifies each node that runs a function using this secret.
     pub(crate) fn secret_changed(&mut self, name: &SecretName) {
         let users = self.state.replicas.values().filter(|replica| {
             let function = self.state.function(&replica.function);

@@ -15,7 +15,7 @@ fn put_secret(name: &str, expect: Expect) -> Action {
 }
 
 #[test]
-fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
+fn nodes_are_notified_when_a_required_secret_changes() {
     let deployed = r#"env,"secrets":["api-key"]"#;
     let mut world = bramble().nodes(2);
     let put = |expect| {
@@ -90,7 +90,7 @@ fn deployments_require_existing_secrets_and_nodes_are_notified_of_new_values() {
 }
 
 #[test]
-fn the_brambles_key_is_given_to_several_controllers_but_never_replaced() {
+fn encryption_key_can_be_shared_but_not_replaced() {
     let mut world = bramble().nodes(2);
     let put = |number, id: &str| {
         Action::Function(FunctionAction::PutKey {
@@ -106,7 +106,7 @@ fn the_brambles_key_is_given_to_several_controllers_but_never_replaced() {
 }
 
 #[test]
-fn the_last_copy_of_the_key_is_never_deleted() {
+fn last_copy_of_the_encryption_key_is_never_deleted() {
     let key = |node: u128| {
         Action::Function(FunctionAction::PutKey {
             node: pi(node),

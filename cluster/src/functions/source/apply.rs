@@ -34,7 +34,7 @@ fn outdated_by(current: &SourceVersion) -> Refusal {
 }
 
 impl Change<'_> {
-    /// Replaces the replicas, unless nothing but the source code differs.
+    /// Deploys a function with source code. Its replicas are replaced, unless only the source code has changed.
     pub(crate) fn deploy_source(
         &mut self,
         spec: Arc<FunctionSpec>,
@@ -80,7 +80,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Raises the version. The history gains an entry only if text files change too.
+    /// Applies file changes and increases the version number. A history entry is added only if text files change, not
+    /// just data files.
     pub(crate) fn change_files(
         &mut self,
         name: &FunctionName,
@@ -152,8 +153,8 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the earlier versions that fit alongside a new one within the total limit. Dropping history lets users
-    /// edit a function even when the storage is full.
+    /// Returns the earlier versions that can be kept along with `new` without exceeding the total limit. Dropping
+    /// history lets users edit a function even when the storage is full.
     fn make_room(&self, name: &FunctionName, new: &Source) -> Result<Vec<Arc<SourceVersion>>, Refusal> {
         let function = self.state.function(name);
         if let Limits::Admitted {
@@ -178,7 +179,7 @@ impl Change<'_> {
         Ok(retained)
     }
 
-    /// Does nothing if the function has this source code already.
+    /// Makes `source` the function's current version, unless the function already has this source code.
     fn set_source(
         &mut self,
         name: &FunctionName,
@@ -236,7 +237,8 @@ impl Change<'_> {
         }
     }
 
-    /// Every save triggers functions, but the activity list gets one entry for a series of saves by the same user.
+    /// Emits an event for each save, which can trigger other functions. The activity list gets only one entry for a
+    /// series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
         let text = code_changed(name);
         self.emit(EventKind::FunctionDeployed, Some(name), None, &text);

@@ -1,7 +1,8 @@
-//! The earlier versions of a function's source code, which are compressed while its class is closed.
+//! The earlier versions of a function's source code. For a pupil's function, they are compressed while the class is
+//! closed.
 //!
-//! A school's classes keep tens of thousands of versions that differ by a line or two. Compressed, they take a small
-//! part of a controller's memory and of each snapshot. The next save restores the plain form.
+//! A school's classes keep tens of thousands of versions that differ by a line or two. Compression keeps them small in
+//! a controller's memory and in each snapshot. The next save decompresses the function's versions.
 
 #[cfg(test)]
 mod tests;
@@ -35,9 +36,10 @@ const MAX_JSON_BYTES: u64 = 8 * MAX_VERSIONS_BYTES as u64;
 pub enum EarlierSources {
     /// The versions, oldest first.
     Plain(Vec<Arc<SourceVersion>>),
-    /// The same list, compressed.
+    /// The list of versions, compressed.
     Compressed {
-        /// The size of the source code before compression. Shares count this, so they do not depend on the compressor.
+        /// The size of the source code before compression. This size counts towards the namespace's share, so that
+        /// usage does not depend on the compressor.
         bytes: usize,
         /// The list as JSON, deflated and encoded as base64.
         deflated: Arc<str>,

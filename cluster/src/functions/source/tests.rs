@@ -98,7 +98,7 @@ fn a_code_change_notifies_nodes_without_replacing_replicas() {
 }
 
 #[test]
-fn after_a_spec_change_old_replicas_keep_their_code_until_they_are_replaced() {
+fn old_replicas_keep_the_old_code_after_a_spec_change() {
     let mut world = running();
     let before = replicas(&world);
     world = world.does(deploy(r#","envVars":{"A":"1"}"#, "two"));
@@ -113,7 +113,7 @@ fn after_a_spec_change_old_replicas_keep_their_code_until_they_are_replaced() {
 }
 
 #[test]
-fn switching_between_code_and_an_image_replaces_replicas_and_keeps_versions() {
+fn switching_to_an_image_and_back_keeps_the_source_history() {
     let mut world = running();
     world = world.deployed("hello");
     assert_eq!(delivered_code(&world.state), Some("one"), "until the image runs");
@@ -133,7 +133,7 @@ fn switching_between_code_and_an_image_replaces_replicas_and_keeps_versions() {
 }
 
 #[test]
-fn the_second_of_two_concurrent_edits_is_refused_and_nothing_is_lost() {
+fn edit_based_on_an_outdated_version_is_refused() {
     let mut world = running();
     let seen = Some(current(&world).version);
     let mut save = |user: &str, text: &str, based_on| {
@@ -161,7 +161,7 @@ fn the_second_of_two_concurrent_edits_is_refused_and_nothing_is_lost() {
 }
 
 #[test]
-fn the_newest_versions_are_kept_up_to_the_limits() {
+fn source_history_is_limited_by_count_and_size() {
     let mut world = running();
     for number in 0..30 {
         world = world.does(change(&number.to_string(), None));
@@ -177,7 +177,7 @@ fn the_newest_versions_are_kept_up_to_the_limits() {
 }
 
 #[test]
-fn total_source_code_is_limited_but_existing_functions_can_still_be_edited() {
+fn full_source_storage_blocks_new_functions_but_not_edits() {
     let mut world = bramble();
     let long = "x".repeat(200_000);
     let write = |function: usize, number: usize| {
@@ -207,7 +207,7 @@ fn total_source_code_is_limited_but_existing_functions_can_still_be_edited() {
 }
 
 #[test]
-fn a_runtime_without_code_is_recognised() {
+fn missing_source_code_is_detected_for_runtime_images() {
     let world = running();
     let is_missing = |text: &str| is_missing(&world.state, &spec(text));
     assert!(
@@ -220,7 +220,7 @@ fn a_runtime_without_code_is_recognised() {
 }
 
 #[test]
-fn an_outdated_node_runs_no_source_code_and_reports_why() {
+fn functions_with_source_code_are_not_placed_on_outdated_nodes() {
     let world = bramble().nodes(1).does(deploy("", "one")).planned();
     assert!(world.state.replicas().is_empty());
     let memory = LeaderMemory::new(&world.state, moment(0));
@@ -229,7 +229,7 @@ fn an_outdated_node_runs_no_source_code_and_reports_why() {
 }
 
 #[test]
-fn versions_are_listed_with_their_changes() {
+fn source_versions_can_be_listed_and_compared() {
     let mut world = running();
     world = world
         .does(change("two\n", None))
@@ -268,7 +268,7 @@ fn versions_are_listed_with_their_changes() {
 }
 
 #[test]
-fn changes_are_shown_file_by_file() {
+fn diff_has_one_section_per_changed_file() {
     let before = source(&[
         ("gone.txt", "bye\n"),
         ("handler.py", "a\nb\n"),

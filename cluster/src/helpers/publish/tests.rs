@@ -30,7 +30,7 @@ fn sent(payload: &[u8]) -> topics::Message<'_> {
 }
 
 #[test]
-fn a_namespace_publishes_only_below_its_prefixes() {
+fn namespace_can_publish_only_to_topics_with_an_allowed_prefix() {
     let state = granted(5);
     for topic in ["garden", "garden/3", "class/ada/a b/grün"] {
         assert_eq!(check(&state, "lab", topic), Ok(()));
@@ -66,7 +66,7 @@ fn a_namespace_publishes_only_below_its_prefixes() {
 }
 
 #[test]
-fn a_namespace_that_exceeds_its_rate_does_not_affect_others() {
+fn publishing_is_rate_limited_per_namespace() {
     let (state, mut published) = (granted(5), Published::default());
     let mut count = |namespace: &str, payload: &[u8], ms| {
         let mut admit = || published.admit(&state, namespace, &sent(payload), 1, moment(ms));
@@ -84,7 +84,7 @@ fn a_namespace_that_exceeds_its_rate_does_not_affect_others() {
 }
 
 #[test]
-fn the_depth_of_a_message_is_remembered_briefly() {
+fn call_depth_of_a_published_message_is_remembered_briefly() {
     let (state, mut published) = (granted(5), Published::default());
     for depth in [1, 2] {
         published

@@ -1,6 +1,7 @@
-//! Records in the activity list that a function started failing or recovered, and limits how often that happens.
+//! Records in the activity list that a function started failing or recovered, and limits how often these events are
+//! recorded.
 //!
-//! Only failure events are delayed. Each is followed by at most one recovery event.
+//! Only failure events are rate-limited, because each one is followed by at most one recovery event.
 
 use std::time::Duration;
 
@@ -12,13 +13,13 @@ use crate::{
     time::Moment,
 };
 
-/// The longest pause between a function's recovery and its next event.
+/// The longest time for which new failure events are suppressed after a function has recovered.
 const MAX_PAUSE: Duration = Duration::from_secs(24 * 3600);
 
-/// The number of failures that a [`Budget`] allows at once: one for each pupil in a class.
+/// The number of failure events that a [`Budget`] allows in one burst: one for each pupil in a class.
 const BURST: u32 = 32;
 
-/// The time in which a [`Budget`] regains one event.
+/// After a burst, a [`Budget`] allows one more event per this interval.
 const REFILL: Duration = Duration::from_secs(15 * 60);
 
 // Do not reword these two messages, because every controller must recognise them in `Change::emit_health`.
@@ -40,8 +41,8 @@ pub(super) fn recovered(function: &FunctionName) -> Message {
 }
 
 impl Change<'_> {
-    /// Emits an event if `text` says that `function` is failing or has recovered. A note has no field for its kind, and
-    /// may have lost its id.
+    /// Emits an event if `text` reports that `function` is failing or has recovered. The text itself is compared,
+    /// because a stored note has no field for the event kind and may have lost its message id.
     pub(crate) fn emit_health(&mut self, function: &FunctionName, text: &str) {
         if text.starts_with(failing(function, &Message::default()).as_str()) {
             self.emit(EventKind::FunctionFailing, Some(function), None, text);
@@ -60,15 +61,17 @@ pub(super) struct Announced {
     pub(super) recovered_at: Option<Timestamp>,
     /// No failure is recorded before this moment.
     quiet_until: Moment,
-    /// The pause after the last recovery. It doubles while the function keeps flapping.
+    /// How long failure events are suppressed after the last recovery. The duration doubles each time the function
+    /// fails and recovers again.
     pause: Duration,
 }
 
 impl Announced {
-    /// Reads what earlier leaders recorded. This matches the text, because stored events may have lost their id.
+    /// Reads the function's last recorded health from the activity list. Events are matched by text, because stored
+    /// events may have lost their message id.
     pub(super) fn read(state: &State, name: &FunctionName, function: &Function) -> Self {
         let (failing, recovered) = (failing(name, &Message::default()), recovered(name));
-        // The wording of 0.7.
+        // Also recognise the wording that version 0.7 used.
         let earlier = format!("Calls to {name} are failing.");
         let is_failure = |text: &str| text.starts_with(failing.as_str()) || text.starts_with(&earlier);
         let last = state
@@ -104,10 +107,10 @@ impl Announced {
     }
 }
 
-/// Limits the events of many functions together.
+/// A rate limit on failure events that is shared by many functions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Budget {
-    /// When all spent events will have been regained.
+    /// When the budget will be full again.
     full_at: Moment,
 }
 
@@ -146,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_class_can_fail_at_once() {
+    fn all_events_are_recorded_when_thirty_functions_fail_at_once() {
         assert_eq!(events_in_a_day(30, 43_200), 60);
     }
 
@@ -159,7 +162,7 @@ mod tests {
         }
 
         #[test]
-        fn many_flapping_functions_leave_room_for_other_events(functions in 1..300_usize, seconds in 60..20_000_u64) {
+        fn flapping_functions_cannot_fill_the_activity_list(functions in 1..300_usize, seconds in 60..20_000_u64) {
             prop_assert!(events_in_a_day(functions, seconds) <= MAX_EVENTS * 2 / 3);
         }
     }

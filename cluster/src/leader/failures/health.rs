@@ -1,23 +1,23 @@
-//! Decides from the outcomes of a function's calls whether it is failing.
+//! Decides whether a function is failing, based on the outcomes of its calls.
 //!
-//! A run of failures or successes decides for a function that is rarely called, and the share of failures decides for a
-//! busy one. If neither is clear, the verdict stays as it was.
+//! A rarely called function is judged by its consecutive failures or successes. A busy function is judged by its
+//! failure rate. If neither gives a clear result, the status stays as it was.
 
 use std::time::Duration;
 
 use crate::time::Moment;
 
-/// The number of equal outcomes in a row that change the verdict.
+/// The number of consecutive failures or successes that change a function's health status.
 const MIN_RUN_LENGTH: u64 = 3;
 
-/// How long the other outcome must be absent before a run counts. Every gateway reports within this time, so one
-/// gateway's run cannot outweigh the calls of the others.
+/// A streak of failures or successes counts only if the opposite outcome has not occurred for this long. Every gateway
+/// reports within this time, so a streak at one gateway cannot outweigh the calls at other gateways.
 pub(super) const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-/// The time without a failure after which a single success ends the failing state.
+/// After this long without a failure, a single successful call marks the function as healthy again.
 const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
-/// The smallest number of calls whose share of failures is meaningful.
+/// The minimum number of calls needed to compute a meaningful failure rate.
 const MIN_SAMPLE_SIZE: u64 = 10;
 
 /// The recent outcomes of calls to one version of a function.
@@ -33,7 +33,7 @@ pub(super) struct Health {
     sample: Option<Sample>,
 }
 
-/// The calls since the last verdict.
+/// Counts the calls since the failure rate was last evaluated.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     started: Moment,
@@ -42,7 +42,7 @@ struct Sample {
 }
 
 impl Health {
-    /// Returns the last verdict.
+    /// Returns whether the function was failing at the last evaluation.
     pub(super) const fn is_failing(&self) -> bool {
         self.is_failing
     }
@@ -78,7 +78,8 @@ impl Health {
         }
     }
 
-    /// Records that calls succeeded at some time before `now`, so that one failure is not taken for the only call.
+    /// Records that calls succeeded at some time before `now`. Otherwise a single failure would look like the
+    /// function's only call, and would mark the function as failing.
     pub(super) fn succeeded_earlier(&mut self, now: Moment) {
         self.last_success.get_or_insert(now);
     }
@@ -93,7 +94,8 @@ impl Health {
         sample.failed = sample.failed.saturating_add(failed);
     }
 
-    /// Updates the verdict. Samples continue while nothing fails, because one that began with a failure would be biased.
+    /// Re-evaluates whether the function is failing. Calls are sampled even while none fails, because a sample that
+    /// always started with a failure would overstate the failure rate.
     pub(super) fn evaluate(&mut self, now: Moment) {
         let is_complete =
             |sample: &mut Sample| sample.calls >= MIN_SAMPLE_SIZE && now.since(sample.started) >= SETTLE_TIME;
@@ -139,7 +141,8 @@ mod tests {
     }
 
     impl Watched {
-        /// Waits, records successes and then failures, and returns the verdict.
+        /// Advances the time by `ms`, records the successes and then the failures, and returns whether the function is
+        /// failing.
         fn after(&mut self, ms: u64, succeeded: u64, failed: u64) -> bool {
             self.ms += ms;
             let now = moment(self.ms);
@@ -164,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_whose_only_call_failed_is_failing_until_one_succeeds() {
+    fn failed_first_call_marks_a_function_as_failing_until_a_success() {
         let mut function = Watched::default();
         assert!(!function.after(1000, 0, 0));
         assert!(function.after(0, 0, 1));
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn one_success_after_many_failures_recovers_after_a_delay() {
+    fn single_success_clears_the_failing_status_only_after_a_delay() {
         let mut function = Watched::default();
         function.after(0, 0, 20);
         assert!(function.after(5000, 1, 0));

@@ -1,7 +1,7 @@
 //! Finds the functions whose calls are failing, from the counters that all gateways report.
 //!
-//! A status of 500 or above is a failure, and one below 400 is a success. The others, including that of a caller who
-//! disconnects, say nothing about the function.
+//! A status of 500 or above is a failure, and a status below 400 is a success. A 4xx status, including the one recorded
+//! when a caller disconnects, is ignored because it does not reflect the function's health.
 
 mod events;
 mod health;
@@ -25,10 +25,11 @@ use health::{Health, SETTLE_TIME};
 pub struct Failures {
     /// When this leader was elected.
     elected_at: Moment,
-    /// The process that each node runs, and the calls that it has reported.
+    /// For each node, the id of its current process and the call counts that this process has reported.
     counted: BTreeMap<NodeId, (u64, BTreeMap<FunctionName, CallCounts>)>,
     functions: BTreeMap<FunctionName, Record>,
-    /// Pupils have their own budget, so that a class cannot hide the events of other functions.
+    /// Pupils' functions have a separate limit on failure events, so that a class cannot crowd out the events of other
+    /// functions.
     pupils_budget: Budget,
     budget: Budget,
 }
@@ -159,7 +160,7 @@ impl Failures {
         }
     }
 
-    /// Returns the function's last error if it is failing, or if no call has succeeded since.
+    /// Returns the function's last error, if the function is failing or no call has succeeded since that error.
     pub fn last_error(&self, name: &FunctionName, function: &Function) -> Option<&LastError> {
         let Record { health, error, .. } = self.current(name, function)?;
         error
@@ -247,7 +248,8 @@ impl Record {
         }
     }
 
-    /// Adds new calls. A gateway reports an `error` only if its last call failed, which gives their order.
+    /// Records a batch of new calls. A gateway reports an `error` only if its last call failed, so `error` shows
+    /// whether the batch ended with failures or successes.
     fn add(&mut self, batch: Batch, error: Option<&CallError>, now: Moment) {
         let last = error.map_or(0, |error| error.in_a_row.max(1).min(batch.failed));
         self.health.failed(batch.failed - last, now);
@@ -267,7 +269,8 @@ impl Record {
         }
     }
 
-    /// Takes over from an earlier leader, given all of a gateway's calls. Only failures that are still current count.
+    /// Initialises the record after an election, from `all` calls that a gateway has counted so far. Failures from
+    /// before the function's last change or recovery are ignored.
     fn inherit(&mut self, function: &Function, all: Batch, error: Option<&CallError>, now: Moment) {
         if all.succeeded > 0 && !self.announced.is_failing {
             self.health.succeeded_earlier(now);

@@ -45,7 +45,7 @@ impl Fixture {
         }
     }
 
-    /// Finishes calls at a gateway of an earlier release, which reports only their status.
+    /// Simulates finished calls at a gateway from an earlier release, which reports only their HTTP status.
     fn count(&mut self, gateway: usize, status: u16, calls: u64) {
         *self.gateways[gateway].finished.entry(status).or_default() += calls;
     }
@@ -88,7 +88,7 @@ const FAILING: &str = "The function env.openfaas-fn reported an error: handler.p
 const RECOVERED: &str = "Calls to env.openfaas-fn are succeeding again.";
 
 #[test]
-fn a_function_fails_at_one_gateway_and_recovers_at_another() {
+fn success_at_another_gateway_clears_the_failing_status() {
     let mut fixture = Fixture::new();
     fixture.fail(0, 1);
     let summary = fixture.summary();

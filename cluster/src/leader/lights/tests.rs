@@ -74,7 +74,7 @@ fn idle_nodes_show_whether_they_are_the_leader() {
 }
 
 #[test]
-fn a_starting_replica_is_shown_only_on_its_own_node() {
+fn only_the_node_with_a_starting_replica_shows_the_starting_signal() {
     let world = bramble().nodes(2).deployed("env").planned();
     let signals: Vec<LightSignal> = [1, 2].map(|number| signal_of(&world, &[], number)).into();
     assert_eq!(
@@ -106,7 +106,7 @@ fn warning_priority_is_power_then_heat_then_card() {
 }
 
 #[test]
-fn nodes_that_serve_calls_show_as_working_and_split_the_rate() {
+fn nodes_that_serve_calls_show_the_working_signal() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -126,7 +126,7 @@ fn nodes_that_serve_calls_show_as_working_and_split_the_rate() {
 }
 
 #[test]
-fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
+fn identify_signal_overrides_other_signals_until_it_expires() {
     let until = NOON.wall.after(Duration::from_secs(60));
     let world = bramble().nodes(2).does(NodeAction::Identify {
         id: pi(2),
@@ -147,7 +147,7 @@ fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
 }
 
 #[test]
-fn a_leader_without_followers_shows_all_nodes_as_cut_off() {
+fn all_nodes_show_the_cut_off_signal_after_loss_of_quorum() {
     let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
     let mut memory = memory_after_reports(&world, 0, &[]);
     memory.standstill = true;
@@ -158,7 +158,7 @@ fn a_leader_without_followers_shows_all_nodes_as_cut_off() {
 }
 
 #[test]
-fn identify_does_not_last_indefinitely_if_the_clock_is_far_behind() {
+fn identify_request_is_ignored_if_the_clock_is_far_behind() {
     let world = bramble().nodes(1).does(NodeAction::Identify {
         id: pi(1),
         until: Some(NOON.wall.after(MAX_IDENTIFY_DURATION * 2)),
@@ -167,7 +167,7 @@ fn identify_does_not_last_indefinitely_if_the_clock_is_far_behind() {
 }
 
 #[test]
-fn lights_use_the_configured_brightness_and_are_off_in_quiet_hours() {
+fn configured_brightness_applies_except_during_quiet_hours() {
     let world = bramble().nodes(1).does(SettingsAction::SetLights {
         settings: LightSettings {
             brightness: 80,

@@ -68,7 +68,7 @@ fn a_node_that_reports_again_is_marked_as_up() {
 }
 
 #[test]
-fn changed_facts_are_written_once() {
+fn changed_node_details_are_committed_only_once() {
     let world = bramble().nodes(1);
     let mut request = report(&world.state, 1);
     request.facts.version = "0.2.0".to_owned();
@@ -78,7 +78,7 @@ fn changed_facts_are_written_once() {
 }
 
 #[test]
-fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
+fn replica_phase_changes_are_committed_but_progress_messages_are_not() {
     let world = bramble().nodes(1).deployed("env").planned();
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
@@ -92,7 +92,7 @@ fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
 }
 
 #[test]
-fn a_missing_replica_stops_serving() {
+fn replica_missing_from_a_report_no_longer_counts_as_serving() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = Some(BTreeMap::new());
@@ -111,7 +111,7 @@ fn a_report_without_a_replica_list_changes_nothing() {
 }
 
 #[test]
-fn a_draining_replica_is_removed_only_when_an_up_to_date_agent_omits_it() {
+fn outdated_report_does_not_remove_a_draining_replica() {
     let before = bramble().nodes(1).deployed("env").settled();
     let mut late = report(&before.state, 1);
     late.replicas = Some(BTreeMap::new());
@@ -140,7 +140,7 @@ fn a_draining_replica_is_removed_only_when_an_up_to_date_agent_omits_it() {
 }
 
 #[test]
-fn stray_replicas_are_ignored() {
+fn unknown_replicas_in_a_report_are_ignored() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
@@ -150,7 +150,7 @@ fn stray_replicas_are_ignored() {
 }
 
 #[test]
-fn restarts_and_late_reports_from_old_processes_are_counted_once() {
+fn calls_are_counted_once_despite_restarts_and_late_reports() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut total_after = |incarnation: u64, ended: u64| {
@@ -170,7 +170,7 @@ fn restarts_and_late_reports_from_old_processes_are_counted_once() {
 }
 
 #[test]
-fn waiting_invocations_are_added_up_over_nodes_that_are_up() {
+fn waiting_calls_are_counted_only_on_nodes_that_are_up() {
     let mut world = bramble().nodes(2).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for number in [1, 2] {
@@ -184,7 +184,7 @@ fn waiting_invocations_are_added_up_over_nodes_that_are_up() {
 }
 
 #[test]
-fn a_served_call_no_longer_wakes_a_function() {
+fn already_served_call_does_not_wake_a_sleeping_function() {
     let mut world = bramble().nodes(1).deployed("env").settled();
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut request = report(&world.state, 1);
@@ -200,7 +200,7 @@ fn a_served_call_no_longer_wakes_a_function() {
 }
 
 #[test]
-fn an_up_to_date_agent_is_held_and_then_gets_only_a_heartbeat() {
+fn up_to_date_agent_gets_only_a_heartbeat() {
     let world = bramble().nodes(1).deployed("env").settled();
     let request = report(&world.state, 1);
     assert_eq!(orders_if_changed(&world.state, pi(1), &request), None);
@@ -209,7 +209,7 @@ fn an_up_to_date_agent_is_held_and_then_gets_only_a_heartbeat() {
 }
 
 #[test]
-fn a_newly_started_agent_receives_everything() {
+fn newly_started_agent_receives_its_replicas_and_all_routes() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     (request.generation, request.routes) = (None, None);
@@ -221,7 +221,7 @@ fn a_newly_started_agent_receives_everything() {
 }
 
 #[test]
-fn agent_with_a_newer_generation_gets_no_orders() {
+fn agent_that_is_ahead_of_the_leader_gets_no_update() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.generation = Some(generation(2, 1));
@@ -230,7 +230,7 @@ fn agent_with_a_newer_generation_gets_no_orders() {
 }
 
 #[test]
-fn draining_replicas_are_neither_desired_nor_routed_to() {
+fn draining_replicas_are_omitted_from_desired_state_and_routes() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -243,7 +243,7 @@ fn draining_replicas_are_neither_desired_nor_routed_to() {
 }
 
 #[test]
-fn during_an_update_both_versions_are_desired_each_with_its_own_spec() {
+fn old_and_new_replicas_get_their_own_specs_during_a_rollout() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"env,"envVars":{"A":"1"}"#)
@@ -258,7 +258,8 @@ fn during_an_update_both_versions_are_desired_each_with_its_own_spec() {
     assert_eq!(values, ["1", "2"]);
 }
 
-/// Returns a report from Pi `number`, whose process `incarnation` has counted `ended` calls to the current function.
+/// Returns a report from Pi `number` with `ended` finished calls to the function `env`. `incarnation` identifies the
+/// reporting process.
 fn invoked(state: &State, number: u128, incarnation: u64, ended: u64) -> SyncRequest {
     let mut request = report(state, number);
     request.incarnation = incarnation;
@@ -270,7 +271,7 @@ fn invoked(state: &State, number: u128, incarnation: u64, ended: u64) -> SyncReq
 }
 
 #[test]
-fn a_new_leader_recovers_the_totals_from_any_node() {
+fn new_leader_recovers_call_totals_from_any_node() {
     let world = bramble().nodes(3).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let total = |memory: &LeaderMemory| memory.totals.total(&world.state, &name("env"));
@@ -293,7 +294,7 @@ fn a_new_leader_recovers_the_totals_from_any_node() {
 }
 
 #[test]
-fn recreated_function_starts_with_zero_totals() {
+fn recreated_function_starts_with_a_call_count_of_zero() {
     let world = bramble().nodes(1).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let before = invoked(&world.state, 1, 1, 100);
@@ -328,7 +329,7 @@ fn recreated_function_starts_with_zero_totals() {
 }
 
 #[test]
-fn totals_continue_from_the_checkpoint_of_an_earlier_version() {
+fn call_totals_continue_from_a_checkpoint_of_an_older_release() {
     let mut world = bramble().nodes(1).deployed("env");
     let mut stored = FunctionTotals {
         base: 1_000,
@@ -347,7 +348,7 @@ fn totals_continue_from_the_checkpoint_of_an_earlier_version() {
 }
 
 #[test]
-fn totals_survive_restarts_of_processes_and_leaders() {
+fn call_totals_survive_process_restarts_and_leader_changes() {
     let mut world = bramble().nodes(1).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let send_report = |memory: &mut LeaderMemory, state: &State, incarnation: u64, ended: u64| {
@@ -385,7 +386,7 @@ fn totals_survive_restarts_of_processes_and_leaders() {
 }
 
 #[test]
-fn nodes_are_notified_immediately_of_which_replicas_may_sleep() {
+fn nodes_are_notified_when_the_sleep_setting_changes() {
     let opts_out = r#"busy,"labels":{"com.openfaas.scale.zero":"false"}"#;
     let world = bramble().nodes(1).deployed("env").deployed(opts_out).settled();
     let may_sleep = |world: &World| -> Vec<String> {
@@ -405,7 +406,7 @@ fn nodes_are_notified_immediately_of_which_replicas_may_sleep() {
 }
 
 #[test]
-fn a_node_gets_its_power_order_in_turn_and_its_next_start_clears_it() {
+fn shutdown_order_is_sent_only_after_the_node_is_marked_as_down() {
     let world = bramble().nodes(1).ordered_off(&[1]);
     let request = report(&world.state, 1);
     let power_order =
@@ -435,7 +436,7 @@ fn a_node_gets_its_power_order_in_turn_and_its_next_start_clears_it() {
 }
 
 #[test]
-fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
+fn shutdown_order_is_cancelled_when_the_node_restarts() {
     let world = bramble().nodes(1).ordered_off(&[1]);
     let restarted = SyncRequest {
         incarnation: 2,
@@ -447,7 +448,7 @@ fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
 }
 
 #[test]
-fn only_agents_that_accept_route_changes_get_them() {
+fn route_diffs_are_sent_only_to_agents_that_support_diffs() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = SyncRequest {
         routes: Some(world.state.routes_revision()),
@@ -473,7 +474,7 @@ fn only_agents_that_accept_route_changes_get_them() {
 }
 
 #[test]
-fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
+fn brief_report_updates_waiting_calls_without_resetting_call_counts() {
     let state = &bramble().nodes(1).deployed("env").state;
     let mut memory = LeaderMemory::new(state, moment(0));
     let complete = invoked(state, 1, 1, 100);
@@ -510,7 +511,7 @@ fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
 }
 
 #[test]
-fn a_removed_function_is_forgotten_even_if_another_takes_its_place() {
+fn removed_function_is_forgotten_even_if_function_count_is_unchanged() {
     for (is_replaced, ms) in [(false, 2), (true, 1001)] {
         let mut world = bramble().nodes(1).deployed("env");
         let mut memory = LeaderMemory::new(&world.state, moment(0));
@@ -526,7 +527,7 @@ fn a_removed_function_is_forgotten_even_if_another_takes_its_place() {
 }
 
 #[test]
-fn a_large_bramble_sends_totals_to_its_controllers_and_the_first_nodes_that_are_up() {
+fn call_totals_go_only_to_controllers_and_the_first_32_live_nodes() {
     let world = bramble().nodes(35).down(2).does(NodeAction::SetController {
         id: pi(35),
         controller: true,

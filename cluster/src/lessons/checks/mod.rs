@@ -1,7 +1,7 @@
 //! Decides what a check runs, and whether it has passed (docs/teaching/tasks.md).
 //!
-//! A check is a console run. The expected output stays on the controller. Assertions run inside the program's process,
-//! so they count only if the runtime returns their random proof.
+//! A check is a console run. The expected output stays on the controller. Assertions run inside the pupil's process, so
+//! they count as passed only if the runtime returns a random token, the *proof*, that was sent with them.
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +17,7 @@ use serde::Deserialize;
 /// The size limit for a program's output.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
 
-/// How much of the output is shown once it has exceeded that limit.
+/// How much output is shown if a program has exceeded `MAX_OUTPUT_BYTES`.
 const EXCERPT_BYTES: usize = 1 << 10;
 
 /// The exit code of a Python program that has used up its processor time.
@@ -26,7 +26,8 @@ const TIMEOUT_EXIT_CODE: u16 = 124;
 /// The number of checks that may run out of time before the rest are skipped.
 pub const MAX_TIMEOUTS: usize = 2;
 
-/// Returns the run for `check`. `replacement` has the handler's name and the model answer.
+/// Builds the console run for `check`. If set, `replacement` holds the handler's file name and the model answer to run
+/// in its place.
 pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: String) -> CheckRun {
     let mut input = check.input.clone();
     if !input.is_empty() && !input.ends_with('\n') {
@@ -42,15 +43,15 @@ pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: Stri
 /// A program's output and exit status during a check.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
-    /// The start of its standard output.
+    /// The start of the program's standard output.
     pub output: Vec<u8>,
-    /// The explanation of its error, or of an assertion that failed.
+    /// The explanation of the program's error, or of a failed assertion.
     pub failure: Option<FailureEvent>,
     /// The random token that the runtime returns to prove that the assertions ran.
     pub proof: Option<String>,
     /// The program's exit code.
     pub code: u16,
-    /// Whether it was stopped at the time limit.
+    /// Whether the program was stopped at the time limit.
     pub is_overdue: bool,
 }
 
@@ -68,7 +69,7 @@ impl Observation {
         self.output.extend(bytes.iter().take(room));
     }
 
-    /// Adds an event. Pictures and other events of the console are ignored.
+    /// Records a failure or proof event from the runtime. Other console events, such as pictures, are ignored.
     pub fn add_event(&mut self, json: &[u8]) {
         match serde_json::from_slice(json) {
             Ok(Event::Failure(failure)) => self.failure = Some(failure),
@@ -112,7 +113,7 @@ impl Observation {
     }
 }
 
-/// Removes the differences that do not count: line endings, trailing spaces and trailing blank lines.
+/// Normalises output for comparison, so that line endings, trailing spaces and trailing blank lines are ignored.
 fn normalise(output: &str) -> String {
     let lines: Vec<&str> = output.trim_end().lines().map(str::trim_end).collect();
     lines.join("\n")

@@ -35,7 +35,7 @@ fn only_line_endings_and_trailing_white_space_are_ignored() {
 }
 
 #[test]
-fn the_replica_gets_whole_lines_of_input_but_not_the_expected_output() {
+fn replica_receives_the_check_input_but_not_the_expected_output() {
     let check = Check {
         input: "Ada".to_owned(),
         ..expecting("Hello")

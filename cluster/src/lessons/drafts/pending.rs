@@ -18,7 +18,8 @@ pub(super) const MAX_DRAFTS: usize = 20;
 /// The maximum total size of one pupil's drafts, in bytes.
 pub(super) const MAX_PUPIL_BYTES: usize = 64 << 10;
 
-/// The maximum total size of one class's drafts, in bytes. Classes do not share it, so one cannot block another.
+/// The maximum total size of one class's drafts, in bytes. The limit applies to each class separately, so one class
+/// cannot use up another's space.
 pub(super) const MAX_CLASS_BYTES: usize = 32 * MAX_PUPIL_BYTES;
 
 /// The batch size in bytes at which a new command is started.
@@ -69,10 +70,11 @@ impl ToMessage for DraftError {
     }
 }
 
-/// Accepted changes, by namespace. They are lost with the leader, so editors repeat them until they are stored.
+/// Accepted changes to drafts, by namespace. They are lost if the leader fails, so editors resend each change until it
+/// is stored.
 #[derive(Debug, Default)]
 pub struct PendingDrafts {
-    /// The changes that have been taken for writing. They remain until the state has them.
+    /// The changes that are being written. They stay here until they appear in the state.
     writing: BTreeMap<String, DraftChanges>,
     /// The changes accepted since the last batch was taken.
     waiting: BTreeMap<String, DraftChanges>,
@@ -92,10 +94,10 @@ impl PendingDrafts {
         drafts
     }
 
-    /// Accepts the latest text of `editor`.
+    /// Accepts the latest draft from `editor`.
     ///
     /// # Errors
-    /// [`DraftError`] if it is invalid or does not fit. No other draft is dropped to make room.
+    /// [`DraftError`] if the draft is invalid or exceeds a limit. No other draft is dropped to make room.
     pub fn put(
         &mut self,
         state: &State,
@@ -143,7 +145,7 @@ impl PendingDrafts {
         Ok(self.receipt(state, namespace, editor))
     }
 
-    /// Removes the draft of `editor`, unless it has changed since it had `tag`.
+    /// Removes the draft of `editor`. If `tag` is given, it must match the draft's current tag, or the draft is kept.
     pub fn remove(&mut self, state: &State, namespace: &str, editor: &str, tag: Option<u64>) -> DraftReceipt {
         let current = self.receipt(state, namespace, editor).tag;
         if current.is_some() && (tag.is_none() || tag == current) {
@@ -153,7 +155,8 @@ impl PendingDrafts {
     }
 
     /// Returns the commands that write all accepted changes: none if nothing has changed, and otherwise usually one.
-    /// They must have finished before the next call. Changes whose command fails are returned again.
+    /// Wait for the commands to finish before calling this again. If a command fails, the next call returns its changes
+    /// again.
     pub fn batches(&mut self, state: &State) -> Vec<DraftAction> {
         for (namespace, changes) in mem::take(&mut self.waiting) {
             self.writing.entry(namespace).or_default().extend(changes);
@@ -187,7 +190,7 @@ impl PendingDrafts {
         });
     }
 
-    /// Records a change, unless it leaves the draft as it is on the cards.
+    /// Records a change, unless the result equals the draft that is already stored or being written.
     fn accept(&mut self, state: &State, namespace: &str, editor: String, draft: Option<Arc<Draft>>) {
         let writing = self
             .writing
@@ -211,7 +214,8 @@ impl PendingDrafts {
         }
     }
 
-    /// Only growth is refused, because merging two pupils can exceed the limits.
+    /// Checks the limits on drafts. A change is refused only if it increases usage, because a pupil can already be over
+    /// the limits after a merge with another pupil.
     fn check_room(
         &self,
         state: &State,

@@ -101,7 +101,7 @@ fn changed_drafts_of_a_class_are_written_with_one_command() {
 }
 
 #[test]
-fn a_failed_batch_is_repeated_and_later_changes_win() {
+fn retried_batch_does_not_override_later_changes() {
     let mut class = Class::of(&["ada"]);
     class.put("ada", "a", draft("hello", "one")).unwrap();
     class.put("ada", "b", draft("hello", "two")).unwrap();
@@ -132,7 +132,7 @@ fn another_devices_draft_is_replaced_only_if_its_tag_matches() {
 }
 
 #[test]
-fn a_draft_beyond_a_pupils_limits_is_refused_and_displaces_nothing() {
+fn draft_that_exceeds_the_per_pupil_limits_is_refused() {
     let mut class = Class::of(&["ada", "ben"]);
     for number in 0..MAX_DRAFTS {
         class.put("ada", &number.to_string(), draft("", "x")).unwrap();
@@ -190,7 +190,7 @@ fn invalid_drafts_are_refused() {
 }
 
 #[test]
-fn save_clears_matching_drafts_and_function_removal_clears_all() {
+fn saving_or_removing_a_function_clears_its_obsolete_drafts() {
     let mut class = Class::of(&["ada"]);
     class.put("ada", "a", draft("hello", "one")).unwrap();
     class.put("ada", "b", draft("hello", "two")).unwrap();
@@ -205,7 +205,7 @@ fn save_clears_matching_drafts_and_function_removal_clears_all() {
 }
 
 #[test]
-fn a_pupil_returns_to_a_draft_that_is_newer_than_the_saved_code() {
+fn last_edited_prefers_a_newer_draft_to_saved_code() {
     let mut class = Class::of(&["ada"]);
     assert_eq!(last_edited(&class.world.state, "ada").as_deref(), Some("hello"));
     class.put("ada", "a", draft("", "new")).unwrap();
@@ -214,7 +214,7 @@ fn a_pupil_returns_to_a_draft_that_is_newer_than_the_saved_code() {
 }
 
 #[test]
-fn the_latest_draft_comes_last_after_the_clock_is_set_back() {
+fn drafts_stay_in_order_after_the_clock_is_set_back() {
     let mut class = Class::of(&["ada"]);
     let put_in_1970 = |class: &mut Class, editor, new| {
         let now = Timestamp::default();

@@ -1,6 +1,7 @@
 //! The latest results of pupils' programs.
 //!
-//! The leader collects results in [`UnsavedProgress`], where the teacher sees them at once, and stores them in batches.
+//! The leader collects results in [`UnsavedProgress`] and stores them in batches. The teacher sees a result at once,
+//! even before it is stored.
 
 mod action;
 #[cfg(test)]
@@ -41,11 +42,12 @@ pub struct Progress {
 /// The last run that a pupil started and did not stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastRun {
-    /// When it ended. Repeating the pupil's newest run with the same code and outcome does not change this.
+    /// When the run ended. The time is not updated if the pupil repeats their most recent run with the same code and
+    /// outcome.
     pub at: Timestamp,
     /// The run's outcome.
     pub outcome: RunOutcome,
-    /// Identifies the code.
+    /// The fingerprint of the code that was run.
     pub code: Fingerprint,
 }
 
@@ -58,7 +60,7 @@ pub struct Score {
     pub total: usize,
     /// Identifies the code and the checks.
     pub subject: Fingerprint,
-    /// Identifies the code alone, for when the task has been withdrawn.
+    /// The fingerprint of the code without the checks. It is used once the teacher has withdrawn the task.
     pub code: Fingerprint,
 }
 
@@ -97,7 +99,7 @@ pub struct UnsavedProgress(BTreeMap<FunctionName, Entry>);
 
 #[derive(Clone, Debug)]
 struct Entry {
-    /// When the function was created. A later function with the same name does not inherit its results.
+    /// When the function was created. This stops a later function with the same name from inheriting the results.
     created: Timestamp,
     progress: Progress,
 }
@@ -145,8 +147,8 @@ impl UnsavedProgress {
         }
     }
 
-    /// Moves a pupil's runs from the future to just before `now`. Otherwise they would hide newer runs after the clock
-    /// has been set back.
+    /// Backdates a pupil's runs that have a future timestamp to just before `now`. Otherwise they would hide newer runs
+    /// after the clock has been set back.
     fn backdate_future_runs(&mut self, state: &State, namespace: &str, now: Timestamp) {
         let at = Timestamp::from_millis(now.millis().saturating_sub(1));
         for (name, _) in state.functions_in(namespace) {
@@ -158,7 +160,8 @@ impl UnsavedProgress {
         }
     }
 
-    /// Whether the owner of `name` has run a different function since `at`. Tiles show the newest run.
+    /// Whether the owner of `name` has run a different function since `at`. This matters because the teacher's overview
+    /// shows each pupil's most recent run.
     fn has_run_another_since(&self, state: &State, name: &FunctionName, at: Timestamp) -> bool {
         let names = state.functions().keys();
         names

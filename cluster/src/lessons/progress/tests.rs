@@ -52,7 +52,7 @@ fn last_run(unsaved: &UnsavedProgress, state: &State) -> Option<(bool, bool)> {
 }
 
 #[test]
-fn results_are_visible_at_once_and_a_class_shares_one_write() {
+fn results_are_visible_before_they_are_written_in_one_batch() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     assert_eq!(unsaved.batch(&state), None);
     unsaved.record_run(&state, "ada", &name("game.ada"), crash(), at(1));
@@ -85,7 +85,7 @@ fn a_repeated_result_is_not_written_again() {
 }
 
 #[test]
-fn a_repeated_run_becomes_the_newest_after_another_function_has_run() {
+fn repeated_run_gets_a_new_time_if_another_function_ran_in_between() {
     let mut state = with_code(class().deployed("quiz.ada"));
     write(&mut state, "quiz.ada", "print(2)");
     let (mut unsaved, game) = (UnsavedProgress::default(), name("game.ada"));
@@ -118,7 +118,7 @@ fn a_result_that_arrives_during_a_write_is_in_the_next_batch() {
 }
 
 #[test]
-fn only_the_pupils_own_runs_count_and_they_are_outdated_by_new_code() {
+fn pupils_own_run_is_recorded_and_marked_outdated_when_code_changes() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     unsaved.record_run(&state, "admin", &name("game.ada"), crash(), at(1));
     assert_eq!(last_run(&unsaved, &state), None);
@@ -130,7 +130,7 @@ fn only_the_pupils_own_runs_count_and_they_are_outdated_by_new_code() {
 }
 
 #[test]
-fn a_score_whose_task_is_gone_is_outdated_only_by_new_code() {
+fn score_for_a_withdrawn_task_stays_current_until_the_code_changes() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     let game = name("game.ada");
     let score = Score {
@@ -165,7 +165,7 @@ fn deleting_a_function_removes_its_results_even_during_a_write() {
 }
 
 #[test]
-fn the_latest_run_is_the_newest_after_the_clock_is_set_back() {
+fn runs_stay_in_order_after_the_clock_is_set_back() {
     let mut state = with_code(class().deployed("quiz.ada"));
     write(&mut state, "quiz.ada", "print(2)");
     let (mut unsaved, game, quiz) = (UnsavedProgress::default(), name("game.ada"), name("quiz.ada"));

@@ -1,4 +1,4 @@
-//! Closing, renaming, devices and deleting.
+//! Tests closing and deleting classes, renaming pupils, and approving devices.
 
 use api::{SessionId, Timestamp, ToMessage, v1::ChangeLesson};
 
@@ -147,7 +147,7 @@ fn only_existing_pupils_can_join_after_joining_is_closed() {
 }
 
 #[test]
-fn renamed_pupil_is_called_by_the_new_name_and_frees_the_old_one() {
+fn functions_of_a_renamed_pupil_are_found_only_under_the_new_name() {
     let world = lesson()
         .does(join("ben", "Ben"))
         .deployed("dice.ben")
@@ -186,7 +186,7 @@ fn only_the_newest_devices_are_remembered() {
 }
 
 #[test]
-fn requests_are_bounded_and_last_until_they_are_decided_or_expire() {
+fn join_requests_are_kept_until_decided_expired_or_evicted() {
     let world = changed(lesson(), r#"{"private":true}"#);
     let request = |device: &str| Request {
         code: CODE.to_owned(),
@@ -274,7 +274,7 @@ fn removing_a_pupil_with_a_common_word_as_a_name_keeps_other_events() {
 }
 
 #[test]
-fn backup_with_a_private_class_or_devices_requires_0_8() {
+fn restoring_private_classes_or_pupil_devices_requires_version_0_8() {
     let restore = |state: &State| {
         Action::from(BackupAction::Restore {
             revision: state.revision(),

@@ -5,7 +5,8 @@ use api::{Devices, NodeId, message};
 use crate::state::{apply::Change, outcome::Refusal};
 
 impl Change<'_> {
-    /// The node's desired set gets a new generation, since it determines which devices its replicas are given.
+    /// Sets the devices that functions may use on a node. The node's set of desired replicas gets a new generation,
+    /// because that set lists each replica's devices.
     pub(crate) fn allow_devices(&mut self, id: NodeId, devices: Devices) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;
@@ -82,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_real_device_change_advances_the_epoch_and_generation() {
+    fn node_epoch_and_generation_advance_only_if_devices_change() {
         let world = bramble().node(1, 700).allowed(1, "gpio");
         let versions = |world: &crate::testing::World| {
             let node = world.state.node(pi(1)).unwrap();
@@ -122,7 +123,7 @@ mod tests {
             all
         };
         assert_eq!(given(&world), ["blink gpio, i2c", "env "]);
-        // This applies even before the planner has drained the replica.
+        // The device is revoked even before the planner has drained the replica.
         let world = world.allowed(1, "i2c");
         assert_eq!(given(&world), ["blink i2c", "env "]);
     }

@@ -7,7 +7,8 @@ use api::{message, nodes::join::BrambleId};
 use crate::state::{apply::Change, outcome::Refusal};
 
 impl Change<'_> {
-    /// Nodes leave as soon as they are notified, so their desired sets are emptied first to stop all replicas.
+    /// Dissolves the bramble. Nodes leave as soon as they are notified, so each node's set of desired replicas is
+    /// emptied first, which stops all replicas.
     pub(crate) fn dissolve(&mut self, into: BrambleId, give_up: bool) -> Result<(), Refusal> {
         if let Some(into) = self.state.dissolved {
             return Err(Refusal::Dissolved(into));

@@ -27,7 +27,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Records a single event, because there may be many nodes.
+    /// Orders nodes to shut down or reboot. One event covers all the nodes, because there may be many.
     pub(crate) fn power(&mut self, action: PowerAction, nodes: BTreeMap<NodeId, u64>) -> Result<(), Refusal> {
         if let Some(id) = nodes.keys().find(|id| self.state.node(**id).is_none()) {
             return Err(Refusal::NoSuchNode(*id));

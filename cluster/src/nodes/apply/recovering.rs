@@ -1,4 +1,4 @@
-//! Recovers a bramble from one controller's copy after quorum was lost permanently.
+//! Recovers a bramble from one controller's copy of the state after quorum was lost permanently.
 
 use std::sync::Arc;
 
@@ -7,28 +7,28 @@ use api::{NodeId, Revision, Timestamp, message};
 use crate::state::apply::Change;
 use crate::state::{State, command::Actor};
 
-/// The number of revisions to skip, which is more than the copy can be behind. Replicas that the lost controllers
-/// placed may still be running, so their version numbers must not be reused.
+/// The number of revisions that a recovery skips. It exceeds the number that the recovered state could have missed.
+/// Replicas placed by the lost controllers may still be running, so their version numbers must not be reused.
 const SKIPPED_REVISIONS: u64 = 1 << 32;
 
 /// A user's recovery request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// The node whose copy is recovered. It is initially the only controller.
+    /// The node whose copy of the state is used. This node is initially the only controller.
     pub on: NodeId,
-    /// The user.
+    /// The user who requested the recovery.
     pub by: String,
-    /// The time of the request, by that node's clock.
+    /// The time of the request, by the recovering node's clock.
     pub at: Timestamp,
-    /// The latest epoch that any node knows, if that is later than the copy's.
+    /// The latest epoch known to any node. It is used if it is later than the recovered state's epoch.
     pub after: u64,
     /// Breaks the tie between simultaneous recoveries. The larger number wins.
     pub tie_breaker: u8,
 }
 
 impl State {
-    /// Starts a new epoch from this copy, which all members follow, and returns it. This bypasses the log, so it
-    /// affects no other controller.
+    /// Starts a new epoch from this copy of the state, and returns the epoch. All members then follow the new epoch.
+    /// The change bypasses the log, so it is not replicated to other controllers.
     pub fn recover(&mut self, recovery: &Recovery) -> u64 {
         self.epoch = self.epoch.max(recovery.after) + 1 + u64::from(recovery.tie_breaker);
         let revision = self.revision.0 + SKIPPED_REVISIONS;
@@ -56,7 +56,8 @@ impl Change<'_> {
                 Arc::make_mut(node).controller = *id == on;
             }
         }
-        // If this controller lacks the key, it needs one of the others to decrypt secrets.
+        // If this controller has no copy of the bramble's key, keep the other controllers' copies, because one is
+        // needed to decrypt secrets.
         if self.state.keyring.serves(on) {
             self.state.keyring.keys.retain(|id, _| *id == on);
         }

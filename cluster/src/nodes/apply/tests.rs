@@ -20,7 +20,7 @@ fn a_bramble_is_founded_once() {
 }
 
 #[test]
-fn the_phases_reported_by_a_lost_node_are_discarded() {
+fn replica_phases_reported_by_a_lost_node_are_discarded() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -43,7 +43,7 @@ fn the_phases_reported_by_a_lost_node_are_discarded() {
 }
 
 #[test]
-fn a_removed_node_loses_its_replicas_and_is_remembered() {
+fn removing_a_node_deletes_its_replicas_and_records_the_removal() {
     let world = bramble()
         .nodes(2)
         .deployed("env")

@@ -6,20 +6,20 @@ use api::NodeId;
 
 use super::{ControllerCandidate, ControllerPreference, Membership, controller_count_for};
 
-/// Returns the right number of controllers for the current nodes. Nodes that have been silent only briefly can be
-/// counted or not, and the current number stays if either count allows it.
+/// Returns the right number of controllers for the current nodes. The number is computed both with and without the
+/// nodes that have been silent only briefly. The current number is kept if it lies within that range.
 pub(super) fn target_count(candidates: &[ControllerCandidate], membership: &Membership) -> usize {
     let settled = candidates
         .iter()
         .filter(|candidate| candidate.up && !candidate.returned)
         .count();
     let present = candidates.iter().filter(|candidate| !candidate.is_gone()).count();
-    // An even number is a transition to the odd number below it.
+    // An even number of voters is only temporary, so round it down to an odd number.
     let current = membership.voters.len().saturating_sub(1) | 1;
     current.clamp(controller_count_for(settled), controller_count_for(present))
 }
 
-/// Chooses the voters: the current ones as long as they work, then the best of the others.
+/// Chooses the voters. Working voters are kept, and the best of the other nodes fill any vacancies.
 pub(super) fn choose(
     candidates: &[ControllerCandidate],
     membership: &Membership,
@@ -34,7 +34,7 @@ pub(super) fn choose(
         .filter(|candidate| membership.has(&candidate.id))
         .filter(works)
         .collect();
-    // Pinned nodes first, then the leader, voters, nodes that are up.
+    // Sort order: pinned nodes, then the leader, then voters, then nodes that are up.
     staying.sort_by_key(|candidate| {
         (
             candidate.preference != ControllerPreference::Pinned,
@@ -74,7 +74,7 @@ pub(super) fn choose(
     target
 }
 
-/// Drops one voter from an even set, which tolerates no more failures than a set with one fewer.
+/// Drops one voter if the number of voters is even, because that extra voter adds no fault tolerance.
 pub(super) fn make_odd(
     target: &mut BTreeSet<NodeId>,
     candidates: &[ControllerCandidate],
@@ -87,8 +87,8 @@ pub(super) fn make_odd(
     }
 }
 
-/// Chooses the node to drop from an even set. It is never the leader. It prefers a node that has no vote yet, then one
-/// that is not even a learner, then one that is down.
+/// Chooses the node to drop when the number of voters would be even. The leader is never chosen. The criteria are, in
+/// order: not a voter yet, not a learner, and down.
 fn rank_last(
     candidates: &[ControllerCandidate],
     target: &BTreeSet<NodeId>,
@@ -110,8 +110,8 @@ fn rank_last(
     chosen.last().map(|candidate| candidate.id)
 }
 
-/// Chooses the learner that holds a copy for a single voter, so that the bramble can be recovered if that voter's card
-/// fails. An absent learner keeps the role unless another node can take it.
+/// Chooses the learner that holds a copy of the state when there is only one voter, so that the bramble can be
+/// recovered if the voter's card fails. An absent learner keeps the role unless another node can take it.
 pub(super) fn standby_learner(
     candidates: &[ControllerCandidate],
     membership: &Membership,

@@ -17,7 +17,7 @@ const TICK_MS: u64 = 250;
 /// A set of Pis that can be unplugged, and their leader. All times are in milliseconds.
 struct Simulation {
     nodes: Vec<ControllerCandidate>,
-    /// The nodes without power, and since when.
+    /// The unplugged nodes, each with the time at which it lost power.
     off: BTreeMap<NodeId, u64>,
     membership: Membership,
     timers: EligibilityTimers,
@@ -33,7 +33,7 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Creates `count` Pis, and runs them for a minute plus the time to catch up.
+    /// Creates `count` Pis, and runs them for a minute plus the time that learners need to catch up.
     fn new(count: u8, election: u64, learning: u64) -> Self {
         let mut sim = Self {
             nodes: nodes(count),
@@ -69,7 +69,7 @@ impl Simulation {
                 .is_none_or(|before| self.has_majority(before))
     }
 
-    /// Whether changes are accepted.
+    /// Whether a leader has been elected and can accept changes.
     fn has_leader(&self) -> bool {
         self.elected_at.is_some_and(|elected_at| elected_at <= self.now)
     }
@@ -108,7 +108,7 @@ impl Simulation {
         for node in &mut self.nodes {
             let silent = self.off.get(&node.id).map(|off| self.now - elected_at.max(*off));
             node.silent_for = Duration::from_millis(silent.unwrap_or(0));
-            // Marking a node as down is committed, so the next leader knows it too.
+            // A node's down status is part of the replicated state, so it survives a change of leader.
             node.up = silent.is_none() || node.up && node.silent_for <= api::leader::sync::SILENCE;
             let learned = self.learners.get(&node.id);
             if learned.is_some_and(|since| self.now - since >= self.learning) {
@@ -133,7 +133,7 @@ impl Simulation {
                 self.membership.caught_up.remove(id);
                 self.learners.insert(*id, self.now);
             }
-            // The change was interrupted halfway, so both majorities are needed from now on.
+            // The change of voters was interrupted, so a majority of both the old and the new voters is now needed.
             MembershipStep::SetVoters(voters)
                 if !self.has_majority(&before) || !self.has_majority(voters) =>
             {
@@ -157,7 +157,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn pis_can_be_unplugged_every_half_minute_in_any_order_until_one_is_left(
+    fn quorum_survives_unplugging_one_pi_every_half_minute(
         order in order(),
         election in 500_u64..3_000,
         learning in 250_u64..6_000,
@@ -186,7 +186,7 @@ proptest! {
         sim.advance(600_000);
         prop_assert_eq!(sim.steps, 0);
 
-        // Without the only voter, there is no leader.
+        // Unplugging the sole voter leaves the bramble without a leader.
         let mut sim = Simulation::new(2, election, learning);
         sim.unplug(sim.membership.leader);
         sim.advance(60_000);

@@ -19,9 +19,10 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 /// A controller's replication position. Any change is progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The index of the last entry that it is known to have.
+    /// The index of the last log entry that the controller is known to have.
     pub entry: Option<u64>,
-    /// The number of new chunks of snapshots and large entries that the controller has received.
+    /// The number of distinct chunks that the controller has received. Snapshots and large log entries are sent in
+    /// chunks.
     pub chunks: u64,
 }
 
@@ -45,7 +46,7 @@ impl Progress {
         advanced
     }
 
-    /// Whether `node` lacks entries and has made no progress for too long.
+    /// Whether `node` is missing log entries and has made no progress for too long.
     pub fn is_stuck(&self, node: NodeId, now: Moment) -> bool {
         let known = self.0.get(&node);
         known.is_some_and(|(_, since)| now.since(*since) >= STUCK_AFTER)

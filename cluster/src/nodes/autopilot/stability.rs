@@ -37,7 +37,7 @@ impl Simulation {
         }
     }
 
-    /// Runs for a minute, after which there is the right number of controllers.
+    /// Creates `count` nodes and runs them for a minute, so that the number of controllers has settled.
     fn settled(count: u8) -> Self {
         let mut sim = Self::new(count);
         sim.advance(60);
@@ -144,7 +144,7 @@ fn losing_one_of_three_nodes_leaves_one_voter_and_a_stable_membership() {
 }
 
 #[test]
-fn a_flapping_node_at_the_threshold_does_not_keep_changing_the_controllers() {
+fn flapping_ninth_node_does_not_keep_changing_the_controller_count() {
     let mut sim = Simulation::settled(9);
     let flap = |sim: &mut Simulation, away: u64, times: u64| {
         for _ in 0..times {
@@ -156,7 +156,7 @@ fn a_flapping_node_at_the_threshold_does_not_keep_changing_the_controllers() {
     };
     flap(&mut sim, ABSENCE_TIMEOUT.as_secs() - 1, 60);
     assert_eq!(sim.steps, [], "it was never away for long");
-    // After each absence, it must stay up for longer before it is eligible.
+    // After each absence, the node must stay up for longer before it is eligible again.
     flap(&mut sim, 100, 60);
     let last_step = sim.steps.last().unwrap().0;
     let started = sim.second - 60 * 120;
@@ -174,7 +174,7 @@ fn a_flapping_node_at_the_threshold_does_not_keep_changing_the_controllers() {
 }
 
 #[test]
-fn a_learner_that_never_catches_up_is_replaced_and_retried_with_backoff() {
+fn stuck_learner_is_replaced_or_retried_with_backoff() {
     let mut sim = Simulation::new(4).with_broken_learners(&[2]);
     sim.advance(LEARNER_TIMEOUT.as_secs() + 10);
     assert_eq!(sim.membership.voters, ids(&[1, 3, 4]));
@@ -182,7 +182,7 @@ fn a_learner_that_never_catches_up_is_replaced_and_retried_with_backoff() {
     sim.advance(3600);
     assert_eq!(sim.steps, [], "a node that is not needed is not retried");
 
-    // Now there is no node to take its place.
+    // With only three nodes, no other node can replace the broken learner.
     let mut sim = Simulation::new(3).with_broken_learners(&[2]);
     sim.advance(24 * 3600);
     assert_eq!(sim.membership.voters, ids(&[1]));
@@ -198,7 +198,7 @@ fn a_learner_that_never_catches_up_is_replaced_and_retried_with_backoff() {
 }
 
 #[test]
-fn a_slow_learner_gets_more_time_while_it_makes_progress_up_to_a_limit() {
+fn progress_extends_the_learner_timeout_up_to_a_limit() {
     let mut sim = Simulation::new(4).with_broken_learners(&[2]);
     let learn = |sim: &mut Simulation, minutes: u64| {
         for _ in 0..minutes {
@@ -245,7 +245,7 @@ fn a_stuck_learner_does_not_block_the_replacement_of_other_controllers() {
 }
 
 #[test]
-fn an_even_set_keeps_its_existing_learners_despite_temporary_conditions() {
+fn temporary_throttling_does_not_replace_learners_among_four_nodes() {
     let mut all: Vec<ControllerCandidate> = (1..=4).map(node).collect();
     let mut membership = alone();
     for _ in 0..40 {

@@ -104,7 +104,7 @@ pub(super) fn settle(candidates: &[ControllerCandidate], membership: &mut Member
 }
 
 #[test]
-fn there_are_one_three_or_five_controllers_as_nodes_are_added() {
+fn controller_count_grows_with_the_node_count() {
     let mut membership = alone();
     for (count, controllers) in [(1, 1), (2, 1), (3, 3), (4, 3), (8, 3), (9, 5), (96, 5)] {
         settle(&nodes(count), &mut membership, None);
@@ -131,7 +131,7 @@ fn a_user_can_set_the_number_of_controllers() {
 }
 
 #[test]
-fn the_best_candidates_are_chosen() {
+fn best_ranked_nodes_become_voters() {
     let mut candidates = nodes(8);
     candidates[1].throttled = true;
     candidates[2].wired = Some(false);
@@ -144,8 +144,8 @@ fn the_best_candidates_are_chosen() {
     assert_eq!(membership.voters, ids(&[1, 6, 8]));
 }
 
-/// Returns the nodes chosen alongside node 1, the founder, given the write latency of the cards in nodes 2 to 5, in
-/// milliseconds.
+/// Returns the voters that are chosen when nodes 2 to 5 have these card write latencies, in milliseconds. Node 1 is the
+/// founder.
 fn chosen_by_cards(p99_ms: [Option<u64>; 4]) -> BTreeSet<NodeId> {
     let mut candidates = nodes(5);
     for (candidate, p99_ms) in candidates[1..].iter_mut().zip(p99_ms) {
@@ -213,7 +213,7 @@ fn a_failing_controller_is_replaced_if_another_node_is_available() {
 }
 
 #[test]
-fn voters_shrink_if_a_lost_controller_has_no_replacement() {
+fn voter_count_drops_if_a_lost_controller_has_no_replacement() {
     let mut candidates = nodes(3);
     candidates[2].up = false;
     candidates[2].silent_for = ABSENCE_TIMEOUT;
@@ -223,7 +223,7 @@ fn voters_shrink_if_a_lost_controller_has_no_replacement() {
 }
 
 #[test]
-fn a_single_voter_has_a_learner_that_holds_a_copy() {
+fn sole_voter_gets_a_standby_learner() {
     let mut membership = alone();
     let mut candidates = nodes(2);
     settle(&candidates, &mut membership, None);
@@ -254,7 +254,7 @@ fn a_single_voter_has_a_learner_that_holds_a_copy() {
 }
 
 #[test]
-fn voters_shrink_while_a_replacement_is_slow_to_catch_up() {
+fn voter_count_drops_while_a_replacement_is_slow_to_catch_up() {
     let mut candidates = nodes(4);
     (candidates[2].up, candidates[2].silent_for) = (false, ABSENCE_TIMEOUT);
     let mut membership = three();
@@ -279,7 +279,7 @@ fn voters_shrink_while_a_replacement_is_slow_to_catch_up() {
     settle(&candidates, &mut membership, None);
     assert_eq!(membership.voters, ids(&[1, 2, 4]));
 
-    // Five voters can tolerate one more loss.
+    // Five voters can tolerate a second failure, so their number is not reduced.
     let mut candidates = nodes(10);
     (candidates[4].up, candidates[4].silent_for) = (false, SHRINK_TIMEOUT);
     let five = Membership {
@@ -388,7 +388,7 @@ proptest! {
             let up = |id: &NodeId| candidates.iter().any(|candidate| candidate.id == *id && candidate.up);
             let has_majority = |voters: &BTreeSet<NodeId>| voters.iter().filter(|id| up(id)).count() * 2 > voters.len();
             if !has_majority(&membership.voters) {
-                // There is no leader then, so the autopilot does not run.
+                // Without a majority there is no leader, so the autopilot does not run.
                 *all.get_mut(&number).unwrap() = node(number);
                 continue;
             }

@@ -1,4 +1,5 @@
-//! Time limits for learners to catch up and be retried, and for returning nodes to become eligible again.
+//! Timers that control how long a learner may take to catch up, when a failed learner is retried, and when a returning
+//! node becomes eligible again.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,18 +11,20 @@ use crate::time::Moment;
 /// How long a learner may go without progress.
 pub const LEARNER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time limit for a learner's first attempt even if it makes progress, because the log may grow faster than it
-/// catches up. Later attempts have no such limit, since the other nodes have been tried by then.
+/// The time limit for a learner's first attempt to catch up. It applies even if the learner makes progress, because the
+/// log may grow faster than the learner copies it. Later attempts have no such limit, since the other nodes have been
+/// tried by then.
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The initial and maximum time for which a node that did not catch up is set aside. It doubles each time.
+/// The initial and maximum delay before retrying a node that failed to catch up. The delay doubles with each failure.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(120), Duration::from_secs(3600));
 
 /// How long a node must be back after its first absence before it can become a controller. This is short, because the
 /// bramble may depend on a single voter in the meantime.
 const FIRST_SETTLING: Duration = Duration::from_secs(2);
 
-/// The wait after a node's second absence, and the maximum. Each further absence doubles it.
+/// The initial and maximum time that a repeatedly absent node must be back before it can become a controller. The
+/// initial time applies after the second absence, and doubles with each further absence.
 const SETTLING: (Duration, Duration) = (Duration::from_secs(32), Duration::from_secs(900));
 
 /// A node's absences are forgotten once it has been up for this long.
@@ -53,15 +56,15 @@ struct PostponedNode {
 /// A node that has been absent at least once.
 #[derive(Clone, Copy, Debug)]
 struct Return {
-    /// The time of its return, or `None` while it is absent.
+    /// When the node returned, or `None` while it is absent.
     returned_at: Option<Moment>,
-    /// How long it must be back before it is eligible.
+    /// How long the node must be back before it can become a controller.
     settling: Duration,
 }
 
 impl EligibilityTimers {
-    /// Updates the record at `now`, from `membership` and from how long each node has been silent: `None` if it is up. Call
-    /// this before each step.
+    /// Updates the timers. `silence` holds how long each node has been silent, or `None` for a node that is up. Call
+    /// this before each autopilot step.
     pub fn update(
         &mut self,
         membership: &Membership,
@@ -103,7 +106,7 @@ impl EligibilityTimers {
         });
     }
 
-    /// Gives a learner that has made progress more time.
+    /// Restarts the timeout of a learner that has made progress.
     pub fn note_progress(&mut self, node: NodeId, now: Moment) {
         let has_failed = self.has_failed(node);
         if let Some(attempt) = self.learning.get_mut(&node)
@@ -139,7 +142,7 @@ impl EligibilityTimers {
         self.set_aside.contains_key(&node)
     }
 
-    /// Whether `node` is set aside, so that other nodes are tried.
+    /// Whether `node` is being skipped after failing to catch up, so that other nodes are tried.
     pub fn is_set_aside(&self, node: NodeId, now: Moment) -> bool {
         let aside = self.set_aside.get(&node);
         aside.is_some_and(|aside| aside.until.since(now) > Duration::ZERO)

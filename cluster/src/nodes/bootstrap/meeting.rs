@@ -1,12 +1,12 @@
-//! Decides what happens when two brambles meet. They never merge silently.
+//! Decides what happens when two brambles discover each other. They never merge silently.
 //!
 //! A bramble that a user has modified always stays. An unmodified one may dissolve, and its nodes join the other. Both
-//! sides reach the same conclusion, because they rank brambles alike: modified before unmodified, established before
-//! young, and then by id. If both dissolve because a rank changed at that moment, their nodes found a new bramble, and
-//! nothing is lost.
+//! sides reach the same conclusion, because they use the same ranking: modified before unmodified, established before
+//! newly founded, and then by id. If a rank changes at that moment and both dissolve, their nodes create a new bramble,
+//! and nothing is lost.
 //!
-//! The caller must verify the other bramble's join key first, and the command must be refused if a user has modified
-//! the bramble in the meantime.
+//! The caller must verify the other bramble's join key first. The command to dissolve must be refused if a user has
+//! modified the bramble in the meantime.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use api::nodes::join::{BrambleId, KeyTag, Role, Standing};
 
 use super::BootstrapTimings;
 
-/// How often a leader searches for other brambles just after it starts, and later for as long as its own is unmodified.
+/// The intervals at which a leader searches for other brambles. The first applies just after startup. The second
+/// applies afterwards, until a user modifies the leader's bramble.
 const SEARCH_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(20));
 
 /// The properties of a bramble that matter when two meet.
@@ -24,9 +25,10 @@ pub struct SeenBramble {
     pub bramble: BrambleId,
     /// The tag of the bramble's join key, if it has one.
     pub key: Option<KeyTag>,
-    /// Whether a user has ever modified it.
+    /// Whether a user has ever modified the bramble.
     pub modified_by_user: bool,
-    /// Whether it was founded moments ago; `None` if the node runs a version before 0.7, which ranks brambles by id.
+    /// Whether the bramble was founded moments ago. `None` if the announcing node runs a version before 0.7, which
+    /// ignores age and ranks brambles by id.
     pub young: Option<bool>,
 }
 
@@ -51,7 +53,7 @@ impl SeenBramble {
     }
 }
 
-/// Returns the bramble that stays if only one of the two can.
+/// Returns the higher-ranked bramble, which survives if one of the two must dissolve.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
     let by_age = one.young.is_some() && other.young.is_some();
     let rank = |seen: &SeenBramble| {
@@ -64,10 +66,11 @@ pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
     if rank(&one) <= rank(&other) { one } else { other }
 }
 
-/// Whether this announcement shows a bramble that is worth moving to: it is modified, or this node is its leader.
+/// Whether the announced bramble is worth moving to: either a user has modified it, or the announcement comes from its
+/// leader.
 ///
-/// A node that missed the end of its bramble, for example in a power cut, still announces it. That bramble will never
-/// admit anyone.
+/// A node that missed its bramble's dissolution, for example in a power cut, still announces that bramble. A dissolved
+/// bramble will never admit anyone.
 pub fn is_destination(standing: &Standing) -> bool {
     matches!(
         standing,
@@ -81,11 +84,11 @@ pub fn is_destination(standing: &Standing) -> bool {
     )
 }
 
-/// Returns how often the leader of `ours` repeats its mDNS query and announcement, when it has been running for
-/// `uptime`. Returns `None` if the usual back-off is enough.
+/// Returns how often the leader of `ours` repeats its mDNS query and announcement after running for `uptime`. Returns
+/// `None` if the usual mDNS back-off is enough.
 ///
-/// Nothing signals that a switch has opened a port, and the back-off alone would leave two brambles apart for long
-/// enough that a user could modify both.
+/// A node is not notified when a network switch unblocks its port. With the back-off alone, two brambles could stay
+/// unaware of each other for long enough that a user modifies both.
 pub fn search_interval(ours: SeenBramble, uptime: Duration, timings: &BootstrapTimings) -> Option<Duration> {
     match (ours.modified_by_user, ours.young) {
         (_, Some(true)) => Some(SEARCH_INTERVALS.0),
@@ -100,19 +103,19 @@ pub fn search_interval(ours: SeenBramble, uptime: Duration, timings: &BootstrapT
 pub enum Meeting {
     /// The other bramble has a different key, or is our own.
     Unrelated,
-    /// The other one will dissolve into ours.
+    /// The other bramble will dissolve, and its nodes will join ours.
     TheyDissolve,
-    /// Ours should dissolve into the other one.
+    /// Our bramble should dissolve, and its nodes should join the other bramble.
     Dissolve,
-    /// Users have modified both, so the portal asks what to do.
+    /// Users have modified both brambles, so the portal asks what to do.
     Ask,
 }
 
-/// Decides what our bramble does about `theirs`.
+/// Decides what our bramble does on discovering `theirs`.
 ///
-/// Brambles with the same key belong together, and so do keyless ones. A keyless bramble dissolves into one with a
-/// key, as its nodes would have waited there for admission had they seen it in time; one with a key never dissolves
-/// into one without.
+/// Brambles with the same join key belong together, and so do keyless brambles. A keyless bramble also dissolves into a
+/// bramble with a key, because its nodes would have asked to join that bramble if they had discovered it in time. The
+/// reverse never happens.
 pub fn meet(ours: SeenBramble, theirs: SeenBramble) -> Meeting {
     if ours.bramble == theirs.bramble {
         return Meeting::Unrelated;

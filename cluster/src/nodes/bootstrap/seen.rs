@@ -21,11 +21,11 @@ pub(super) struct Seen {
     pub(super) request_in_flight: bool,
     /// The start of the current run of failed connection attempts.
     pub(super) failing_since: Option<Moment>,
-    /// Whether it has ever proved its claims, in a response or a join request.
+    /// Whether the node has ever proved that its announcement is genuine, in a response or a join request.
     pub(super) verified: bool,
-    /// Whether the current or last join request to it carried a vote.
+    /// Whether our most recent join request to the node carried a vote.
     pub(super) vote_sent: bool,
-    /// When it last voted for this node.
+    /// When the other node last voted for this node.
     pub(super) voted: Option<Moment>,
     ignored_until: Option<Moment>,
 }
@@ -80,7 +80,7 @@ impl Seen {
         self.ignored_until.is_some()
     }
 
-    /// Stops ignoring the node once that period has ended, and restarts its timeout.
+    /// Stops ignoring the node once `ignored_until` has passed, and restarts its timeout.
     pub(super) fn expire_ignore(&mut self, now: Moment) {
         if self.ignored_until.is_some_and(|until| until <= now) {
             self.ignored_until = None;

@@ -76,7 +76,7 @@ fn a_node_without_a_link_does_nothing() {
 }
 
 #[test]
-fn a_lone_node_founds_five_seconds_after_its_link_is_up() {
+fn lone_node_founds_a_bramble_five_seconds_after_its_link_is_up() {
     let mut node = Bootstrap::new(id(5), Some(KEY), BootstrapTimings::usual());
     node.link(true, at(30));
     assert_eq!(node.decide(at(34)).step, BootstrapStep::Sleep);
@@ -110,7 +110,7 @@ fn node_that_expects_others_waits_a_minute_before_founding() {
 }
 
 #[test]
-fn after_leaving_a_node_waits_then_joins_the_best_bramble_with_a_leader() {
+fn node_that_left_a_bramble_waits_before_choosing_the_next() {
     let mut node = node_five(Some(KEY));
     node.left_bramble(at(0));
     node.record_sighting(&member(7, 3, Some(KEY), Role::Leader(1)), at(0));
@@ -121,7 +121,7 @@ fn after_leaving_a_node_waits_then_joins_the_best_bramble_with_a_leader() {
 }
 
 #[test]
-fn join_is_retried_sooner_after_busy_than_after_a_rejection() {
+fn join_is_retried_sooner_after_a_busy_response_than_after_a_rejection() {
     for (response, retry_at) in [(JoinResult::Busy, 3), (JoinResult::Refused, 21)] {
         let mut node = node_five(Some(KEY));
         node.record_sighting(&member(7, 1, Some(KEY), Role::Node), at(1));
@@ -159,7 +159,7 @@ fn a_node_with_a_key_ignores_brambles_with_another_key_or_none() {
 }
 
 #[test]
-fn the_lowest_id_founds_once_the_others_have_voted() {
+fn node_with_the_lowest_id_founds_a_bramble_once_all_have_voted() {
     let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(4));
     node.record_sighting(&candidate(7, Some(KEY)), at(5));
@@ -182,7 +182,7 @@ fn a_founder_with_a_majority_waits_a_while_for_the_remaining_votes() {
 }
 
 #[test]
-fn other_candidates_repeatedly_send_join_requests_to_the_lowest_id() {
+fn candidate_repeats_join_requests_to_the_node_with_the_lowest_id() {
     let mut node = node_five(Some(KEY));
     node.record_sighting(&candidate(3, Some(KEY)), at(1));
     node.record_sighting(&candidate(2, Some(KEY)), at(1));
@@ -230,7 +230,7 @@ fn an_unreachable_candidate_is_eventually_ignored() {
 }
 
 #[test]
-fn voted_for_candidate_gets_a_longer_timeout() {
+fn node_waits_longer_for_an_unreachable_candidate_that_has_its_vote() {
     let mut node = node_five(Some(KEY));
     node.record_sighting(&candidate(2, Some(KEY)), at(0));
     assert!(joins(&node.decide(at(0)).step, 2));
@@ -330,7 +330,7 @@ fn an_unresponsive_bramble_is_eventually_ignored() {
 }
 
 #[test]
-fn a_member_without_a_controller_redirects_to_one() {
+fn joining_node_follows_a_redirect_to_a_controller() {
     let mut node = node_five(Some(KEY));
     node.record_sighting(&member(9, 1, Some(KEY), Role::Node), at(1));
     assert!(joins(&node.decide(at(1)).step, 9));
@@ -348,7 +348,7 @@ fn a_member_without_a_controller_redirects_to_one() {
 }
 
 #[test]
-fn a_node_without_a_key_waits_at_every_visible_bramble() {
+fn keyless_node_requests_admission_from_every_visible_bramble() {
     let mut node = node_five(None);
     node.record_sighting(&member(1, 1, Some(KEY), Role::Leader(1)), at(1));
     node.record_sighting(&member(2, 2, None, Role::Leader(1)), at(1));
@@ -386,7 +386,7 @@ fn keyless_node_founds_a_bramble_if_no_candidate_has_a_key() {
 }
 
 #[test]
-fn a_keyless_node_leaves_founding_to_those_with_a_key() {
+fn keyless_node_waits_for_a_node_with_a_key_to_create_the_bramble() {
     let mut node = node_five(None);
     node.join_requested(&candidate(6, None), true, at(8));
     node.record_sighting(&candidate(7, Some(KEY)), at(9));

@@ -26,15 +26,15 @@ pub struct BootstrapTimings {
     pub bramble_timeout: Duration,
     /// Time before the next join request after a rejection.
     pub rejection_backoff: Duration,
-    /// How long a node that did not prove its claims is ignored.
+    /// How long a node is ignored after it fails verification.
     pub ignore_unverified: Duration,
     /// How long a member may be out of contact with its bramble before it moves to another one with the same key. Much
     /// longer than any election or restart of a leader.
     pub orphan_timeout: Duration,
-    /// The orphan timeout for a young member without a controller. It may have been admitted just before its bramble
-    /// dissolved, and holds none of the bramble's data.
+    /// Replaces `orphan_timeout` for a newly joined member that runs no controller. Such a node may have been admitted
+    /// just before its bramble dissolved, and holds none of the bramble's data.
     pub young_orphan_timeout: Duration,
-    /// How long a node is young after it founds or joins a bramble.
+    /// How long a node counts as new ("young") after it founds or joins a bramble.
     pub youth: Duration,
     /// The maximum total time by which unverified candidates can delay the founding.
     pub unverified_delay_limit: Duration,
@@ -48,7 +48,7 @@ impl BootstrapTimings {
     /// Returns the timings for networks with multicast, where the switch may boot at the same time as the nodes.
     pub const fn usual() -> Self {
         Self {
-            // mDNS queries at 0, 1 and 3 seconds, so every reachable node has responded by then.
+            // mDNS queries are sent at 0, 1 and 3 seconds, so every reachable node has responded within 4 seconds.
             discovery: Duration::from_secs(4),
             settle: Duration::from_secs(2),
             lone_founding_delay: Duration::from_secs(5),
@@ -62,9 +62,11 @@ impl BootstrapTimings {
             ignore_unverified: Duration::from_secs(600),
             orphan_timeout: Duration::from_secs(180),
             young_orphan_timeout: Duration::from_secs(15),
-            // A port with spanning tree is up for 30 to 50 s before it carries traffic, and a switch boots meanwhile.
+            // With spanning tree, a switch port blocks traffic for 30 to 50 s after the link is up. The switch may also
+            // still be booting.
             youth: Duration::from_secs(120),
-            // At worst, founding takes a discovery, a wait and another discovery. This is much longer.
+            // This is much longer than the worst case for founding a bramble: two discovery windows with a wait between
+            // them.
             unverified_delay_limit: Duration::from_secs(180),
         }
     }
@@ -90,7 +92,8 @@ impl BootstrapTimings {
         }
     }
 
-    /// Returns the time between join requests when `others` more nodes may be sending to the same node.
+    /// Returns the time between join requests. `others` is the number of other nodes that may be contacting the same
+    /// node.
     pub(super) fn join_interval_among(&self, others: usize) -> Duration {
         let others = u32::try_from(others).unwrap_or(u32::MAX);
         self.join_interval.max(PER_JOIN_REQUEST.saturating_mul(others))

@@ -17,7 +17,7 @@ fn a_leader_that_has_lost_quorum_still_powers_off() {
 }
 
 #[test]
-fn a_node_that_is_powering_off_gives_up_its_controller_if_another_stays_on() {
+fn node_gives_up_its_controller_on_shutdown_if_another_node_stays_on() {
     let preferences = |world: &World| -> Vec<ControllerPreference> {
         let memory = LeaderMemory::new(&world.state, moment(0));
         let membership = Membership {
@@ -70,7 +70,7 @@ fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
 }
 
 #[test]
-fn uncordoning_cancels_a_power_order() {
+fn uncordoning_cancels_a_pending_shutdown() {
     let uncordon = NodeAction::Cordon {
         id: pi(2),
         cordoned: false,

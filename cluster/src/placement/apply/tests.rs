@@ -19,7 +19,7 @@ fn draining_replica_cannot_become_ready_again() {
 }
 
 #[test]
-fn a_node_reports_only_on_its_own_replicas() {
+fn report_about_another_nodes_replica_is_ignored() {
     let world = bramble().nodes(2).deployed("env").planned();
     let before = world.state.replicas().clone();
     let world = world.does(changed(1, 2, Phase::Ready));
@@ -27,7 +27,7 @@ fn a_node_reports_only_on_its_own_replicas() {
 }
 
 #[test]
-fn a_node_cannot_drop_a_desired_replica() {
+fn node_report_cannot_remove_a_replica_that_is_not_draining() {
     let world = bramble()
         .nodes(1)
         .deployed("env")
@@ -41,7 +41,7 @@ fn a_node_cannot_drop_a_desired_replica() {
 }
 
 #[test]
-fn the_generation_of_a_node_changes_only_when_its_desired_set_does() {
+fn node_generation_changes_only_when_its_desired_replicas_change() {
     let world = bramble().nodes(2).deployed("env").planned();
     let generation = |world: &World| world.state.generation(pi(1)).unwrap().number;
     let placed = generation(&world);

@@ -3,7 +3,7 @@
 use super::policy::autoscale_max;
 use crate::functions::Function;
 
-/// The default percentage of the maximum that each alert adds.
+/// The default number of replicas that each alert adds, as a percentage of the function's maximum.
 const DEFAULT_FACTOR: u32 = 10;
 
 /// Returns the number of replicas of `function` after an alert fires or is resolved.
@@ -30,7 +30,7 @@ mod tests {
     use crate::testing::{bramble, name};
 
     #[test]
-    fn each_alert_adds_a_percentage_of_the_maximum_until_it_is_resolved() {
+    fn firing_alerts_add_replicas_and_resolved_alerts_remove_them() {
         let after = |labels: &str, wanted: u32, fires: bool| {
             let world = bramble().deployed(&format!(r#"env,"labels":{{{labels}}}"#));
             let env = world.state.function(&name("env")).unwrap();

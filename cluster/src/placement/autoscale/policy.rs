@@ -10,10 +10,10 @@ use crate::functions::Mobility;
 /// The default maximum number of replicas.
 const DEFAULT_MAX_REPLICAS: u32 = 20;
 
-/// The default time for which fewer replicas must have been enough before any are removed.
+/// The default scale-down window: how long the load must stay low before replicas are removed.
 const DEFAULT_WINDOW: Duration = Duration::from_secs(30);
 
-/// The minimum and maximum window. The leader must know the load for the whole window.
+/// The minimum and maximum scale-down window. The leader must have load samples for the whole window.
 const MIN_WINDOW: Duration = Duration::from_secs(6);
 const MAX_WINDOW: Duration = Duration::from_secs(300);
 
@@ -39,8 +39,8 @@ pub struct Target {
     pub per_replica: f64,
 }
 
-/// The default targets. The first detects many concurrent clients, and the second detects a client that waits for each
-/// response before it sends the next request.
+/// The default load targets. Requests in flight detect many concurrent clients. Requests per second detect a busy
+/// client that sends one request at a time.
 const DEFAULT_TARGETS: [Target; 2] = [
     Target {
         measure: Measure::InFlight,
@@ -61,11 +61,11 @@ pub struct Policy {
     pub min: u32,
     /// The maximum number of replicas.
     pub max: u32,
-    /// How long fewer replicas must have been enough before some are removed.
+    /// How long the load must stay low before replicas are removed.
     pub window: Duration,
 }
 
-/// Returns the maximum for automatic scaling, or `None` if only users may add replicas.
+/// Returns the maximum replica count for automatic scaling, or `None` if only users may add replicas.
 pub(super) fn autoscale_max(spec: &FunctionSpec) -> Option<u32> {
     match Mobility::of(spec) {
         Mobility::Free => spec.scale_max().or(Some(DEFAULT_MAX_REPLICAS)),
@@ -99,7 +99,7 @@ impl Policy {
         };
         let window = label("down.window").and_then(|text| duration::parse(text));
         let mut targets = measure.map_or_else(|| DEFAULT_TARGETS.to_vec(), |measure| vec![target(measure)]);
-        // Requests beyond a replica's concurrency limit just wait.
+        // Cap the target at the replica's concurrency limit, because further requests would only wait.
         if let Some(limit) = spec.max_inflight() {
             let in_flight = targets
                 .iter_mut()

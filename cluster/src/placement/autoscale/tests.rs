@@ -46,8 +46,8 @@ impl Fixture {
         self.run(Phase::Ready);
     }
 
-    /// Spreads `millis` millicores of work over the replicas. Each is measured as on a real node: every three seconds,
-    /// at its own offset, averaged over nine seconds.
+    /// Spreads `millis` millicores of work over the replicas. Each replica's CPU use is measured as on a real node:
+    /// every three seconds, at staggered times, and averaged over nine seconds.
     fn apply_cpu_load(
         &mut self,
         millis: u32,
@@ -88,7 +88,7 @@ impl Fixture {
 }
 
 #[test]
-fn scaling_decisions_are_classified() {
+fn scaling_is_classified_as_up_down_sleep_or_wake() {
     let mut world = bramble().nodes(1).deployed("env");
     for (replicas, kind) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
         let action = Action::Placement(PlacementAction::scale(name("env"), replicas, ""));
@@ -163,7 +163,7 @@ fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
 }
 
 #[test]
-fn an_update_keeps_the_needed_replicas_but_does_not_scale_up_until_it_is_ready() {
+fn busy_function_keeps_its_replica_count_until_an_update_is_ready() {
     let mut env = Fixture::deployed("env");
     assert_eq!(env.apply_load(24, 0.0, 2).replicas(), 8);
     let world = std::mem::replace(&mut env.world, bramble());
@@ -190,7 +190,7 @@ fn an_update_keeps_the_needed_replicas_but_does_not_scale_up_until_it_is_ready()
 }
 
 #[test]
-fn labels_choose_measure_target_limits_and_window() {
+fn labels_configure_the_scaling_policy() {
     let labelled = |labels: &str| Policy::of(&spec(&format!(r#"env,"labels":{{{labels}}}"#)));
     let rps = labelled(
         r#""com.openfaas.scale.type":"rps","com.openfaas.scale.min":"2","com.openfaas.scale.max":"9",
@@ -230,7 +230,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
 
     #[test]
-    fn recommendation_is_within_limits_and_monotonic_in_load(
+    fn recommended_replica_count_rises_with_load_within_its_limits(
         (min, max) in (1_u32..10, 0_u32..30),
         (in_flight, more) in (0_u32..10_000, 0_u32..10_000),
         (rate, faster) in (0.0..10_000.0, 0.0..10_000.0),
@@ -277,7 +277,7 @@ proptest! {
         let (mut env, mut measured) = (Fixture::deployed(labels), BTreeMap::new());
         env.apply_cpu_load(work, 60, &mut measured);
         let (replicas, needed) = (env.replicas(), work.div_ceil(450).max(1));
-        // A surplus of up to 25% is not removed.
+        // The autoscaler keeps up to 25% more replicas than the load needs.
         let max = (work + work / 4).div_ceil(450).max(needed + 1);
         prop_assert!((needed - 1..=max).contains(&replicas), "{replicas} for {work}");
         for _ in 0..40 {
@@ -296,7 +296,7 @@ fn with_scale_labels(labels: &[(&str, &str)]) -> Fixture {
 
 #[test]
 fn scaling_labels_change_the_number_of_replicas() {
-    // The replicas under load, and after 40 s without load.
+    // Each case expects two replica counts: under load, and after 40 s without load.
     for (labels, expected) in [
         (&[][..], (6, 1)),
         (&[("min", "2")], (6, 2)),
@@ -320,7 +320,7 @@ fn scaling_labels_change_the_number_of_replicas() {
 }
 
 #[test]
-fn a_function_with_devices_scales_automatically_only_with_a_maximum() {
+fn function_that_uses_devices_autoscales_only_with_a_max_label() {
     for (labels, scales) in [
         ("", false),
         (r#""com.openfaas.scale.max":"0""#, false),

@@ -12,7 +12,7 @@ use crate::placement::{
     schedule::{Draft, PlacementRequest, Reason, no_room},
 };
 
-/// Returns the largest number of replicas that `fits`. All smaller numbers must fit too.
+/// Returns the largest replica count for which `fits` is true. `fits` must also be true for all smaller counts.
 pub(super) fn max_fitting(fits: impl Fn(u32) -> bool) -> u32 {
     let (mut good, mut bad) = (0, MAX_REPLICAS + 1);
     while bad - good > 1 {
@@ -33,7 +33,7 @@ fn times(each: Amounts, replicas: u32) -> Amounts {
     }
 }
 
-/// The nodes, with the capacity that the deployments so far have used and released.
+/// The capacity of each node after the deployments simulated so far.
 pub(super) struct Nodes<'a> {
     draft: Draft<'a>,
     requested: BTreeMap<NodeId, Amounts>,
@@ -42,7 +42,7 @@ pub(super) struct Nodes<'a> {
 /// One node's capacity for a function.
 struct NodeCapacity {
     id: NodeId,
-    /// The total requests of other functions on the node.
+    /// The total memory and CPU that other functions request on the node.
     others: Amounts,
     max_replicas: u32,
     /// The reason why the node accepts no replicas, or no additional ones.
@@ -84,7 +84,7 @@ impl<'a> Nodes<'a> {
     /// Replaces the function's replicas with `replicas` new ones, spread evenly as the scheduler would.
     pub(super) fn take(&mut self, request: PlacementRequest<'_>, mut replicas: u32) {
         let mut nodes = self.capacities(request, false);
-        // Larger nodes take the remainder and whatever small nodes cannot hold.
+        // Fill the smallest nodes first, so that larger nodes take any replicas that are left over.
         nodes.sort_by_key(|node| (node.max_replicas, Reverse(node.id)));
         let mut left = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
         for node in nodes {
@@ -96,8 +96,8 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// Returns the number of a function's replicas on each node, and their total requests, which include draining
-    /// replicas.
+    /// Returns, for each node, the function's replica count and the memory and CPU that it requests there. The
+    /// requested amounts include draining replicas.
     fn usage(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
         let mut own: BTreeMap<NodeId, (u32, Amounts)> = BTreeMap::new();
         for (_, replica) in self.draft.state.replicas_of(name) {
@@ -111,7 +111,7 @@ impl<'a> Nodes<'a> {
     fn capacities(&self, request: PlacementRequest<'_>, is_unchanged: bool) -> Vec<NodeCapacity> {
         let (own, each) = (self.usage(&request.spec.name), capacity::request(request.spec));
         let mut refusals = self.draft.refusals(request);
-        // The function's own replicas release their capacity.
+        // Ignore a lack of memory or CPU here, because replacing the function's current replicas frees their capacity.
         refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
         let nodes = self.draft.state.nodes().iter();
         let places = nodes.map(|(&id, node)| {

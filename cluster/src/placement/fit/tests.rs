@@ -85,7 +85,7 @@ fn each_node_without_room_has_a_reason() {
 }
 
 #[test]
-fn a_redeployment_frees_its_capacity_but_a_new_function_with_that_name_does_not() {
+fn only_a_redeployment_can_reuse_an_existing_functions_capacity() {
     let world = admin()
         .nodes(1)
         .deployed(r#"env,"requests":{"memory":"500Mi"}"#)
@@ -113,7 +113,7 @@ fn each_function_in_a_request_reduces_the_room_for_the_next() {
 }
 
 #[test]
-fn quotas_labels_and_permissions_apply() {
+fn prediction_respects_quotas_labels_and_permissions() {
     let quota = Quota {
         functions: Some(1),
         replicas: Some(3),

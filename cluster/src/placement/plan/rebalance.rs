@@ -1,8 +1,8 @@
-//! Moves replicas from full nodes to much emptier ones, such as a node that has returned.
+//! Moves replicas from full nodes to much emptier ones, such as a node that has come back online.
 //!
-//! It makes one move at a time, and only while nothing else changes. It places an extra replica, and the rollout
-//! drains the surplus once that is ready. Every move improves either the spread or the balance of free memory without
-//! worsening the spread, so the process terminates.
+//! The rebalancer makes one move at a time, and only while nothing else changes. It places an extra replica, and once
+//! that replica is ready, the rollout drains the surplus one. Every move either spreads a function more evenly, or
+//! balances free memory without making the spread worse, so rebalancing terminates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,24 +25,25 @@ use crate::{
 /// How long the routes must be stable before the first move, because a node with a loose cable comes and goes.
 const FIRST_MOVE_DELAY: Duration = Duration::from_secs(60);
 
-/// The quiet time before each further move.
+/// How long the routes must be stable before each move after the first.
 const NEXT_MOVE_DELAY: Duration = Duration::from_secs(10);
 
-/// A node takes a replica from another only if it has more free memory, by at least its capacity divided by this
-/// number.
+/// A replica moves to balance memory only if, afterwards, the destination node would still have more free memory than
+/// the source node. The difference must be at least the destination's capacity divided by this number.
 const MARGIN_DIVISOR: u64 = 8;
 
-/// The leader's record of moves. A new leader drains a replica that a move has just started, and decides again.
+/// The leader's in-memory record of replica moves. If the leader changes during a move, the new leader drains the extra
+/// replica and decides again.
 #[derive(Clone, Debug, Default)]
 pub struct Rebalancer {
     routes: Generation,
     /// The last time that the routes changed or a replica was draining.
     since: Moment,
-    /// Whether the last check found a move.
+    /// Whether the last check found a replica worth moving.
     found_move: bool,
     moving: Option<Move>,
-    /// Moves that are not known to have succeeded, so that a replica that cannot start on a node is not sent there
-    /// repeatedly.
+    /// The attempted moves that are not known to have succeeded. They are not retried, so a replica is not sent
+    /// repeatedly to a node where it cannot start.
     attempted: BTreeSet<Move>,
 }
 
@@ -56,7 +57,7 @@ struct Move {
 }
 
 impl Move {
-    /// Whether the function and the node are unchanged.
+    /// Whether the function and the destination node are unchanged since the move was planned.
     fn is_valid(&self, state: &State) -> bool {
         let function = state.function(&self.function);
         let node = state.node(self.to);
@@ -81,7 +82,8 @@ impl Move {
 }
 
 impl Rebalancer {
-    /// Returns the function that has a replica moving. It has one extra replica until that is ready.
+    /// Returns the function that has a replica being moved. The function runs one extra replica until the new replica
+    /// is ready.
     pub fn moving(&self) -> Option<&FunctionName> {
         self.moving.as_ref().map(|moving| &moving.function)
     }
@@ -159,7 +161,8 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     let leaving = choose_to_drain(&replicas, 1, draft);
     let from = state.replica(*leaving.first()?)?.node;
     let to = draft.schedule(PlacementRequest::of(function), &counts).ok()?;
-    // A cordoned node keeps its replicas, and one that is being emptied loses them anyway.
+    // No move is needed: a cordoned node keeps its replicas, and the rollout already moves replicas off a node that is
+    // being drained.
     if schedule::closed(state.node(from)?).is_some() {
         return None;
     }
@@ -224,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_spreads_again_over_a_node_that_came_back() {
+    fn replicas_are_rebalanced_onto_a_node_that_comes_back_online() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 4).settled();
         let world = after_outage(world, 2);
         assert_eq!(world.spread("env"), [(1, 4)]);
@@ -233,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_returning_node_relieves_full_nodes_but_small_imbalances_remain() {
+    fn replicas_move_to_a_returning_node_only_if_the_imbalance_is_large() {
         let many = |count: u32| {
             let world = (0..count).fold(bramble().nodes(3), |world, number| {
                 world.deployed(&format!("f{number}")).settled()
@@ -248,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_waits_for_a_quiet_minute_and_is_not_repeated_if_it_fails() {
+    fn rebalancer_waits_a_minute_and_does_not_retry_a_failed_move() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = after_outage(world, 2);
         let mut rebalancer = Rebalancer::default();

@@ -1,8 +1,9 @@
 //! Brings one function to its desired state: scales it, rolls out a new version, and replaces lost replicas.
 //!
-//! A rollout runs one extra replica, and drains an old one only when its replacement is ready. If the new version
-//! fails, the old one keeps serving unless its egress is no longer allowed. If no node has room for the extra replica,
-//! it starts beside an old one where enough memory is actually free, and otherwise after that one has stopped.
+//! A rollout runs one extra replica, and drains an old replica only when its replacement is ready. If the new version
+//! fails, the old version keeps serving unless its outbound network access is no longer allowed. If no node has
+//! unreserved capacity for the extra replica, it starts next to an old replica on a node where enough memory is
+//! actually free. Failing that, the old replica stops first.
 
 use std::{
     cmp::Reverse,
@@ -34,7 +35,7 @@ pub(super) struct Rollout<'a, 'd> {
     draft: &'d mut Draft<'a>,
     /// Replicas of the current version that can stay on their nodes.
     fresh: Replicas<'a>,
-    /// Replicas on nodes that are up, which either run an older version or must move.
+    /// Replicas that run an older version or must move. Replicas on nodes that are down are in `lost` instead.
     old: Replicas<'a>,
     /// Replicas on nodes that are down.
     lost: Replicas<'a>,
@@ -54,9 +55,12 @@ pub(super) struct RolloutStep {
 }
 
 impl<'a, 'd> Rollout<'a, 'd> {
-    /// Classifies the function's `replicas`. Some are drained immediately and replaced as if they were missing: those
-    /// in `evicted`, those failing on a node that can never run them or whose card has failed, and those that may no
-    /// longer use their node's devices, or whose node or network cannot protect them.
+    /// Classifies the function's `replicas`. A replica is drained immediately, and replaced as if it were missing, if:
+    ///
+    /// - it is in `evicted`,
+    /// - it is failing on a node that can never run it or whose card has failed,
+    /// - it may no longer use its node's devices, or
+    /// - its node or network cannot protect it.
     pub(super) fn new(
         name: &'a FunctionName,
         function: &'a Function,
@@ -97,7 +101,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     || (state.is_protected(&function.spec) && is_on_open_network())
                     || (replica.phase == Phase::Failing && unfit)
             };
-            // On a failed card, even a ready replica may fail every call, because the card may be unreadable too.
+            // If a node's card has failed, even a ready replica may fail every call, because the card may be unreadable
+            // as well as unwritable.
             let must_move = node.is_evacuating() || rollout.draft.has_failed_card(replica.node);
             if rollout.draft.is_expected(node) && replica.version == function.version {
                 rollout.fresh.push((id, replica));
@@ -145,7 +150,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
     }
 
-    /// Places the workers that fit. A job can run with fewer, so the rest are not reported as refusals.
+    /// Places as many job workers as fit. A job can run with fewer workers, so those that do not fit are not reported
+    /// as refusals.
     fn place_workers(&mut self, workers: &Workers) {
         let request = PlacementRequest::of(self.function);
         let limit = max_workers(self.function) as usize;
@@ -204,10 +210,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
         );
     }
 
-    /// Replaces old replicas with a new one, unless others are draining or a new one is still starting.
+    /// Replaces old replicas with a new replica on the same node. Does nothing while any replica is draining or a new
+    /// replica is still starting.
     ///
-    /// Most replicas use less than they request, so old and new briefly run together where memory allows. Elsewhere,
-    /// the old ones are drained first, and below the wanted number only once the new version has proved to work.
+    /// Most replicas use less memory than they request, so old and new replicas briefly run together if enough memory
+    /// is free. Otherwise the old replicas are drained first. If the function already has fewer replicas than wanted,
+    /// that happens only once the new version has proved to work.
     fn replace_in_place(&mut self) {
         let proven = self
             .fresh
@@ -237,7 +245,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .iter()
             .any(|(node, _)| self.draft.has_available(*node, request.memory))
         {
-            // In a few seconds, the memory use of the newest replicas will be known.
+            // Wait a few seconds, until the memory use of the newest replicas is known.
             self.refusals.clear();
             return;
         }
@@ -263,7 +271,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .or_else(|| packages::lacking(state, node, spec))
             .or_else(|| schedule::not_found(request))
             .is_some()
-            // Once the old replica was gone, the node would refuse the new one.
+            // In these cases, the node would refuse the new replica after the old one had stopped.
             || self.draft.is_short_of_memory(node_id)
             || self.draft.has_failed_card(node_id)
         {
@@ -313,8 +321,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
         self.drain.extend(forbidden.into_iter().map(|(id, _)| id));
     }
 
-    /// Drains old replicas that are not ready as soon as new ones are placed, and ready ones only when enough others
-    /// are ready. A move allows one extra replica until it is ready.
+    /// Drains surplus replicas. An old replica that is not ready is drained as soon as new ones are placed. A ready
+    /// replica is drained only when enough others are ready. During a move, one extra replica is allowed until the new
+    /// replica is ready.
     fn drain_surplus(&mut self, is_moving: bool, workers: Option<&Workers>) {
         let wanted = self.wanted();
         let is_starting = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Starting;
@@ -344,8 +353,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
         self.drain.extend(victims);
     }
 
-    /// Drains the replicas of a lost node that have been replaced elsewhere. The rest stay assigned, and resume when
-    /// the node returns.
+    /// Drains a lost node's replicas once they have been replaced elsewhere. Replicas without a replacement stay
+    /// assigned, and resume when the node returns.
     fn drop_lost(&mut self) {
         let running = self.fresh.len() + self.old.len() + self.place.len();
         let keep = self.wanted().saturating_sub(running);
@@ -392,7 +401,7 @@ pub(super) fn assign(
     let nodes = place.iter().filter_map(|placement| {
         let node = draft.state.node(placement.node)?;
         let room = capacity::for_replicas(&node.facts);
-        // This exceeds the capacity if a replica starts alongside the one that it replaces.
+        // The requested amount can exceed the node's capacity if a replica starts alongside the one that it replaces.
         let requested = draft.requested(placement.node);
         let precondition = NodePrecondition {
             epoch: node.epoch,

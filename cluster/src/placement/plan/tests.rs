@@ -8,7 +8,7 @@ use crate::{
     testing::{World, bramble, facts, name, pi},
 };
 
-/// A new version of `env` that requests `mib`.
+/// Returns a new version of `env` that requests `mib` MiB of memory.
 fn env(mib: u32) -> String {
     format!(r#"env,"requests":{{"memory":"{mib}Mi"}}"#)
 }
@@ -36,7 +36,7 @@ fn a_function_spreads_over_all_nodes() {
 }
 
 #[test]
-fn nothing_is_planned_in_the_desired_state() {
+fn plan_is_empty_once_the_desired_state_is_reached() {
     let world = bramble().nodes(3).deployed("env").scaled("env", 4).settled();
     assert_eq!(world.plan(), Plan::default());
 }
@@ -51,7 +51,7 @@ fn the_first_plan_of_a_leader_records_its_leadership() {
 }
 
 #[test]
-fn a_replica_that_does_not_fit_is_refused_with_a_reason_for_every_node() {
+fn unplaceable_replica_gets_a_refusal_reason_for_every_node() {
     let world = bramble()
         .node(1, 200)
         .node(2, 100)
@@ -148,7 +148,7 @@ fn a_returning_node_resumes_replicas_that_fit_nowhere_else() {
 }
 
 #[test]
-fn an_update_never_serves_with_fewer_replicas_than_desired() {
+fn rolling_update_keeps_the_desired_number_of_replicas_serving() {
     let mut world = bramble()
         .nodes(3)
         .deployed("env")
@@ -184,7 +184,7 @@ fn a_new_version_that_fails_leaves_the_old_one_serving() {
 }
 
 #[test]
-fn without_room_for_an_extra_replica_an_old_one_is_drained_first() {
+fn update_drains_an_old_replica_first_if_nodes_are_full() {
     let world = bramble()
         .node(1, 100)
         .node(2, 100)
@@ -203,8 +203,8 @@ fn without_room_for_an_extra_replica_an_old_one_is_drained_first() {
 }
 
 #[test]
-fn a_new_replica_overcommits_beside_the_old_one_if_memory_is_actually_free() {
-    // The nodes have no unrequested memory for an extra replica.
+fn update_overcommits_a_node_if_enough_memory_is_actually_free() {
+    // The nodes have too little unreserved memory for an extra replica.
     let mut world = bramble()
         .node(1, 140)
         .node(2, 100)
@@ -231,7 +231,7 @@ fn a_new_replica_overcommits_beside_the_old_one_if_memory_is_actually_free() {
 }
 
 #[test]
-fn on_a_full_node_the_old_version_is_drained_as_soon_as_the_new_one_is_ready() {
+fn full_node_drains_the_old_version_once_the_new_version_is_ready() {
     let mut world = bramble()
         .node(1, 140)
         .available(1, 200)
@@ -249,7 +249,7 @@ fn on_a_full_node_the_old_version_is_drained_as_soon_as_the_new_one_is_ready() {
 }
 
 #[test]
-fn a_failing_version_leaves_the_old_one_serving_if_only_one_fits() {
+fn failed_update_on_a_full_node_leaves_the_old_version_serving() {
     let world = bramble()
         .node(1, 100)
         .available(1, 200)
@@ -271,7 +271,7 @@ fn a_failing_version_leaves_the_old_one_serving_if_only_one_fits() {
 }
 
 #[test]
-fn a_node_that_is_low_on_memory_keeps_its_replicas_until_they_can_be_replaced() {
+fn low_memory_node_keeps_old_replicas_until_their_replacements_fit() {
     let world = bramble().node(1, 100).deployed(&env(64)).settled();
     let old = world.serving_versions("env");
     let world = world.short_of_memory(1).deployed(&env(70)).settled();
@@ -282,7 +282,7 @@ fn a_node_that_is_low_on_memory_keeps_its_replicas_until_they_can_be_replaced() 
 }
 
 #[test]
-fn several_old_replicas_make_room_for_a_larger_one() {
+fn update_drains_several_old_replicas_to_fit_a_larger_replica() {
     let world = bramble()
         .node(1, 260)
         .deployed(&env(64))
@@ -351,7 +351,7 @@ fn failing_replica_on_an_incompatible_node_is_rescheduled() {
 }
 
 #[test]
-fn replicas_on_a_failed_card_serve_until_replaced_elsewhere() {
+fn node_with_a_failed_card_keeps_ready_replicas_until_they_are_replaced() {
     for (phase, meanwhile) in [(Phase::Ready, &[(1, 1), (2, 1)][..]), (Phase::Failing, &[(2, 1)])] {
         let world = bramble().nodes(2).deployed("env").planned();
         assert_eq!(world.spread("env"), [(1, 1)]);
@@ -469,7 +469,7 @@ fn a_function_leaves_a_node_whose_devices_it_may_no_longer_use() {
 }
 
 #[test]
-fn unplugging_a_device_drains_its_function_only_once_it_fails() {
+fn replica_with_an_unplugged_device_is_drained_only_after_failing() {
     let gpio = |facts: &mut api::NodeFacts| facts.devices = "gpio".parse().unwrap();
     let world = bramble()
         .node_with(1, 924, gpio)
@@ -495,7 +495,7 @@ fn unplugging_a_device_drains_its_function_only_once_it_fails() {
 }
 
 #[test]
-fn a_drained_node_keeps_a_replica_until_another_one_serves_elsewhere() {
+fn drained_node_keeps_a_replica_until_its_replacement_is_ready() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let world = world.drained(1).planned();
     assert_eq!(world.spread("env"), [(1, 1), (2, 2)]);

@@ -7,7 +7,7 @@ use api::{
     packages::PythonFacts,
 };
 
-/// Why a node cannot take a replica. Its message follows the node's name and a colon.
+/// Why a node cannot take a replica. It is shown to users as `node name: message`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The node is not reporting to the leader.
@@ -48,7 +48,7 @@ pub enum Reason {
     ImageUnknown,
     /// The image was not found.
     NoImage(Message),
-    /// The function's packages are not locked for the node's Python, or the node reports no Python.
+    /// No wheels have been resolved for the node's Python version and platform, or the node reports no Python.
     NoPackages(Option<PythonFacts>),
     /// The node does not satisfy a constraint.
     Constraint(String),
@@ -61,7 +61,7 @@ pub enum Reason {
     },
     /// No admin has allowed functions to use the requested devices on the node.
     DevicesNotAllowed {
-        /// The node's name, for the suggested command.
+        /// The node's name, for the command that the error message suggests.
         node: String,
         /// The devices that are not permitted.
         refused: Devices,
@@ -70,18 +70,18 @@ pub enum Reason {
     },
     /// Not enough memory is left.
     Memory {
-        /// The request of one replica.
+        /// The memory that one replica requests.
         wanted: Memory,
-        /// The node's unrequested memory.
+        /// The node's unreserved memory.
         free: Memory,
         /// The node's memory for replicas.
         total: Memory,
     },
     /// Not enough CPU is left.
     Cpu {
-        /// The request of one replica.
+        /// The CPU that one replica requests.
         wanted: Cpu,
-        /// The node's unrequested CPU.
+        /// The node's unreserved CPU.
         free: Cpu,
         /// The node's CPU for replicas.
         total: Cpu,

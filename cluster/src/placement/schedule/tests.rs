@@ -39,7 +39,7 @@ fn a_replica_goes_to_the_node_with_the_most_free_memory() {
 }
 
 #[test]
-fn a_second_replica_goes_to_a_node_that_has_none() {
+fn second_replica_goes_to_a_different_node() {
     let world = bramble().node(1, 900).node(2, 200).deployed("env").planned();
     assert_eq!(world.spread("env"), [(1, 1)]);
     assert_eq!(schedule(&world, "env"), Ok(pi(2)));
@@ -51,7 +51,7 @@ fn ties_are_broken_by_node_id() {
 }
 
 #[test]
-fn every_full_node_reports_its_free_memory() {
+fn refusal_shows_the_free_memory_of_each_full_node() {
     let world = bramble().node(1, 100).node(2, 40);
     let refusals = schedule(&world, &format!("env,{MIB_128}")).unwrap_err();
     assert_eq!(
@@ -115,7 +115,7 @@ fn an_image_for_another_architecture_is_refused_with_an_explanation() {
 }
 
 #[test]
-fn nothing_is_placed_before_its_image_is_found() {
+fn replica_is_not_placed_until_its_image_is_found() {
     let figlet = r#"figlet,"image":"figlet:latest""#;
     let world = bramble().nodes(1).deployed(figlet);
     assert_eq!(refusal(&world, figlet), "waiting for the image to be found");
@@ -148,7 +148,7 @@ fn built_in_images_run_on_every_node() {
 }
 
 #[test]
-fn a_node_without_docker_runs_only_built_in_functions_and_suggests_a_fix() {
+fn node_without_docker_runs_only_built_in_functions() {
     let world = bramble().node_with(1, 924, |facts| facts.engine = EngineKind::Process);
     assert_eq!(schedule(&world, "env"), Ok(pi(1)));
     let reason = refusal(&world, r#"figlet,"image":"figlet:latest""#);
@@ -160,7 +160,7 @@ fn a_node_without_docker_runs_only_built_in_functions_and_suggests_a_fix() {
 }
 
 #[test]
-fn constraints_compare_board_name_architecture_and_system() {
+fn constraints_select_nodes_by_board_hostname_architecture_or_os() {
     let world = bramble()
         .node(1, 700)
         .node_with(2, 1900, |facts| facts.name = "pi-4b-0002".to_owned());
@@ -216,7 +216,7 @@ fn a_function_runs_only_where_its_device_is_present_and_allowed() {
 }
 
 #[test]
-fn every_requested_device_must_be_allowed_and_the_fix_keeps_existing_permissions() {
+fn every_requested_device_must_be_allowed_on_the_node() {
     let world = bramble()
         .node_with(1, 924, offers("gpio,i2c,camera"))
         .allowed(1, "i2c,camera");
@@ -254,7 +254,7 @@ fn a_node_that_is_low_on_memory_accepts_only_updates_of_its_functions() {
 }
 
 #[test]
-fn placing_many_replicas_at_once_chooses_the_same_nodes_as_one_at_a_time() {
+fn batch_placement_chooses_the_same_nodes_as_single_placement() {
     let world = bramble().node(1, 200).node(2, 700).node(3, 400).deployed("env");
     let request = PlacementRequest::of(world.state.functions().values().next().unwrap());
     let mut counts = BTreeMap::from([(pi(2), 2)]);

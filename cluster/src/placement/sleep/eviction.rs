@@ -22,7 +22,8 @@ use crate::{
 /// How long a function must be idle before it is evicted for a waiting call. Nodes report their calls once a second.
 const MIN_IDLE_FOR_CALL: Duration = Duration::from_secs(2);
 
-/// How long a function must be idle before it is evicted for a function that has no replica and no caller.
+/// How long a function must be idle before it is evicted to make room for another function's first replica, when no
+/// call is waiting for that replica.
 const MIN_IDLE_FOR_DEPLOYMENT: Duration = Duration::from_secs(10);
 
 /// How long a pupil's function must be idle before it is evicted to restore a node's headroom.
@@ -34,7 +35,7 @@ const HEADROOM: Amounts = Amounts {
     cpu: Cpu::from_millis(250),
 };
 
-/// Whether a replica of `spec` would fit on `node` if every function that may sleep did so.
+/// Whether a replica of `spec` would fit on `node` after putting every eligible function to sleep.
 pub(crate) fn can_make_room(state: &State, node: NodeId, spec: &FunctionSpec) -> bool {
     let stays = |replica: &Replica| {
         state
@@ -44,7 +45,7 @@ pub(crate) fn can_make_room(state: &State, node: NodeId, spec: &FunctionSpec) ->
     capacity::request(spec).fits(free(state, node, stays))
 }
 
-/// Returns the capacity of `node` that is left by the replicas that stay.
+/// Returns the free capacity of `node`, counting only the replicas for which `stays` is true.
 pub(crate) fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool) -> Amounts {
     let room = state.node(node).map(|node| capacity::for_replicas(&node.facts));
     let staying = state
@@ -56,8 +57,8 @@ pub(crate) fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool
 }
 
 impl IdleTracker {
-    /// Returns the evictions that give each function in `plan` room for its first replica, and each node its headroom.
-    /// [`Self::decide`] must have seen the latest calls.
+    /// Returns the evictions that make room for the first replica of each function in `plan`, and that restore each
+    /// node's headroom. Call [`Self::decide`] with the latest call counts first.
     pub fn make_room(
         &self,
         state: &State,
@@ -71,7 +72,7 @@ impl IdleTracker {
         let mut eviction = Eviction::new(self, state, plan, waiting, now);
         let mut refused: Vec<_> = plan.refusals.iter().collect();
         let is_called = refused.iter().any(|(name, _)| waiting.contains_key(name));
-        // Starting functions without callers would slow down those with one.
+        // Functions with waiting calls go first, because starting other functions would slow them down.
         refused.retain(|(name, _)| waiting.contains_key(name) == is_called);
         refused.sort_by_key(|(name, _)| waiting.get(name));
         for (name, reasons) in refused {
@@ -147,8 +148,8 @@ impl<'a> Eviction<'a> {
             }
         }
         let mut candidates: BTreeMap<NodeId, Vec<(Duration, &Replica)>> = BTreeMap::new();
-        // Cancelling a start that no call is waiting for loses nothing, and the newest starts are probably still
-        // queued.
+        // A starting replica can be cancelled at no cost if no call is waiting for it. The newest such replicas are
+        // probably still queued on their node.
         let starts_uncalled = |name: &FunctionName| {
             !waiting.contains_key(name)
                 && state
@@ -183,7 +184,8 @@ impl<'a> Eviction<'a> {
         }
     }
 
-    /// Reserves `needed` on the node whose evictions matter least. Evicts nothing if that would not be enough anywhere.
+    /// Reserves `needed` on the node where the necessary evictions do the least harm. Evicts nothing if no node could
+    /// free enough capacity.
     fn reserve(
         &mut self,
         needed: Amounts,
@@ -285,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deployment_without_a_caller_waits_longer() {
+    fn eviction_requires_a_longer_idle_time_if_no_call_is_waiting() {
         let (world, idle) = full();
         let world = world.deployed(&sized("new", 400));
         assert_eq!(evicted(&world, &idle, None, 10), "");
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_call_cancels_the_newest_start_without_a_caller() {
+    fn waiting_call_evicts_the_newest_starting_function_without_calls() {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         let functions = ["a.zoe", "b.zoe", "new"].into_iter();
         let world = functions.fold(world, |world, function| {
@@ -348,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn the_freed_memory_goes_to_the_function_with_a_caller() {
+    fn freed_memory_goes_to_the_function_with_a_waiting_call() {
         let world = full()
             .0
             .deployed(&sized("early", 230))

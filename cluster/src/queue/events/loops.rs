@@ -1,8 +1,8 @@
 //! Ends loops in which a function causes the events that trigger it.
 //!
 //! A function can cause an event through the API, another function or an outside service, so causes cannot be traced.
-//! Instead, a loop is recognised by its shape: similar events reach a function in many rounds, without a pause. Dropping
-//! them until there has been a pause breaks the chain.
+//! Instead, a loop is recognised as a *streak*: a function receives many batches of similar events without a pause.
+//! Further similar events are dropped until there has been a pause, and this breaks the loop.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,12 +11,12 @@ use api::{FunctionName, queue::events::EventKind};
 use super::{Batch, Event, Subject};
 use crate::{state::State, time::Moment};
 
-/// The events of one kind that count as similar.
+/// What two events of the same kind must have in common to count as similar.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
     Subject(Subject),
-    /// This catches loops that use a new name each time. It is per namespace, so that one user's events cannot block
-    /// another's.
+    /// Events about the same namespace. This catches loops that use a new function name each time, without letting one
+    /// user's events block another's.
     Namespace(Option<String>),
 }
 
@@ -30,7 +30,8 @@ impl Scope {
         [Self::Subject(event.subject.clone()), Self::Namespace(namespace)]
     }
 
-    /// Returns the limits of a streak, in rounds and in events. The second one stops loops that multiply.
+    /// Returns the maximum number of batches and of events in an unbroken run of similar events. The event limit stops
+    /// loops in which each call causes several events.
     const fn limits(&self) -> (u32, u32) {
         match self {
             Self::Subject(_) => (10, 100),
@@ -44,7 +45,7 @@ struct Streak {
     /// The number of batches. Events in the same batch cannot have caused each other.
     rounds: u32,
     events: u32,
-    /// All calls in the streak have lower numbers than this.
+    /// An exclusive upper bound on the numbers of the calls that this streak of events has queued.
     next_call: u64,
     ends: Moment,
 }
@@ -55,7 +56,7 @@ pub struct LoopGuard {
     streaks: BTreeMap<(FunctionName, EventKind, Scope), Streak>,
 }
 
-/// Returns the pause that ends a streak. It must be longer than one turn of a loop.
+/// Returns the quiet time that ends a streak of similar events. It must be longer than one iteration of a trigger loop.
 fn pause(kind: EventKind) -> Duration {
     let minutes = match kind {
         EventKind::FunctionDeployed
@@ -71,8 +72,8 @@ fn pause(kind: EventKind) -> Duration {
 }
 
 impl LoopGuard {
-    /// Forgets the streaks that have ended. A pause starts only when the streak's calls have finished, because each
-    /// attempt may cause another event.
+    /// Forgets the streaks of similar events that have ended. The quiet time starts only when all of a streak's calls
+    /// have finished, because each retry may cause another event.
     pub fn expire(&mut self, state: &State, now: Moment) {
         if self.streaks.is_empty() {
             return;

@@ -4,8 +4,8 @@
 //! a transition ─► the outbox, if a function subscribes ─► the leader's plan ─► queued calls
 //! ```
 //!
-//! The command that causes an event also stores it, and the command that queues its calls also removes it. A change of
-//! leader therefore neither loses nor repeats one.
+//! The command that causes an event also adds it to the outbox. The command that queues the event's calls also removes
+//! it from the outbox. A change of leader therefore never loses or repeats an event.
 
 mod loops;
 mod plan;
@@ -36,7 +36,8 @@ use crate::{
 pub use loops::LoopGuard;
 pub use plan::{Batch, Call, plan};
 
-/// The size of the outbox. The leader empties it every second, so it fills up only while calls cannot be stored.
+/// The maximum number of events in the outbox. The leader empties the outbox every second, so it fills up only while
+/// calls cannot be stored.
 const MAX_PENDING: usize = 1024;
 
 /// The maximum length of an event's description.
@@ -48,7 +49,7 @@ pub(crate) struct Outbox {
     /// The number of the next event.
     next: u64,
     pending: VecDeque<Arc<Event>>,
-    /// The functions that have events waiting, each with the number of the first one.
+    /// The functions that have events waiting, each with the number of its first unhandled event.
     cursors: BTreeMap<FunctionName, u64>,
 }
 
@@ -60,7 +61,8 @@ struct Event {
     actor: Actor,
     text: String,
     subject: Subject,
-    /// Whether the subject function was private. Stored because the function may have been removed since.
+    /// Whether the function that the event is about was private. This is stored because the function may be removed
+    /// before the event is delivered.
     is_private: bool,
 }
 
@@ -81,7 +83,8 @@ pub(crate) struct Subject {
 impl Event {
     fn body(&self, state: &State) -> TriggerEvent {
         TriggerEvent {
-            // A recovery from an outdated copy reuses numbers, but starts a new epoch.
+            // The epoch keeps the id unique. Recovering from an outdated copy of the state reuses event numbers, but
+            // starts a new epoch.
             id: format!("{}-{}", state.epoch(), self.number),
             kind: self.kind,
             time: self.time.to_rfc3339(),
@@ -188,7 +191,8 @@ impl Change<'_> {
         outbox.next += 1;
     }
 
-    /// Moves each function's cursor past the events that were `handled`. Refused if another command got there first.
+    /// Moves each function's cursor past the events that were `handled`. Refused if another command has already moved
+    /// one of these cursors.
     pub(super) fn advance_cursors(
         &mut self,
         handled: BTreeMap<FunctionName, Range<u64>>,
@@ -221,7 +225,7 @@ impl Change<'_> {
         }
     }
 
-    /// Drops the waiting events about the functions of a pupil who is being erased.
+    /// Drops the undelivered events about a pupil's functions when the pupil is deleted.
     pub(crate) fn erase_pending_events(&mut self, namespace: &str) {
         let is_elsewhere = |name: &FunctionName| name.namespace() != namespace;
         let pending = &mut self.queue().events.pending;

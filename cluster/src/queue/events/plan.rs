@@ -37,10 +37,10 @@ impl Call {
     }
 }
 
-/// The events that one command handles. Its calls belong to one namespace, and share a file.
+/// The events that one command handles. The resulting calls belong to one namespace, and their requests share a file.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    /// The calls to queue, in the order of each function's events.
+    /// The calls to queue. Each function's calls are in event order.
     pub calls: Vec<Call>,
     /// The subscriber and the reason for each event that is dropped.
     pub dropped: Vec<(FunctionName, Message)>,
@@ -48,7 +48,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Returns the action that completes the batch, once the requests of its `calls` are stored in `file`.
+    /// Returns the action that queues `calls` and marks the batch's events as handled. The requests must already be
+    /// stored in `file`.
     pub fn action(
         &self,
         state: &State,
@@ -57,7 +58,8 @@ impl Batch {
         calls: Vec<QueuedCall>,
         now: Timestamp,
     ) -> QueueAction {
-        // A schedule is measured from the recorded time, so an event must not move it.
+        // Do not update the last run time of scheduled functions, because their next scheduled run is calculated from
+        // it.
         let specs = calls
             .iter()
             .filter_map(|call| Some(&state.function(&call.function)?.spec));
@@ -74,9 +76,9 @@ impl Batch {
 
 /// Whether the function `subscriber` may receive `event`.
 ///
-/// Anyone who can read a function's logs or data could learn its events, so private work is reported only to private
-/// functions in the same namespace. Pupils get no events about others' functions, because each save would otherwise call
-/// the whole class.
+/// Anyone who can read a subscriber's logs or data could learn what events it received. Events about private functions
+/// therefore go only to private functions in the same namespace. Pupils get no events about other users' functions,
+/// because each save would otherwise trigger calls for the whole class.
 fn may_see(state: &State, subscriber: &FunctionName, event: &Event) -> bool {
     let Some(subject) = &event.subject.function else {
         return true;
@@ -89,8 +91,9 @@ fn may_see(state: &State, subscriber: &FunctionName, event: &Event) -> bool {
     }
 }
 
-/// Whether `event` reports a dead letter of a function that handles dead letters. Two such functions would trigger each
-/// other, and with long retries too slowly for the [`LoopGuard`] to notice.
+/// Whether `event` is a `call.failed` event about a function that itself subscribes to `call.failed`. Two such
+/// functions could trigger each other forever. With long retry delays, that loop would be too slow for the
+/// [`LoopGuard`] to detect.
 fn is_failed_handler(state: &State, event: &Event) -> bool {
     let subject = event
         .subject

@@ -67,7 +67,7 @@ fn queue_calls(function: &str, count: u64) -> QueueAction {
 }
 
 #[test]
-fn nothing_is_stored_without_a_subscriber() {
+fn events_without_a_subscriber_are_not_stored() {
     let world = bramble()
         .nodes(2)
         .down(2)
@@ -102,7 +102,7 @@ fn a_restored_subscriber_gets_only_new_events() {
 }
 
 #[test]
-fn saved_code_counts_as_a_deployment_unless_a_run_wrote_it() {
+fn file_changes_emit_a_deployed_event_unless_the_program_made_them() {
     let source = |code: &str| -> Arc<api::functions::source::Source> {
         serde_json::from_value(serde_json::json!({"runtime": "shell", "files": {"handler.sh": code}}))
             .unwrap()
@@ -132,7 +132,7 @@ fn saved_code_counts_as_a_deployment_unless_a_run_wrote_it() {
 }
 
 #[test]
-fn node_events_name_the_node_and_include_repeats() {
+fn every_node_status_change_emits_an_event_with_the_node_name() {
     let world = bramble()
         .current_node(1)
         .deployed(&on("alarm", "node.*"))
@@ -217,7 +217,7 @@ fn each_event_is_queued_once_when_commands_are_lost_delayed_or_repeated() {
 }
 
 #[test]
-fn loops_end_and_delivery_resumes_after_a_pause() {
+fn events_in_a_trigger_loop_are_dropped_until_a_quiet_period() {
     type Reaction = fn(&Call) -> Vec<String>;
     let each_other: Reaction = |call| vec![on(call.function.name(), "function.deployed")];
     let a_third: Reaction = |_| vec!["env".to_owned()];
@@ -269,7 +269,7 @@ fn failing_handlers_of_dead_letters_do_not_trigger_each_other() {
 }
 
 #[test]
-fn a_burst_is_delivered_up_to_the_size_of_the_outbox() {
+fn only_events_beyond_the_outbox_capacity_are_dropped() {
     for (events, dropped) in [(MAX_PENDING, 0), (MAX_PENDING + 1, 1)] {
         let world = bramble().deployed(&on("audit", "*"));
         let mut world = (0..events).fold(world, |world, _| world.deployed("env"));
@@ -289,7 +289,7 @@ fn class() -> World {
 }
 
 #[test]
-fn private_work_is_reported_only_to_its_owner() {
+fn events_about_private_functions_reach_only_the_owner() {
     let mut world = class().deployed("dice.ada");
     assert_eq!(
         deliver(&mut world),
@@ -307,7 +307,7 @@ fn private_work_is_reported_only_to_its_owner() {
 }
 
 #[test]
-fn events_about_tasks_are_withheld() {
+fn events_about_lesson_tasks_are_not_delivered() {
     let mut world = class().deployed(r#"quiz,"annotations":{"bramble.task":"true"}"#);
     world = world.does(FunctionAction::RemoveFunction { name: name("quiz") });
     assert_eq!(plan(&world.state, &LoopGuard::default()).len(), 1);
@@ -325,7 +325,7 @@ fn a_closed_class_gets_no_events() {
 }
 
 #[test]
-fn a_full_share_affects_only_its_own_namespace() {
+fn events_are_dropped_only_for_the_namespace_whose_queue_is_full() {
     let world = class();
     let room = share(&world.state, "ada", Resource::QueuedCalls);
     let mut world = world.does(queue_calls("ada.ada", room - 1)).down(2).up(2);
@@ -335,7 +335,7 @@ fn a_full_share_affects_only_its_own_namespace() {
 }
 
 #[test]
-fn subscribing_requires_current_controllers() {
+fn event_subscriptions_require_updated_controllers() {
     let mut world = bramble().node_with(1, 900, |facts| "0.7.0".clone_into(&mut facts.version));
     let subscribe = put(&on("alarm", "*"), Expect::Any);
     assert_eq!(controllers_without(&world.state, &subscribe).len(), 1);
@@ -344,7 +344,7 @@ fn subscribing_requires_current_controllers() {
 }
 
 #[test]
-fn an_annotation_from_an_earlier_version_is_reported_as_disabled() {
+fn event_trigger_deployed_by_an_older_version_needs_a_redeploy() {
     let mut spec = spec(&on("alarm", "*"));
     Arc::make_mut(&mut spec).events.clear();
     let state = bramble()

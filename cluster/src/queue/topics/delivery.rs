@@ -1,7 +1,8 @@
-//! Routes each message to its functions.
+//! Routes each MQTT message to the functions that subscribe to its topic.
 //!
-//! A broker may send one copy per matching subscription. With subscription identifiers, each function takes exactly
-//! one copy (see [`routes`]). Without them, subscriptions do not overlap, so every copy is a separate message.
+//! A broker may send one copy of a message per matching subscription. If the broker supports subscription identifiers,
+//! each function receives exactly one of the copies (see [`routes`]). Otherwise the subscriptions are chosen not to
+//! overlap, so each message arrives only once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +13,7 @@ use api::{FunctionName, queue::topic};
 
 use super::record::{Record, Subscription};
 
-/// A copy of a message, as the broker sends it.
+/// An MQTT message from the broker, which may send one copy per matching subscription.
 #[derive(Clone, Copy, Debug)]
 pub struct Message<'a> {
     /// The topic.
@@ -37,15 +38,16 @@ impl Message<'_> {
 /// Tracks the messages that have arrived on one connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Delivery {
-    /// The digest of the latest message, and the functions for each of its copies that has not arrived yet. They are chosen when the
-    /// first copy arrives, so that a change between two copies neither repeats nor loses the message.
+    /// The digest of the latest message, and the recipients of each copy of it that has yet to arrive. All recipients
+    /// are chosen when the first copy arrives, so that a subscription change between two copies neither repeats nor
+    /// loses the message.
     expected: (u64, BTreeMap<u32, Vec<FunctionName>>),
-    /// The identifiers that have arrived, while the session is inherited.
+    /// The subscription identifiers seen in messages so far. They are tracked only while `Record::inherited` is set.
     seen: BTreeSet<u32>,
 }
 
 impl Delivery {
-    /// Returns the functions that receive this copy.
+    /// Returns the functions that receive this copy of the message.
     pub(super) fn recipients(&mut self, record: &Record, message: &Message) -> Vec<FunctionName> {
         let is_subscribed = |name: &FunctionName| {
             let mut filters = record
@@ -73,14 +75,16 @@ impl Delivery {
         if matching.iter().any(|subscription| subscription.granted) {
             matching.retain(|subscription| subscription.granted);
         } else {
-            // A message may arrive before its subscription is known to be granted. Only its own identifiers are certain then.
+            // A message may arrive before the broker has confirmed its subscription. In that case, only the
+            // subscriptions that the message lists are known to exist, so sort them first.
             matching.sort_by_key(|subscription| !message.subscriptions.contains(&subscription.id));
         }
         let ids = matching.iter().map(|subscription| subscription.id);
         let carried: Vec<u32> = ids.filter(|id| message.subscriptions.contains(id)).collect();
         if carried.is_empty() {
-            // The backlog of an inherited session has no identifiers, and ends where a subscription's identifier first
-            // appears. Later copies without an identifier come from stale subscriptions.
+            // In an inherited session, the messages that the broker had already queued have no subscription
+            // identifiers. That backlog ends with the first message that has a matching identifier. Later copies
+            // without an identifier come from stale subscriptions.
             let is_accepted = if record.inherited {
                 !matching
                     .iter()
@@ -109,10 +113,10 @@ impl Delivery {
     }
 }
 
-/// Assigns each function that wants `topic` to one of the `matching` subscriptions, which are sorted by age.
+/// Assigns each function that subscribes to `topic` to one of the `matching` subscriptions, which are sorted by age.
 ///
-/// Plain filters all use the oldest plain subscription, because a backlog at the broker has no copies for newer ones. A
-/// shared filter uses its own subscription, which gets only some of the messages.
+/// All non-shared filters use the oldest non-shared subscription, because messages already queued at the broker have no
+/// copies for newer subscriptions. A shared filter uses its own subscription, which gets only some of the messages.
 fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<u32, Vec<FunctionName>> {
     let mut routes: BTreeMap<_, _> = matching
         .iter()
@@ -128,7 +132,8 @@ fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<
             .iter()
             .find(|subscription| filters.contains(&&subscription.filter));
         let route = if filters.iter().any(|filter| !topic::is_shared(filter)) {
-            // Until its plain subscription exists, a function that had a shared one keeps using that.
+            // A function that switches from a shared filter to a non-shared one keeps using the shared subscription
+            // until the new subscription exists.
             plain.or(own).or(matching.first())
         } else {
             own.or(plain)

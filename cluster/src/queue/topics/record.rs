@@ -19,14 +19,15 @@ pub struct Record {
     pub(super) identifiers: bool,
     /// Whether the session may have subscriptions that are not listed here, such as those made by version 0.6.
     pub(super) inherited: bool,
-    /// Every subscription that may exist. The granted ones are in the order in which they were granted.
+    /// Every subscription that may exist at the broker. Granted subscriptions are sorted oldest first.
     pub(super) subscriptions: Vec<Subscription>,
-    /// The filters of each function whose retained messages have been requested.
+    /// Each function's topic filters for which retained messages have already been requested.
     pub(super) functions: BTreeMap<FunctionName, Subscriber>,
 }
 
 impl Record {
-    /// Forgets the functions in `namespace`. The leader would do so only while it is connected to the broker.
+    /// Removes the functions in `namespace` from the record at once. The leader's regular update removes deleted
+    /// functions only while it is connected to the broker.
     pub(crate) fn forget_namespace(&mut self, namespace: &str) {
         self.functions.retain(|name, _| name.namespace() != namespace);
     }
@@ -36,8 +37,8 @@ impl Record {
 pub(super) struct Subscription {
     pub(super) filter: String,
     pub(super) id: u32,
-    /// Whether the subscription is known to exist. Otherwise it is about to be added or removed, or the broker has
-    /// refused it.
+    /// Whether the subscription is known to exist at the broker. If false, it is about to be added or removed, or the
+    /// broker has refused it.
     pub(super) granted: bool,
 }
 
@@ -59,7 +60,7 @@ pub(super) fn subscribers(state: &State) -> BTreeMap<FunctionName, Subscriber> {
 }
 
 impl Record {
-    /// Returns the filters of all functions.
+    /// Returns the topic filters of all functions.
     pub(super) fn wanted(&self) -> BTreeSet<String> {
         let functions = self.functions.values();
         functions.flat_map(|function| function.filters.clone()).collect()
@@ -72,9 +73,10 @@ impl Record {
             .filter(|subscription| subscription.granted)
     }
 
-    /// Lists `filter` if it is new, and returns its identifier. The identifier derives from the filter, so that
-    /// leaders agree on it during an update, when no record can be written. `salt` distinguishes it from an earlier
-    /// subscription whose messages may still be waiting.
+    /// Adds a subscription for `filter` to the record if it has none, and returns the subscription's identifier. The
+    /// identifier is a hash of the filter, so that successive leaders agree on it even during an update, when the
+    /// record cannot be saved. `salt` makes the identifier differ from that of an earlier subscription whose messages
+    /// may still be queued.
     pub(super) fn add(&mut self, filter: &str, salt: u32) -> u32 {
         if let Some(known) = self
             .subscriptions
@@ -100,7 +102,8 @@ impl Record {
         id
     }
 
-    /// Records whether `filter` is known to exist. A newly granted subscription becomes the newest.
+    /// Records whether the subscription to `filter` is known to exist at the broker. A newly granted subscription moves
+    /// to the end of the list.
     pub(super) fn set_granted(&mut self, filter: &str, granted: bool) {
         let changes = |entry: &Subscription| entry.filter == filter && entry.granted != granted;
         if let Some(index) = self.subscriptions.iter().position(changes) {

@@ -1,7 +1,7 @@
-//! Retained messages run a function once, when it first names a filter that matches them.
+//! Delivers a retained MQTT message to a function only once, when the function first subscribes to a matching filter.
 //!
-//! A broker sends them in response to a subscription, so they also arrive when other functions subscribe, and on MQTT
-//! 3.1.1 whenever a subscription is renewed.
+//! A broker sends retained messages in response to a subscription, so they arrive again when other functions subscribe.
+//! With MQTT 3.1.1, they also arrive whenever a subscription is renewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,8 @@ use api::{FunctionName, queue::topic};
 
 use super::{delivery::Message, record::Subscriber};
 
-/// How many live messages are remembered for a function that still expects retained ones.
+/// The maximum number of live messages to remember while a function awaits retained messages. They are remembered to
+/// detect duplicates.
 const MAX_REMEMBERED: usize = 10_000;
 
 /// The functions that expect retained messages.
@@ -31,7 +32,7 @@ struct Newcomer {
 }
 
 impl Retained {
-    /// Records that the functions with topics have changed.
+    /// Records a change to the functions' topic filters, and notes which retained messages must be requested.
     pub(super) fn update(
         &mut self,
         before: &BTreeMap<FunctionName, Subscriber>,
@@ -63,7 +64,7 @@ impl Retained {
         }
     }
 
-    /// Whether `message` runs `function`, which has a matching filter.
+    /// Whether `message` should trigger `function`. The caller has already checked that the topic matches.
     pub(super) fn admits(&mut self, function: &FunctionName, message: &Message) -> bool {
         let Some(newcomer) = self.newcomers.get_mut(function) else {
             return !message.retained;

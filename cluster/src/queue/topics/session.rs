@@ -1,8 +1,9 @@
-//! The leader's session at the broker. Compares the subscriptions with the functions' topics, and chooses the next
-//! request.
+//! The leader's session at the MQTT broker. Compares the subscriptions with the functions' topics, and chooses the next
+//! request to the broker.
 //!
-//! There is one request at a time, so that a refusal or a disconnect can be traced to its filter. New subscriptions are
-//! made before old ones are removed, and each change is saved before it is sent to the broker.
+//! Only one request is in flight at a time, so that a refusal or a disconnect can be traced to the filter that caused
+//! it. New subscriptions are made before old ones are removed, and each change is saved before it is sent to the
+//! broker.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,19 +30,21 @@ const RETRY_FATAL_S: u32 = 900;
 /// Seconds that the broker has to respond to a request.
 const RESPONSE_TIMEOUT_S: u32 = 20;
 
-/// Seconds after a change by which any backlog is assumed to have arrived, even if messages never pause.
+/// Seconds to wait after a subscription change before assuming that the broker has delivered its backlog, even if
+/// messages are still arriving.
 const BACKLOG_S: u32 = 45;
 
 /// Seconds without messages after which no more retained ones are expected.
 const RETAINED_S: u32 = 10;
 
-/// Seconds for which an inherited session is reported as not ready, because it is probably about to be replaced.
+/// Seconds for which a session that may have unknown subscriptions is reported as not ready. Such a session is probably
+/// about to be replaced by a clean one.
 const INHERITED_S: u32 = 3;
 
 /// The leader's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Replicate [`Session::record`].
+    /// Save [`Session::record`] in the replicated state.
     Save,
     /// Subscribe, and report the response with [`Session::record_response`].
     Subscribe {
@@ -54,7 +57,7 @@ pub enum Step {
     },
     /// Unsubscribe from this filter, and report the response with [`Session::record_response`].
     Unsubscribe(String),
-    /// Connect again, with a clean start.
+    /// Reconnect with MQTT's clean start flag, which discards the broker's session.
     Reconnect,
 }
 
@@ -63,13 +66,13 @@ pub enum Step {
 struct Request {
     filter: String,
     is_subscribe: bool,
-    /// The functions' filters whose retained messages this request fetches.
+    /// The topic filters for which this request fetches retained messages.
     fetches: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Refusal {
-    /// Whether the broker disconnects instead of responding.
+    /// Whether requesting the filter makes the broker disconnect instead of responding.
     is_fatal: bool,
     retry_in_s: u32,
 }
@@ -80,11 +83,12 @@ pub struct Session {
     record: Record,
     /// Whether the record has to be saved before the next request.
     is_unsaved: bool,
-    /// The number of functions and their latest version, when their topics were last read.
+    /// The function count and the highest function version when the topics were last read. Used to detect changes.
     synced: Option<(usize, u64)>,
     /// The subscriptions that should exist.
     desired: BTreeSet<String>,
-    /// Granted subscriptions that a resumed session may lack, because a broker that loses power returns to its last save.
+    /// Subscriptions that were granted but may be missing from a resumed session, because a broker reverts to its last
+    /// saved state after a power cut.
     unconfirmed: BTreeSet<String>,
     /// Subscriptions that are being removed.
     leaving: BTreeSet<String>,
@@ -106,8 +110,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates the session for a new leader. If there is no record, existing functions are not treated as new, because
-    /// an earlier version may have served them.
+    /// Creates the session for a new leader. If no session record is stored, existing functions are not treated as new
+    /// subscribers, because an earlier Bramble version may already have delivered their retained messages.
     pub fn new(state: &State) -> Self {
         let record = state.mqtt().cloned().unwrap_or_else(|| Record {
             functions: subscribers(state),
@@ -119,7 +123,7 @@ impl Session {
         }
     }
 
-    /// Returns the record for the next leader.
+    /// Returns the session state to save for the next leader.
     pub fn record(&self) -> &Record {
         &self.record
     }
@@ -129,7 +133,7 @@ impl Session {
         !self.record.subscriptions.is_empty() || super::has_subscribers(state)
     }
 
-    /// Whether the broker should discard what it has stored for this client when it connects.
+    /// Whether the next connection should ask the broker to discard its stored session.
     pub fn needs_clean_start(&self) -> bool {
         self.needs_clean_start || self.record.functions.is_empty()
     }
@@ -166,10 +170,11 @@ impl Session {
         self.changed();
     }
 
-    /// Records the end of the connection. A filter is blamed if the connection `was_lost` twice in a row while it was
-    /// being requested.
+    /// Records the end of the connection. If the connection is lost (`was_lost`) twice in a row during a request for
+    /// the same filter, that filter is assumed to be the cause.
     pub fn disconnected(&mut self, was_lost: bool) {
-        // A backlog may build up until the next attempt.
+        // Cancel a planned clean start if the connection was lost, because it would discard the messages that the
+        // broker queues until the next connection.
         self.needs_clean_start &= !was_lost;
         let Some(request) = self.request.take() else {
             return;
@@ -180,7 +185,7 @@ impl Session {
         }
     }
 
-    /// Forgets which filters the broker has refused, because a different user may have different rights.
+    /// Forgets which filters the broker has refused, because a different broker account may have different rights.
     pub fn forget_refusals(&mut self) {
         self.refused.clear();
     }
@@ -209,7 +214,8 @@ impl Session {
             self.send(filter.clone(), false, BTreeSet::new());
             return Some(Step::Unsubscribe(filter));
         }
-        // Only a clean start removes unknown subscriptions. It loses what is published meanwhile, so it waits for a pause.
+        // Only a clean start removes unknown subscriptions. Messages published during a clean start are lost, so wait
+        // for a pause in the traffic.
         self.needs_clean_start = self.record.inherited && self.quiet_s > 0;
         self.needs_clean_start.then_some(Step::Reconnect)
     }
@@ -254,8 +260,8 @@ impl Session {
         functions
     }
 
-    /// Advances the timers by one second. `is_busy` is whether messages are still being queued, so that more may wait
-    /// at the broker. Returns `false` if a request has timed out.
+    /// Advances the timers by one second. `is_busy` means that received messages are still being queued as calls, in
+    /// which case the broker may have more waiting. Returns `false` if a request has timed out.
     #[must_use]
     pub fn tick(&mut self, is_busy: bool) -> bool {
         self.unchanged_s = self.unchanged_s.saturating_add(1);
@@ -352,7 +358,7 @@ impl Session {
         self.synced = functions;
     }
 
-    /// Chooses the desired subscriptions, and lists those that are new.
+    /// Chooses the desired subscriptions, and adds the new ones to the session record.
     fn plan(&mut self) {
         let before = self.record.subscriptions.clone();
         let is_refused = |filter: &str| self.refused.contains_key(filter);
@@ -362,7 +368,7 @@ impl Session {
             .retain(|entry| entry.granted || !is_refused(&entry.filter) || wanted.contains(&entry.filter));
         let allowed = wanted.into_iter().filter(|filter| !is_refused(filter)).collect();
         self.desired = if self.record.identifiers {
-            // A covered filter is needed only for its retained messages.
+            // A filter that a wider filter covers needs its own subscription only to fetch its retained messages.
             without_covered(allowed, &self.retained.missing)
         } else {
             without_overlaps(allowed, is_refused)
@@ -371,7 +377,8 @@ impl Session {
             self.record.add(filter, self.removals);
         }
         if !self.record.identifiers {
-            // Until the old filters are removed, messages may arrive twice. Saving this now keeps that time short.
+            // Until the old subscriptions are removed, messages may arrive twice. Marking them for removal in this save
+            // keeps that period short.
             for subscription in &mut self.record.subscriptions {
                 subscription.granted &= self.desired.contains(&subscription.filter);
             }
@@ -398,7 +405,7 @@ impl Session {
         };
         let mut refused = self.refused.iter();
         let retry = refused.find(|(filter, refusal)| refusal.retry_in_s == 0 && is_wanted(*filter));
-        // Functions with few topics go first, so that one with thousands does not keep them waiting.
+        // Functions with few topics go first, so that they do not wait behind a function with thousands of topics.
         let mut functions: Vec<_> = self.record.functions.values().collect();
         functions.sort_by_key(|function| function.filters.len());
         let own = functions.into_iter().flat_map(|function| &function.filters);
@@ -409,7 +416,7 @@ impl Session {
         addition.or(retry.map(|(filter, _)| filter)).cloned()
     }
 
-    /// Returns the functions' filters whose missing retained messages a subscription to `filter` would fetch.
+    /// Returns the topic filters that still await retained messages and would get them from a subscription to `filter`.
     fn fetches<'a>(&'a self, filter: &'a str) -> impl Iterator<Item = &'a String> {
         let is_merged = !self.record.identifiers && !topic::is_shared(filter);
         let missing = self.retained.missing.iter();
@@ -431,8 +438,8 @@ impl Session {
 
     /// Marks the subscriptions that are no longer desired for removal.
     fn retire(&mut self) {
-        // The backlog may have copies only for the old subscription. A shared subscription cannot wait, because it
-        // takes messages from other clients.
+        // Keep an old subscription while the broker has a backlog, because queued messages may exist only for that
+        // subscription. Remove a shared subscription at once, because it takes messages away from other clients.
         let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
         for subscription in &mut self.record.subscriptions {
             let stays = if subscription.granted {

@@ -1,4 +1,4 @@
-//! Tests a session against a model broker, with fixed and random histories.
+//! Tests a session against a simulated broker, with fixed and random sequences of events.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -24,7 +24,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Style {
     identifiers: bool,
-    /// Whether it sends one copy for all subscriptions instead of one each.
+    /// Whether the broker sends a single copy of the message instead of one per subscription.
     combines: bool,
 }
 
@@ -40,7 +40,8 @@ const MQTT_3: Style = Style {
 /// Topic, number of the message, subscription identifiers, and the retain flag.
 type Packet = (&'static str, u32, Vec<u32>, bool);
 
-/// A leader and its broker. Responses to requests overtake the backlog, as they do with Mosquitto.
+/// A leader and its simulated broker. Like Mosquitto, the broker responds to requests before delivering its queued
+/// messages.
 struct Link {
     state: State,
     session: Session,
@@ -236,7 +237,7 @@ fn rejected_wildcard_filter_does_not_block_narrower_filters() {
 }
 
 #[test]
-fn overlapping_filters_get_a_notice_without_subscription_ids() {
+fn overlapping_filters_get_a_notice_if_the_broker_lacks_subscription_ids() {
     let mut link = Link::new(MQTT_3);
     link.denied = vec!["home/+/+"];
     link.deploy("kind", "home/+/power");
@@ -253,7 +254,7 @@ fn overlapping_filters_get_a_notice_without_subscription_ids() {
 }
 
 #[test]
-fn a_shared_filter_runs_only_for_its_share() {
+fn shared_subscriber_ignores_messages_sent_to_other_group_members() {
     let mut link = Link::new(MQTT_5);
     link.deploy("audit", "jobs/#");
     link.deploy("worker", "$share/g/jobs/a");
@@ -267,7 +268,7 @@ fn a_shared_filter_runs_only_for_its_share() {
 }
 
 #[test]
-fn covered_filters_do_not_multiply_the_copies_at_the_broker() {
+fn filter_covered_by_a_wildcard_keeps_no_subscription_of_its_own() {
     let mut link = Link::new(MQTT_5);
     link.publish("home/plug/power", true);
     link.deploy("plug", "home/plug/power");
@@ -287,7 +288,7 @@ fn covered_filters_do_not_multiply_the_copies_at_the_broker() {
 }
 
 #[test]
-fn a_function_with_many_topics_does_not_delay_anothers_subscription() {
+fn function_with_the_fewest_topics_is_subscribed_first() {
     let mut link = Link::new(MQTT_5);
     let many: Vec<_> = (0..200).map(|number| format!("a/{number}")).collect();
     link.deploy("many", &many.join(","));
@@ -322,7 +323,7 @@ fn identical_messages_each_run_the_function() {
 }
 
 #[test]
-fn a_session_without_a_record_delivers_its_backlog_and_is_then_replaced() {
+fn unknown_broker_session_is_replaced_after_its_backlog_is_delivered() {
     for style in [MQTT_5, MQTT_3] {
         let mut link = Link::new(style);
         link.deploy("log", "garden/#");
@@ -338,7 +339,7 @@ fn a_session_without_a_record_delivers_its_backlog_and_is_then_replaced() {
 }
 
 #[test]
-fn stale_copies_are_ignored_under_continuous_traffic() {
+fn duplicates_from_stale_subscriptions_are_ignored_in_constant_traffic() {
     let mut link = Link::new(MQTT_5);
     link.deploy("log", "garden/#");
     link.subscriptions.insert("garden/x".to_owned(), None);
@@ -350,7 +351,7 @@ fn stale_copies_are_ignored_under_continuous_traffic() {
 }
 
 #[test]
-fn retained_messages_run_for_a_new_broker_but_not_an_expired_session() {
+fn retained_messages_are_redelivered_only_if_the_broker_changes() {
     let mut link = Link::new(MQTT_5);
     link.publish("door", true);
     link.deploy("bell", "door");
@@ -417,7 +418,8 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Plays `events`, and checks that no message ran a function twice, and that none was lost while a function kept matching it.
+/// Plays `events`. Checks that no message triggers a function twice, and that no message is lost while the function
+/// stays subscribed to its topic.
 fn check_history(style: Style, events: Vec<Event>) {
     let mut link = Link::new(style);
     let mut functions = BTreeMap::<FunctionName, Vec<&str>>::new();
@@ -432,7 +434,7 @@ fn check_history(style: Style, events: Vec<Event>) {
                 let function = name(function);
                 let before = functions.insert(function.clone(), filters.clone());
                 let before = before.unwrap_or_default();
-                // A shared subscription has a backlog of its own, which does not carry over.
+                // A shared subscription has its own backlog, which is lost when the function's filters change.
                 let carries_over = before == filters || (is_plain(&before) && is_plain(&filters));
                 let wants = |number: &u32| matches(&filters, topics[number]);
                 expected_runs.retain(|(name, number)| *name != function || (carries_over && wants(number)));
@@ -465,7 +467,8 @@ fn check_history(style: Style, events: Vec<Event>) {
             Event::Tick => link.tick(),
             Event::Settle => link.settle(),
             Event::ChangeLeader => {
-                // A leader saves its record before it hands over, and its successor gets the backlog.
+                // The old leader saves the session record before handing over, and the new leader receives the broker's
+                // queued messages.
                 link.save();
                 link.change_leader();
             }

@@ -21,7 +21,7 @@ use crate::{
 /// The leader's unreplicated data about triggers.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
-    /// The session at the MQTT broker; `None` until this controller has taken it over.
+    /// The session at the MQTT broker, or `None` until this controller has taken over the session as leader.
     pub session: Option<Session>,
     /// Whether the leader is connected to the broker.
     pub is_connected: bool,
@@ -37,7 +37,7 @@ pub(super) struct Runs {
     created: Timestamp,
     /// The last scheduled run that was dropped.
     pub(super) skipped: Option<Timestamp>,
-    /// The last run for a message or an event.
+    /// When an MQTT message or an event last triggered the function.
     message: Option<Timestamp>,
     dropped: Option<DroppedRuns>,
 }
@@ -106,11 +106,11 @@ pub struct Clock<'a> {
     pub now: Timestamp,
     /// The bramble's time zone.
     pub zone: &'a str,
-    /// Whether the clock merely continued from the last shutdown, because no time server has responded yet.
+    /// Whether the clock was only restored to the time of the last shutdown, because no time server has responded yet.
     pub is_restored: bool,
 }
 
-/// The parts of a status.
+/// The messages that make up a function's trigger status.
 #[derive(Default)]
 struct Findings {
     by: Vec<Message>,
@@ -175,7 +175,8 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     })
 }
 
-/// Returns the reason why a schedule, whose next run is `next`, may not run at the times that it specifies.
+/// Returns any clock problem that could stop `schedule` from running at its specified times. `next` is the schedule's
+/// next run.
 pub(super) fn clock_problem(schedule: &Schedule, next: Option<Timestamp>, clock: Clock) -> Option<Message> {
     if !schedule.needs_clock() {
         None
@@ -199,7 +200,7 @@ pub(super) fn clock_problem(schedule: &Schedule, next: Option<Timestamp>, clock:
     }
 }
 
-/// Joins `parts` into one message, unless it would be empty.
+/// Joins `parts` into one message. Returns `None` if the result is empty.
 fn joined(parts: Vec<Message>) -> Option<Message> {
     Some(Message::join(". ", parts)).filter(|text| !text.is_empty())
 }

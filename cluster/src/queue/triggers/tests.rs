@@ -118,7 +118,7 @@ fn a_new_schedule_has_no_missed_runs() {
 }
 
 #[test]
-fn an_unset_clock_runs_intervals_but_not_times_of_day() {
+fn only_interval_schedules_run_while_the_clock_is_not_set() {
     assert!(!runs(
         &mut with_bell(r#""schedule":"* * * * *""#),
         "1970-01-01T00:07:00Z"
@@ -166,7 +166,7 @@ fn topics_are_left_to_a_connector_until_a_broker_is_configured() {
 }
 
 #[test]
-fn delays_do_not_add_up_in_an_interval() {
+fn late_runs_do_not_make_an_interval_schedule_drift() {
     let mut state = with_bell(r#""schedule":"@every 2s""#);
     assert!(runs(&mut state, "2026-12-18T12:00:02.9Z"));
     let next = due(&state, &Memory::default(), at("2026-12-18T12:00:03Z"), "UTC").next;
@@ -250,7 +250,7 @@ fn unsynchronised_clock_is_reported_only_for_time_of_day_schedules() {
 }
 
 #[test]
-fn a_refused_run_is_counted_once_and_the_schedule_continues() {
+fn schedule_continues_after_a_run_is_dropped() {
     for schedule in [r#""schedule":"@every 1m""#, r#""schedule":"* * * * *""#] {
         let (state, mut memory) = (with_bell(schedule), Memory::default());
         for second in 0..150 {

@@ -13,7 +13,8 @@ use crate::{
 };
 
 impl State {
-    /// Returns the events from the command at `time` onwards, oldest first. Some of them may have earlier times.
+    /// Returns the events recorded by the command with timestamp `time` and by later commands, oldest first. If the
+    /// clock was set back, some events may have timestamps before `time`.
     pub(crate) fn activity_since(&self, time: Timestamp) -> impl DoubleEndedIterator<Item = &Event> {
         let own = self.activity().position(|event| event.time == time);
         let start = own.or_else(|| self.activity().position(|event| event.time > time));
@@ -26,7 +27,8 @@ impl State {
 impl Change<'_> {
     /// Whether `event` was recorded within [`REPEAT_WINDOW`] of this command.
     pub(crate) fn is_recent(&self, event: &Event) -> bool {
-        // Before 0.8, every event with a future time was recent, and all controllers must reach the same result.
+        // Controllers before 0.8 treat every event with a future timestamp as recent. Do the same while any of them
+        // remain, because all controllers must reach the same result.
         !has_passed(event.time, REPEAT_WINDOW, self.at)
             || (event.time > self.at && !controllers_before(self.state, Release::V0_8).is_empty())
     }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[test]
-fn a_crash_loop_does_not_push_everything_else_out_of_the_activity() {
+fn crash_loop_does_not_flood_the_activity_list() {
     let mut world = bramble().nodes(1).deployed("env").planned();
     for _ in 0..MAX_EVENTS {
         world = world

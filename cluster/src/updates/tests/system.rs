@@ -6,7 +6,7 @@ fn id(text: &str) -> UpdateId {
     text.parse().unwrap()
 }
 
-/// Changes the system that Pi `number` reports, as a version and an architecture. Its program is already 0.8.0.
+/// Sets the system version and architecture that Pi `number` reports. The Pi's program version is always 0.8.0.
 fn with_system(world: World, number: u128, system: Option<(&str, &str)>) -> World {
     let mut facts = Box::new(world.state.node(pi(number)).unwrap().facts.clone());
     "0.8.0".clone_into(&mut facts.version);
@@ -20,7 +20,8 @@ fn with_system(world: World, number: u128, system: Option<(&str, &str)>) -> Worl
     })
 }
 
-/// Creates five Pis: three voters with arm64 systems, one Pi with an armhf system, and one without slots.
+/// Creates five Pis: three voters with arm64 systems, one Pi with an armhf system, and one that does not support system
+/// updates.
 fn mixed() -> (World, Membership) {
     let (mut world, members) = world(5, 3);
     for number in 1..=3 {
@@ -35,7 +36,7 @@ fn start_system() -> UpdateAction {
     UpdateAction::ChangeUpdate { change }
 }
 
-/// Starts the update, and gives the first Pi its turn.
+/// Starts the system update, and begins updating the first Pi.
 fn at_first_turn() -> (World, Membership) {
     let (world, members) = mixed();
     let world = world.does(start_system());
@@ -107,7 +108,7 @@ fn a_pi_is_rebooted_once_and_only_if_a_majority_stays_up() {
 }
 
 #[test]
-fn a_turn_lasts_until_the_pi_reports_the_new_system() {
+fn update_moves_on_only_after_the_pi_reports_the_new_system() {
     let (world, members) = at_first_turn();
     let world = with_system(world, 2, None);
     assert!(matches!(next(&world, &members), UpdateStep::Wait(_)));
@@ -118,7 +119,7 @@ fn a_turn_lasts_until_the_pi_reports_the_new_system() {
 }
 
 #[test]
-fn a_system_is_refused_unless_it_is_newer_and_a_pi_supports_it() {
+fn system_update_must_be_newer_and_supported_by_a_pi() {
     let (world, _) = mixed();
     let refusal = |world: &World, text| check(&world.state, id(text)).unwrap_err();
     assert_eq!(check(&world.state, id("0.8.0-arm64-system")), Ok(()));
@@ -146,7 +147,7 @@ fn system_update_needs_version_0_7_on_all_controllers() {
 }
 
 #[test]
-fn a_stick_with_a_whole_release_offers_the_system_and_then_the_program() {
+fn system_update_on_a_usb_stick_is_offered_before_the_program_update() {
     let (mut world, _) = mixed();
     world = with_version(with_system(world, 4, None), 5, "0.7.0");
     let offered = |world: &World| {

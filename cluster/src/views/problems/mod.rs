@@ -28,7 +28,7 @@ use crate::{
 pub struct Evidence<'a> {
     /// The replicated state.
     pub state: &'a State,
-    /// The leader's memory, or an empty one on another controller.
+    /// The leader's in-memory data. It is empty on other controllers.
     pub memory: &'a LeaderMemory,
     /// The monotonic time.
     pub now: Moment,
@@ -63,7 +63,8 @@ impl Evidence<'_> {
             .is_some_and(|vitals| (1..term_s + RECENT_BOOT_S).contains(&vitals.uptime_s))
     }
 
-    /// Whether the clock is known to be set. Otherwise it may be behind, so it cannot prove that a problem has ended.
+    /// Whether the clock is known to be set. A clock that is not set may be behind, so it cannot be used to decide that
+    /// a problem has ended.
     fn is_clock_set(&self) -> bool {
         self.wall >= CLOCK_IS_SET_FROM
             && self
@@ -72,7 +73,7 @@ impl Evidence<'_> {
     }
 }
 
-/// Returns the problems that were found, and the recorded ones that cannot be checked at the moment.
+/// Returns the problems that the survey found, plus any recorded problems that cannot be checked at the moment.
 pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem> {
     let Survey { found, mut unknown } = survey;
     let mut problems = Vec::new();
@@ -89,7 +90,7 @@ pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem>
     problems
 }
 
-/// Lists the `current` and the muted problems for `user`. Only admins see those about apps and settings.
+/// Lists the current and muted problems that `user` may see. Only admins see problems about apps and settings.
 pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
     let recorded = state.problems();
     let is_admin = allows(state, user, Permission::ChangeNodes, None).is_ok();

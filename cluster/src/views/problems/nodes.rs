@@ -19,14 +19,15 @@ use crate::{
 
 pub(super) const NO_SPARE: &str = "no-spare-controller";
 
-/// Long enough to ignore a restart of the program or a brief network fault.
+/// How long a serious problem must last before it is recorded. This ignores a restart of the program or a brief network
+/// fault.
 const SERIOUS_DELAY: Duration = Duration::from_secs(10);
 const WARNING_DELAY: Duration = Duration::from_mins(1);
 
 /// How much longer than the leader a Pi may take to boot after a power cut.
 const BOOT_TIME: Duration = Duration::from_secs(90);
 
-/// The time allowed for joining, rebooting, updating or regaining a vote.
+/// The time allowed for a node to join, reboot, update or become a voting controller again.
 const PLANNED_TIME: Duration = Duration::from_mins(10);
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
@@ -60,7 +61,7 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     check_controllers(evidence, survey);
 }
 
-/// Returns when a node that is down counts as lost, or `None` if it is meant to be off.
+/// Returns how long a node may be down before it counts as lost, or `None` if it was shut down on purpose.
 fn onset_of_loss(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Option<Onset> {
     let may_be_booting = evidence.follows_power_on() && evidence.memory.reports.vitals(id).is_none();
     if node
@@ -94,7 +95,7 @@ fn about_node(kind: &str, id: NodeId, node: &Node, severity: Severity, texts: [M
     }
 }
 
-/// Describes a lost node together with its consequences, which send no alerts of their own.
+/// Describes a lost node and the consequences of losing it. The consequences do not get separate alerts.
 fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
     let mut text = vec![message!(
         "problems.node-lost-text",
@@ -129,8 +130,8 @@ fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
     about_node("node-lost", id, node, Severity::Serious, texts)
 }
 
-/// Converts a node's warning to a problem. All severities of a fault share a kind, so a worsening fault does not send
-/// an all-clear.
+/// Converts a node's warning to a problem. Mild and severe forms of a fault map to the same kind of problem, so a fault
+/// that gets worse is not reported as resolved.
 fn from_warning(id: NodeId, affected: &Node, warning: Warning) -> Problem {
     let node = &affected.facts.name;
     let (kind, title) = match warning.code.as_str() {
@@ -211,7 +212,7 @@ fn check_controllers(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mu
     survey.add(Problem::new(NO_SPARE, Severity::Warning, "/ui/", texts), onset);
 }
 
-/// Returns a node's warnings, including mere notices. They appear both on the node and in the list of problems.
+/// Returns a node's warnings of every severity. They are used both in the node's details and in the list of problems.
 pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &Node) -> Vec<Warning> {
     if node.phase == NodePhase::Down {
         return Vec::from_iter(node.awaited.then(|| not_joined(node.facts.address.ip())));

@@ -88,7 +88,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_hardware_problem_lasts_until_its_node_reports_otherwise() {
+fn hardware_problem_stays_open_until_the_node_reports_recovery() {
     let mut fixture = Fixture::new(bramble().nodes(2));
     for code in ["hot", "too-hot"] {
         let warnings = [(code, Severity::Warning), ("card-slow", Severity::Notice)];
@@ -106,7 +106,7 @@ fn a_hardware_problem_lasts_until_its_node_reports_otherwise() {
 }
 
 #[test]
-fn a_planned_absence_is_a_problem_only_if_the_pi_fails_to_return() {
+fn planned_downtime_is_a_problem_only_if_the_pi_fails_to_return() {
     for (order, leaders_uptime_s, quiet_s, expected) in [
         (None, 9000, 8, "node-lost"),
         (None, 40, 80, "node-lost"),
@@ -156,7 +156,7 @@ fn failing_schedule_is_a_problem_until_a_call_succeeds() {
 }
 
 #[test]
-fn a_backup_dated_months_ahead_is_overdue() {
+fn backup_is_overdue_if_the_last_one_is_dated_months_in_the_future() {
     let last = Some(SavedBackup {
         at: day(90),
         node: String::new(),
@@ -176,7 +176,7 @@ fn a_backup_dated_months_ahead_is_overdue() {
 }
 
 #[test]
-fn an_old_backup_is_overdue_unless_a_stick_is_plugged_in() {
+fn old_backup_is_reported_unless_a_usb_stick_is_plugged_in() {
     let last = Some(SavedBackup {
         at: day(0),
         node: String::new(),
@@ -205,14 +205,14 @@ fn an_old_backup_is_overdue_unless_a_stick_is_plugged_in() {
         ));
         assert_eq!(fixture.after(20), "backup-failed");
     }
-    // The full stick is removed, and the other one was up to date.
+    // The full USB stick has been unplugged, and the backup on the other stick is up to date.
     fixture.ms += 26 * 3_600_000;
     assert_eq!(fixture.after(4300), "");
     assert!(fixture.world.state.problems.backup_failures.is_empty());
 }
 
 #[test]
-fn an_unset_clock_does_not_clear_an_expiring_certificate() {
+fn unset_clock_does_not_clear_the_certificate_expiry_warning() {
     let mut fixture = Fixture::new(bramble().nodes(1));
     fixture.receive_report(1, |_| ());
     for (wall, expires, expected) in [

@@ -12,7 +12,8 @@ use crate::{
 
 const PROMPTLY: Onset = Onset::After(Duration::from_secs(10));
 
-/// The age at which a backup is overdue. It leaves a day's slack for plugging in a stick once a week.
+/// A new backup is overdue once the last one is this old. This leaves a day's margin for users who plug in a USB stick
+/// once a week.
 const BACKUP_AGE: Duration = Duration::from_hours(8 * 24);
 
 /// A node with a USB stick asks for a backup every hour, and soon after it boots.
@@ -63,7 +64,7 @@ fn date(time: Timestamp) -> String {
         .collect()
 }
 
-/// Whether a stick that failed may still be plugged into `node`.
+/// Whether the USB stick on which a backup failed may still be plugged into `node`.
 fn may_have_stick(evidence: &Evidence<'_>, node: NodeId) -> bool {
     let seen = evidence.memory.sticks_seen.get(&node).copied();
     let limit = if seen.is_none() && evidence.follows_power_on() {
@@ -109,7 +110,8 @@ fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {
         survey.unknown.insert(OVERDUE.to_owned());
         return;
     }
-    // An unchanged bramble saves nothing new, so an old backup is fine while a stick is plugged in.
+    // No new backup is written while the bramble is unchanged, so an old backup is fine as long as a USB stick is
+    // plugged in.
     if evidence
         .memory
         .sticks_seen
@@ -119,7 +121,8 @@ fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {
         return;
     }
     let saved = sticks.last.as_ref().map(|last| last.at);
-    // A wrong clock may have dated a backup in the future, which must not hide that none has followed.
+    // A wrong clock may have given a backup a future date. Use the absolute time difference, so that such a backup does
+    // not count as recent.
     let age = |at: Timestamp| evidence.wall.since(at).max(at.since(evidence.wall));
     let latest = saved
         .into_iter()

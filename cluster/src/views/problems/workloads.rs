@@ -18,7 +18,7 @@ use crate::{
     views::summary,
 };
 
-/// The time that restarts and retries get to fix a failure.
+/// How long to wait before recording a failure, so that restarts and retries can fix it.
 const RECOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// The time that an app may take to start, which includes pulling its images.
@@ -70,7 +70,7 @@ fn check_apps(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Surve
 
 fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
     let Evidence { state, memory, .. } = *evidence;
-    // Pupils' mistakes are part of a lesson, and may be private.
+    // Skip pupils' functions, because their failures are a normal part of a lesson and may be private.
     let scheduled = state.functions().iter().filter(|(name, function)| {
         function.spec.schedule_annotation().is_some()
             && state.pupil(name.namespace()).is_none()
@@ -89,7 +89,8 @@ fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
             .get_or_insert_with(|| failed_last_runs(evidence))
             .remove(name);
         let Some(text) = failure(evidence, name, function).or(dead_letter) else {
-            // Failures are forgotten at a power cut or a deployment, so only a success ends the problem.
+            // A power cut or a deployment clears the record of failures, so only a successful call proves that the
+            // problem has ended.
             if !memory.failures.last_call_succeeded(name, function) {
                 survey.unknown.insert(id);
             }
@@ -167,7 +168,7 @@ fn failure(
     memory.failures.failing(name, function)
 }
 
-/// Returns the reason for each dead letter that was queued at or after its function's latest run.
+/// Returns the failure reason for each function whose latest triggered run, or a later call, became a dead letter.
 fn failed_last_runs<'a>(evidence: &Evidence<'a>) -> BTreeMap<&'a FunctionName, Message> {
     let queue = evidence.state.queue();
     let failed = queue.calls().filter(|(_, call, batch)| {

@@ -89,7 +89,7 @@ fn only_the_pupils_of_one_open_class_are_shown() {
 }
 
 #[test]
-fn busywork_is_shown_alone_while_it_has_traffic() {
+fn only_the_demo_function_is_shown_while_it_receives_traffic() {
     let state = with_a_class()
         .deployed(r#"busywork,"image":"bramble/primes:latest""#)
         .settled()

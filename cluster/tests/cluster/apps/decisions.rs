@@ -111,7 +111,7 @@ fn an_app_goes_to_the_pi_with_the_most_unreserved_memory() {
 }
 
 #[test]
-fn apps_need_updated_controllers_and_warn_about_outdated_nodes() {
+fn outdated_controllers_block_apps_and_outdated_nodes_cause_a_warning() {
     let mut leader = Leader::with_shop();
     let action = Action::from(leader.put("broker", outline(64), card(2)));
     assert_eq!(
@@ -146,7 +146,7 @@ fn publishing(published: u16, protocol: Protocol) -> Outline {
 }
 
 #[test]
-fn a_port_conflict_names_the_owner() {
+fn port_conflict_error_names_the_current_user_of_the_port() {
     let mut leader = Leader::with_shop();
     let public = |port| SettingsAction::SetGateway {
         settings: GatewaySettings {
@@ -217,7 +217,7 @@ fn retained_volumes_are_reused_by_an_app_with_the_same_name() {
 }
 
 #[test]
-fn removing_an_app_keeps_its_standby_copy_unless_the_volumes_are_deleted() {
+fn removed_app_keeps_its_standby_volumes_unless_deletion_is_requested() {
     for (volumes, fates) in [
         (false, [Fate::Kept, Fate::Superseded]),
         (true, [Fate::Discarded; 2]),
@@ -246,7 +246,7 @@ fn restored_app_waits_for_its_data_instead_of_reusing_old_volumes() {
 }
 
 #[test]
-fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
+fn draining_a_node_does_not_move_apps_stored_on_usb_disks() {
     let mut leader = Leader::with_shop();
     leader.does(NodeAction::DrainNode { id: pi(2) });
     leader.settle();
@@ -264,7 +264,7 @@ fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
 }
 
 #[test]
-fn replacing_a_card_keeps_usb_volumes_and_reports_the_rest_lost() {
+fn only_volumes_on_usb_disks_survive_an_sd_card_replacement() {
     let disk = |number| Place {
         disk: Some("usb".to_owned()),
         ..card(number)
@@ -295,7 +295,7 @@ fn replacing_a_card_keeps_usb_volumes_and_reports_the_rest_lost() {
 }
 
 #[test]
-fn heavy_writes_cause_a_warning_only_on_a_card() {
+fn heavy_writes_cause_a_wear_warning_only_on_an_sd_card() {
     for (disk, daily_mib, warns) in [(None, 511, false), (None, 512, true), (Some("usb"), 9000, false)] {
         let mut leader = Leader::with_shop();
         leader.change(AppChange::Move(Place {
@@ -325,7 +325,7 @@ fn heavy_writes_cause_a_warning_only_on_a_card() {
 }
 
 #[test]
-fn dropped_volumes_cause_a_warning_without_a_node_report() {
+fn redeployment_that_omits_a_volume_causes_an_immediate_warning() {
     let mut leader = Leader::with_shop();
     let warnings = ["data", "typo", "typo"].map(|name| {
         let volumes = [name.to_owned(), "logs".to_owned()].into();
@@ -344,7 +344,7 @@ fn dropped_volumes_cause_a_warning_without_a_node_report() {
 }
 
 #[test]
-fn a_drain_pauses_after_a_failed_move_but_not_after_a_failed_standby_copy() {
+fn node_drain_backs_off_only_after_a_failed_app_move() {
     let cancel = |leader: &mut Leader| {
         let to = leader.shop().transfer.as_ref().unwrap().to.generation;
         leader.change(AppChange::Cancel {
@@ -408,7 +408,7 @@ fn a_pi_powers_off_only_after_its_apps_have_stopped() {
 }
 
 #[test]
-fn no_transfer_starts_while_its_pi_is_updating() {
+fn volume_transfer_waits_while_either_pi_is_updating() {
     for number in [2, 3] {
         let mut leader = Leader::with_standby();
         let version = "9.0.0".parse().unwrap();
@@ -430,7 +430,7 @@ fn no_transfer_starts_while_its_pi_is_updating() {
 }
 
 #[test]
-fn a_move_is_not_completed_if_its_target_has_been_lost_since_it_reported() {
+fn app_move_is_not_completed_if_the_destination_node_is_removed() {
     let mut leader = Leader::with_shop();
     leader.change(AppChange::Move(card(3)));
     (0..2).for_each(|_| assert!(leader.step()));
@@ -465,7 +465,7 @@ fn a_pi_with_volumes_can_be_removed_only_while_it_is_offline() {
 }
 
 #[test]
-fn an_app_continues_from_its_standby_copy_only_after_its_lease_has_ended() {
+fn app_fails_over_only_after_the_old_nodes_lease_has_expired() {
     let mut leader = Leader::with_standby();
     assert_eq!(leader.tasks(2), [Task::Run { leased: true }]);
     assert_contains(leader.recover().unwrap_err(), "pi-2 is online");
@@ -520,7 +520,7 @@ fn functions_are_evicted_for_an_app_that_needs_their_memory() {
 }
 
 #[test]
-fn a_new_namespace_does_not_inherit_a_deleted_ones_access_to_an_app() {
+fn recreated_namespace_does_not_inherit_access_to_an_app() {
     let mut leader = Leader::new();
     leader.admit(1, facts(1), 4000);
     leader.does(leader.put("shop", outline(64), card(1)));

@@ -1,4 +1,4 @@
-//! Helpers for a leader whose nodes carry out every order successfully.
+//! Test helpers that simulate a leader, and nodes that always carry out its orders successfully.
 
 use api::{
     Message, NodeFacts, NodeVitals,
@@ -47,7 +47,7 @@ impl Leader {
         leader
     }
 
-    /// Like [`Self::with_shop`], with a standby copy on the third Pi.
+    /// Like [`Self::with_shop`], with a standby copy of the app's volumes on the third Pi.
     pub(super) fn with_standby() -> Self {
         let mut leader = Self::with_shop();
         leader.change(AppChange::Standby {
@@ -91,7 +91,7 @@ impl Leader {
         plan::plan(self.nodes(), self.wall())
     }
 
-    /// Lets every Pi that is up report that it has carried out its orders.
+    /// Makes every online Pi report that it has carried out the leader's orders.
     pub(super) fn complete_orders(&mut self) {
         for (id, _) in self
             .state
@@ -126,7 +126,7 @@ impl Leader {
         }
     }
 
-    /// Takes the next steps, and returns whether there were any.
+    /// Completes the pending orders and applies the leader's next actions. Returns whether there were any actions.
     pub(super) fn step(&mut self) -> bool {
         self.complete_orders();
         let actions = self.planned();

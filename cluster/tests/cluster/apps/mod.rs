@@ -1,4 +1,5 @@
-//! Tests individual decisions about apps. The simulated histories are in `agent/src/apps/simulation`.
+//! Tests the leader's individual decisions about apps. Simulations of whole sequences of events are in
+//! `agent/src/apps/simulation`.
 
 mod decisions;
 mod harness;

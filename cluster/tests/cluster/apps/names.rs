@@ -47,7 +47,7 @@ fn deploy(leader: &mut Leader, name: &str, services: &[(&str, u16)]) -> Vec<u16>
 }
 
 #[test]
-fn an_assigned_port_survives_new_and_renamed_services() {
+fn assigned_port_is_kept_when_services_are_added_or_renamed() {
     let mut leader = Leader::with_shop();
     assert_eq!(deploy(&mut leader, "shop", &[("web", 80)]), [30000]);
     assert_eq!(deploy(&mut leader, "blog", &[("web", 80)]), [30001]);
@@ -77,7 +77,7 @@ fn a_restored_app_gets_its_ports_back_if_they_are_free() {
 }
 
 #[test]
-fn app_hostname_follows_the_bramble_name_unless_a_node_has_it() {
+fn app_hostname_is_derived_from_the_bramble_name() {
     let mut leader = Leader::with_shop();
     deploy(&mut leader, "shop", &[("web", 80)]);
     let shop = |leader: &Leader| view::app(leader.nodes(), "shop", leader.shop(), leader.wall());

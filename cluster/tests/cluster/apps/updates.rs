@@ -53,19 +53,19 @@ fn edition(version: &str) -> Edition {
 /// A complete copy of the volumes.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Data {
-    /// The versions that have run on this copy, in order.
+    /// The app versions that have run on this volume copy, in order.
     versions: Vec<String>,
     rows: u32,
 }
 
-/// The Pis, which take one small step at a time.
+/// The simulated Pis. They carry out the leader's orders one small step at a time.
 #[derive(Default)]
 struct Pis {
     /// The data that survives a power cut.
     disks: BTreeMap<Generation, Data>,
-    /// The copies that are half received.
+    /// The volume copies that have been only partly received.
     partial: BTreeMap<Generation, Data>,
-    /// The copy that the app is running on.
+    /// The volume copy that the running app uses.
     running: Option<Generation>,
     is_full: bool,
     is_fetching: bool,
@@ -120,7 +120,7 @@ impl Pis {
                 report.phase = CopyPhase::Gone;
             }
             Task::Keep if self.running == Some(copy) => {
-                // A database writes while it stops.
+                // Simulate a database that writes data while shutting down.
                 self.running = None;
                 self.disks.get_mut(&copy).unwrap().rows += 1;
             }
@@ -145,7 +145,7 @@ struct World {
 }
 
 impl World {
-    /// Creates three Pis with `free_mib` of free space, and version 1 running on the second.
+    /// Creates three Pis with `free_mib` MiB of free space. Version 1 of the app runs on the second Pi.
     fn new(free_mib: u64) -> Self {
         let mut leader = Leader::new();
         (1..=3).for_each(|number| leader.admit(number, facts(number), free_mib));
@@ -166,7 +166,7 @@ impl World {
         world
     }
 
-    /// Lets the Pis work and report in even seconds, and the leader decide in odd ones.
+    /// Advances time by one second. The Pis work and report on even seconds, and the leader plans on odd seconds.
     fn tick(&mut self) {
         let leader = &mut self.leader;
         leader.second += 1;
@@ -268,7 +268,7 @@ impl World {
         &self.pis.disks[&self.leader.shop().home.generation]
     }
 
-    /// Describes the copy in use and then the others, each by the versions that have run on it.
+    /// Lists the app versions that have run on each volume copy, starting with the copy in use.
     fn copies(&self) -> Vec<String> {
         let home = self.leader.shop().home.generation;
         assert_eq!(self.pis.running, Some(home));
@@ -284,11 +284,11 @@ impl World {
 
 #[derive(Clone, Copy, Debug)]
 enum Cut {
-    /// The app's Pi restarts before the leader notices.
+    /// The app's Pi restarts before the leader notices the power cut.
     Brief,
     /// The app's Pi is off for long enough to be marked as down.
     Long,
-    /// The leader restarts too.
+    /// Both the app's Pi and the leader restart.
     Everything,
 }
 
@@ -339,7 +339,7 @@ fn update_and_rollback_survive_a_power_cut_at_any_step() {
 }
 
 #[test]
-fn only_an_update_of_a_healthy_app_replaces_the_earlier_version() {
+fn updating_an_unhealthy_app_keeps_the_existing_rollback_version() {
     let mut world = World::new(4000);
     world.update("2");
     world.update("bad3");
@@ -364,7 +364,7 @@ fn only_an_update_of_a_healthy_app_replaces_the_earlier_version() {
 }
 
 #[test]
-fn service_restart_extends_the_trial_and_keeps_the_earlier_version() {
+fn service_restart_extends_the_trial_period_of_an_app_update() {
     let mut world = World::new(4000);
     world.begin("2", Copying::Skipped(None));
     let leader = &mut world.leader;
@@ -397,7 +397,7 @@ fn service_restart_extends_the_trial_and_keeps_the_earlier_version() {
 }
 
 #[test]
-fn updating_a_stopped_app_waits_for_its_images_and_deletes_no_copy() {
+fn updating_a_stopped_app_keeps_all_earlier_volume_copies() {
     for (days, returns_to) in [(0, "1"), (2, "1 2")] {
         let mut world = World::new(4000);
         world.update("2");
@@ -418,7 +418,7 @@ fn updating_a_stopped_app_waits_for_its_images_and_deletes_no_copy() {
 }
 
 #[test]
-fn a_failed_update_reaches_the_standby_copy_only_after_a_day() {
+fn standby_volumes_are_not_overwritten_for_a_day_after_a_failed_update() {
     let mut world = World::new(4000);
     world.leader.change(AppChange::Standby {
         place: card(3),
@@ -434,7 +434,7 @@ fn a_failed_update_reaches_the_standby_copy_only_after_a_day() {
 }
 
 #[test]
-fn a_failed_copy_ends_an_update_but_not_a_deployment() {
+fn failure_to_copy_volumes_aborts_an_update_but_not_a_deployment() {
     assert_contains(
         World::new(1200).room().unwrap_err(),
         "needs 1256 MiB of disk space",
@@ -459,7 +459,7 @@ fn a_failed_copy_ends_an_update_but_not_a_deployment() {
 }
 
 #[test]
-fn pending_update_can_be_cancelled_or_replaced_but_blocks_a_move() {
+fn pending_app_update_allows_only_cancelling_or_replacing_it() {
     let mut world = World::new(4000);
     world.begin("2", Copying::Required);
     world.run(6);
@@ -482,7 +482,7 @@ fn pending_update_can_be_cancelled_or_replaced_but_blocks_a_move() {
 }
 
 #[test]
-fn a_rollback_after_a_move_returns_to_the_copy_and_renews_the_standby_copy() {
+fn rollback_moves_the_app_back_to_the_node_with_its_saved_volumes() {
     let mut world = World::new(4000);
     world.update("2");
     world.leader.change(AppChange::Move(card(3)));
@@ -506,7 +506,7 @@ fn a_rollback_after_a_move_returns_to_the_copy_and_renews_the_standby_copy() {
 }
 
 #[test]
-fn earlier_version_is_dropped_when_its_copy_or_the_app_is_deleted() {
+fn deleting_the_saved_volumes_or_the_app_drops_the_rollback_version() {
     let mut world = World::new(4000);
     world.update("2");
     let kept = view::list(world.leader.nodes(), world.leader.wall()).kept;
@@ -525,7 +525,7 @@ fn earlier_version_is_dropped_when_its_copy_or_the_app_is_deleted() {
 }
 
 #[test]
-fn an_image_changes_only_if_the_variant_for_the_apps_pi_does() {
+fn image_changes_for_other_platforms_are_ignored() {
     let world = World::new(4000);
     let changes = |new: &Edition| image_changes(&world.leader.state, world.leader.shop(), new);
     let mut same = edition("1");

@@ -52,7 +52,7 @@ fn app_updates_match_their_golden_files() {
     };
     let advance = |done| Update::Advance { id: 5, done };
     let full = || Reason::from(message!("example.full", "the card is full"));
-    // The first of these is revision 5.
+    // The first update below is applied as revision 5.
     let updates = [
         (Some("begin"), begin(3, Copying::Required)),
         (Some("advance"), advance(Step::Preparing)),

@@ -1,4 +1,4 @@
-//! Golden files for apps, their copies and their transfers.
+//! Golden files for apps, volume copies and volume transfers.
 
 use api::{
     Generation, Memory, NodeId, Timestamp,
@@ -54,7 +54,7 @@ pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
     }
 }
 
-/// Returns the id of the copy that was ordered at revision `number`.
+/// Returns the id of the volume copy that was requested at revision `number`.
 pub(super) fn copy(number: u64) -> Generation {
     Generation { epoch: 1, number }
 }
@@ -82,7 +82,7 @@ fn apps_match_their_golden_files() {
         every_minutes: 60,
     };
     let failure = Some(message!("example.full", "the card is full").into());
-    // The first of these is revision 4.
+    // The first action below is applied as revision 4.
     let actions = [
         ("put", put("shop", 3306, false)),
         ("ready", shop(AppChange::Ready(copy(4)))),

@@ -29,7 +29,7 @@ fn command(kind: &str, action: impl Into<cluster::Action>) -> Command {
 }
 
 #[test]
-fn classes_keep_their_stored_form() {
+fn classes_match_their_golden_files() {
     let lesson = Lesson {
         title: "7b".to_owned(),
         began: AT,

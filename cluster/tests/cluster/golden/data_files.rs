@@ -13,7 +13,7 @@ use super::{matches_golden, name, source, spec};
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn data_files_keep_their_stored_form() {
+fn data_files_match_their_golden_files() {
     let mut state = State::default();
     let mut spec = spec("a");
     "bramble/python".clone_into(&mut Arc::make_mut(&mut spec).image);

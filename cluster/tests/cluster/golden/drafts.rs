@@ -13,7 +13,7 @@ use super::{matches_golden, source};
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn drafts_keep_their_stored_form() {
+fn drafts_match_their_golden_files() {
     let code = || "silver-otter".to_owned();
     let start = LessonAction::StartLesson {
         code: code(),

@@ -14,7 +14,7 @@ fn command(action: impl Into<Action>) -> Command {
 }
 
 #[test]
-fn exclusions_are_stored_and_an_app_restored_empty_needs_a_start() {
+fn backup_exclusions_match_their_golden_files() {
     let (mut state, id) = (State::default(), NodeId::from_number(1));
     let found = NodeAction::Found {
         name: "bramble".to_owned(),

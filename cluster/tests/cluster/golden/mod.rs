@@ -1,7 +1,7 @@
-//! Checks that stored data stays readable: the state and every kind of command, against golden files.
+//! Compares the state and every kind of command with golden files, to check that stored data stays readable.
 //!
-//! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
-//! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites them.
+//! A golden file may change only if its format version changes too, or if it gains a field that has a default.
+//! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites the files.
 
 mod app_updates;
 mod apps;
@@ -174,7 +174,7 @@ fn pin_image(version: u64, problem: Option<&str>) -> Action {
     })
 }
 
-/// Returns one action of each original kind, in the order in which they are applied.
+/// Returns one example of each of the oldest kinds of action, in the order in which they are applied.
 fn actions() -> Vec<(&'static str, Action)> {
     vec![
         (
@@ -366,7 +366,7 @@ fn secret_and_membership_actions() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// Returns actions that admit a node before it reports, and let it replace a reflashed node.
+/// Returns actions that admit a reflashed node before its first report, and make it replace the old node.
 fn replacement_actions() -> Vec<(&'static str, Action)> {
     let newcomer = NodeId::from_number(3);
     let admit = Action::Node(NodeAction::AdmitNode {

@@ -1,4 +1,4 @@
-//! Golden files for grants to publish MQTT messages.
+//! Golden files for a namespace's permission to publish MQTT messages.
 
 use api::Timestamp;
 use cluster::{

@@ -1,4 +1,4 @@
-//! Golden files for Python wheels, their locks and the package index.
+//! Golden files for Python wheels, locked package versions and the package index.
 
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use super::matches_golden;
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
-/// Returns the actions whose results stay in the state.
+/// Returns the actions that add data to the state.
 fn additions() -> Vec<(&'static str, Action)> {
     let code = || "silver-otter".to_owned();
     let shop = Namespace {
@@ -122,7 +122,7 @@ fn removals() -> Vec<(&'static str, Action)> {
         ..Pupil::default()
     };
     vec![
-        // This is how pupils join in the portal. It differs only in the session.
+        // Joining through the portal uses the same action, but also opens a session.
         (
             "join-lesson-session",
             Action::Lesson(LessonAction::JoinLesson {
@@ -183,7 +183,7 @@ fn users_namespaces_and_lessons_match_their_golden_files() {
 }
 
 #[test]
-fn an_exemption_from_a_pause_is_stored_until_the_lesson_ends() {
+fn function_stays_exempt_from_a_lesson_pause_until_the_lesson_ends() {
     let mut state = State::default();
     for (_, action) in additions() {
         state.apply(Command::by_bramble(AT, action));

@@ -17,7 +17,7 @@ use super::{matches_golden, source, spec};
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn results_keep_their_stored_form() {
+fn pupil_results_match_their_golden_files() {
     let code = || "silver-otter".to_owned();
     let start = LessonAction::StartLesson {
         code: code(),

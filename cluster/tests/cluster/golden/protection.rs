@@ -99,7 +99,7 @@ fn protection_matches_its_golden_files() {
 }
 
 #[test]
-fn an_older_controller_cannot_read_protection_and_blocks_its_use() {
+fn function_protection_requires_updated_controllers() {
     let mut facts = facts();
     "0.7.0".clone_into(&mut facts.version);
     let outdated = state_after([NodeAction::AdmitNode {

@@ -79,14 +79,14 @@ fn settings_match_their_golden_files() {
 }
 
 #[test]
-fn earlier_versions_refuse_a_state_with_any_of_these_settings() {
+fn portal_and_https_settings_require_state_format_5() {
     for (kind, action) in actions() {
         assert_eq!(state_after([action]).version(), 5, "{kind}");
     }
 }
 
 #[test]
-fn a_backup_restores_name_zone_and_certificate_but_no_access_settings() {
+fn backup_restores_settings_except_the_projector_code_and_https_only() {
     let state = state_after([restore(&with_all())]);
     assert_eq!(state.shown_name(), "Class 4b");
     assert_eq!(state.time_zone(), Some("Europe/Berlin"));
@@ -95,7 +95,7 @@ fn a_backup_restores_name_zone_and_certificate_but_no_access_settings() {
 }
 
 #[test]
-fn the_first_https_authority_is_kept_and_nodes_are_notified_of_every_change() {
+fn https_changes_reach_nodes_but_never_replace_the_authority() {
     let [one, two] = ["b25l", "dHdv"].map(|key| https(HttpsChange::Authority(chain(key))));
     let state = state_after([one.clone(), two]);
     assert_eq!(state.https().authority, Some(chain("b25l")));
@@ -115,7 +115,7 @@ fn the_projector_code_appears_in_no_event_or_log() {
 }
 
 #[test]
-fn the_portal_uses_the_name_on_the_cards_until_one_is_set() {
+fn portal_name_defaults_to_the_bramble_name() {
     let founded = |name: &str| {
         state_after([Action::Node(NodeAction::Found {
             name: name.to_owned(),
@@ -153,7 +153,7 @@ fn the_limits_for_console_runs_are_stored_and_restored() {
 }
 
 #[test]
-fn the_local_name_is_stored_and_sent_to_nodes_but_not_backed_up() {
+fn local_hostname_is_sent_to_nodes_but_not_backed_up() {
     let name = Some(api::names::LocalName {
         name: "bramble-2".to_owned(),
         replaces: Some("bramble".to_owned()),

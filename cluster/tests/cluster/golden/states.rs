@@ -11,7 +11,7 @@ use super::{
 use crate::message_ids::without_wording;
 
 #[test]
-fn a_state_with_an_awaited_node_matches_its_golden_file() {
+fn state_with_a_replaced_node_matches_its_golden_file() {
     let mut state = State::default();
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
@@ -120,7 +120,7 @@ fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     assert_reads_version_1(include_str!("../../golden/state-sleep.json"), &state);
 }
 
-/// Asserts that `written`, which 0.2 and 0.3 stored as format version 1, decodes to `state`.
+/// Asserts that `written` decodes to `state`. `written` is in format version 1, as stored by Bramble 0.2 and 0.3.
 fn assert_reads_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
     let read = decode::<State>(written.as_bytes()).unwrap();

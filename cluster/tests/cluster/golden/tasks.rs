@@ -15,7 +15,7 @@ use super::{matches_golden, name, source, spec};
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn tasks_keep_their_stored_form() {
+fn tasks_match_their_golden_files() {
     let code = || "silver-otter".to_owned();
     let mut spec = spec("a");
     let task = Arc::make_mut(&mut spec);

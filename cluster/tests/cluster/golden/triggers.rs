@@ -1,4 +1,4 @@
-//! Golden files for schedules without the cron topic, and the session at the MQTT broker.
+//! Golden files for the MQTT broker session, and for schedules that need no `cron-function` topic.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ fn triggers_match_their_golden_files() {
 }
 
 #[test]
-fn new_trigger_data_is_not_written_while_a_controller_would_lose_it() {
+fn standalone_schedules_and_mqtt_records_require_updated_controllers() {
     let mut facts = facts();
     "0.6.0".clone_into(&mut facts.version);
     let with_old_controller = state_after(&[&Action::Node(NodeAction::AdmitNode {

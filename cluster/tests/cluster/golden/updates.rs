@@ -38,7 +38,7 @@ fn updates_match_their_golden_files() {
             &Command::by_user("ada", AT, action.clone()),
         );
         let outcome = state.apply(Command::by_bramble(AT, action));
-        // The node for the turn does not exist.
+        // Only the `turn` command is refused, because the node that it names does not exist.
         assert_eq!(
             matches!(outcome, Outcome::Applied(_)),
             kind != "turn",

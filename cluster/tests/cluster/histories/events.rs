@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-/// One event. Numbers are taken modulo the number of existing items.
+/// One event in a random history. Numbers that select an item are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Admit {
@@ -53,18 +53,18 @@ pub(super) enum Event {
         replicas: Option<u32>,
         mib: Option<u32>,
         egress: &'static str,
-        /// Whether to apply it immediately, as earlier versions do.
+        /// Whether to apply the change immediately, as earlier versions do.
         at_once: bool,
     },
-    /// Pauses or resumes the lesson that the last function belongs to.
+    /// Pauses or resumes the lesson that the pupil's function belongs to.
     Pause {
         paused: bool,
     },
-    /// The leader computes a plan, whose proposals become pending.
+    /// The leader computes a plan. Its actions stay pending until `Arrive` events apply them.
     Plan {
         waiting: Option<u8>,
     },
-    /// A pending proposal arrives, not always the oldest.
+    /// One of the pending actions is applied, not necessarily the oldest.
     Arrive {
         which: u8,
     },

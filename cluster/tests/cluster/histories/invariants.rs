@@ -46,8 +46,8 @@ impl History {
         );
     }
 
-    /// Checks that a node's generation grows exactly when its desired set changes, and the route revision at least
-    /// when the routes change.
+    /// Checks that a node's generation increases if, and only if, its desired replicas change. Also checks that the
+    /// route revision increases whenever the routes change.
     pub(super) fn check_versions(&self, before: &State) {
         for id in self.state.nodes().keys() {
             let (old, new) = (before.generation(*id), self.state.generation(*id));
@@ -64,7 +64,8 @@ impl History {
         }
     }
 
-    /// Checks that functions exceed their quota only if it was lowered, and then use no more than before.
+    /// Checks that a namespace exceeds its quota only if the quota was lowered, and that its usage does not grow in
+    /// that case.
     pub(super) fn check_quotas(&self, before: &State) {
         for (name, namespace) in self.state.namespaces() {
             let (quota, old, new) = (namespace.quota, before.used(&name), self.state.used(&name));
@@ -79,7 +80,8 @@ impl History {
         }
     }
 
-    /// Checks that the changes since each recent revision of the routes lead to the current ones.
+    /// Checks that applying the incremental route changes to any recent revision of the routes produces the current
+    /// routes.
     pub(super) fn check_route_changes(&mut self) {
         let current = routes(&self.state);
         if self.routes.last() == Some(&current) {

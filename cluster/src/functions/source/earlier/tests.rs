@@ -34,7 +34,8 @@ impl World {
         self.apply(admitted.action).into_result().unwrap();
     }
 
-    /// Closes the class that [`World::lesson`] started, moves it to another code and compresses its work.
+    /// Closes the class that [`World::lesson`] started, changes its join code to `code`, and compresses its pupils'
+    /// source history.
     fn close_as(&mut self, code: &str) {
         let mut lesson = self.state.lessons.remove("class").unwrap();
         Arc::make_mut(&mut lesson).is_closed = true;
@@ -56,7 +57,7 @@ impl World {
 }
 
 #[test]
-fn compression_keeps_every_version_in_a_fraction_of_the_space() {
+fn compression_shrinks_the_history_without_losing_versions() {
     let mut world = bramble().lesson(&["ada"]);
     (0..20).for_each(|number| world.save_version("game.ada", number, 2048));
     assert_eq!(next_compression(&world.state), None, "the class is open");
@@ -76,8 +77,9 @@ fn compression_keeps_every_version_in_a_fraction_of_the_space() {
 }
 
 #[test]
-fn closed_classes_leave_the_pool_to_the_open_class_and_can_be_restored() {
-    // Each pupil is given a whole pool, so that five classes exceed every fixed total.
+fn closed_classes_do_not_count_towards_the_source_code_limit() {
+    // Give each pupil a share as large as the whole pool, so that the five classes together exceed every bramble-wide
+    // limit.
     let mut world = bramble();
     for pupil in ["ada", "ben", "cleo", "dora", "emil"] {
         world = world.lesson(&[pupil]);
@@ -103,7 +105,7 @@ fn closed_classes_leave_the_pool_to_the_open_class_and_can_be_restored() {
 }
 
 #[test]
-fn damaged_data_from_a_backup_reads_as_an_empty_history() {
+fn corrupt_compressed_history_is_treated_as_empty() {
     for deflated in ["", "!", "AAAA"].map(Arc::from) {
         assert_eq!(EarlierSources::Compressed { bytes: 1, deflated }.versions(), []);
     }

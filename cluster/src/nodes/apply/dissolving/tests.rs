@@ -47,7 +47,7 @@ fn a_refused_change_does_not_mark_the_bramble_as_modified() {
 }
 
 #[test]
-fn dissolving_empties_the_desired_sets_and_notifies_every_node() {
+fn dissolving_tells_every_node_to_stop_its_replicas() {
     let mut world = bramble().nodes(2).deployed("env");
     let before = world.state.generation(pi(1)).unwrap();
     assert!(matches!(by_ada(&mut world, dissolve(true)), Outcome::Applied(_)));

@@ -43,7 +43,7 @@ fn an_unmodified_bramble_dissolves_into_a_modified_one() {
 }
 
 #[test]
-fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
+fn user_is_asked_when_two_modified_brambles_share_a_key() {
     let one = seen_bramble(1, Some(KEY), true);
     assert_eq!(meet(one, seen_bramble(2, Some(KEY), true)), Meeting::Ask);
     assert_eq!(
@@ -54,7 +54,7 @@ fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
 }
 
 #[test]
-fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
+fn both_brambles_agree_on_which_one_dissolves() {
     for ours in all() {
         for theirs in all().into_iter().filter(|theirs| theirs.bramble != ours.bramble) {
             let (here, there) = (meet(ours, theirs), meet(theirs, ours));
@@ -73,7 +73,7 @@ fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
 }
 
 #[test]
-fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified() {
+fn orphaned_node_leaves_an_unmodified_bramble_after_a_timeout() {
     let timings = BootstrapTimings::usual();
     let silence = timings.orphan_timeout;
     let theirs = seen_bramble(2, Some(KEY), true);
@@ -118,7 +118,7 @@ fn brambles_never_dissolve_in_a_cycle() {
 }
 
 #[test]
-fn a_young_bramble_dissolves_into_an_established_one_unless_it_is_modified() {
+fn unmodified_new_bramble_dissolves_into_an_established_one() {
     let established = seen_bramble(2, Some(KEY), false);
     assert_eq!(
         meet(young(seen_bramble(1, Some(KEY), false)), established),
@@ -144,7 +144,7 @@ fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
 }
 
 #[test]
-fn only_a_young_node_without_a_controller_switches_early() {
+fn short_orphan_timeout_applies_only_to_new_non_controller_nodes() {
     let timings = BootstrapTimings::usual();
     let theirs = seen_bramble(2, Some(KEY), true);
     let switches = |ours, runs_controller| {
@@ -164,7 +164,7 @@ fn only_a_young_node_without_a_controller_switches_early() {
 }
 
 #[test]
-fn a_leader_keeps_searching_until_its_bramble_is_modified_and_established() {
+fn new_or_unmodified_bramble_keeps_searching_for_other_brambles() {
     let interval = |ours, uptime| {
         search_interval(ours, Duration::from_secs(uptime), &BootstrapTimings::usual())
             .map(|duration| duration.as_secs())
