@@ -19,19 +19,22 @@ pub const BACKUP_PATH: &str = "/v1/backup";
 /// The file name extension of backups.
 pub const EXTENSION: &str = ".bramble";
 
-/// The start of a backup that is an age file. The rest of the line is the salt and the cost of scrypt.
+/// The first bytes of a backup in the `age` encryption format. The rest of the line holds scrypt's salt and cost.
 pub const AGE_MAGIC: &str = "age-encryption.org/v1\n-> scrypt ";
 
-/// The media type with which a node shows that it can save age files. The response's `ETag` is the backup's name.
+/// The media type that a node requests to show that it can save backups in the `age` format. The response's `ETag` is
+/// the backup's name.
 pub const AGE_TYPE: &str = "application/x-age";
 
-/// The start of any other backup file. The rest of the line is the checksum of the next line, which is a [`Header`].
+/// The first bytes of a backup that is not in the `age` format. The rest of this line is a checksum of the second line,
+/// which holds a [`Header`].
 pub const MAGIC: &str = "bramble backup ";
 
 /// The maximum combined length of the [`MAGIC`] line and the header line, in bytes.
 pub const MAX_HEAD_BYTES: usize = 4096;
 
-/// The request header that names the volumes whose content a node leaves out of a copy's archive, separated by commas.
+/// The request header with a comma-separated list of volumes. The node omits their content when it archives an app's
+/// volumes.
 pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
 
 /// The header that carries a node's [`Unavailable`] policy. A leader that supports the header echoes it and appends a
@@ -49,7 +52,8 @@ pub enum Unavailable {
     Wait,
     /// Omit the unavailable apps.
     Skip,
-    /// Like `Wait`, but offer a backup even if the stick has today's, because that one lacks apps.
+    /// Like `Wait`, but offer a new backup even if the USB stick already has one from today, because today's backup is
+    /// missing some apps.
     Retry,
 }
 
@@ -63,7 +67,7 @@ impl Unavailable {
         }
     }
 
-    /// Parses the value of [`UNAVAILABLE_HEADER`]. An unknown one means [`Self::Wait`].
+    /// Parses the value of [`UNAVAILABLE_HEADER`]. An unknown value means [`Self::Wait`].
     pub fn parse(value: &[u8]) -> Self {
         let is_match = |known: &Self| known.as_str().as_bytes() == value;
         [Self::Skip, Self::Retry]
@@ -73,7 +77,8 @@ impl Unavailable {
     }
 }
 
-/// Follows a backup for a USB stick, and is not part of the file. It comes last because an app can fail at any time.
+/// Extra data that the leader sends after a backup for a USB stick. It is not saved in the file. It comes last because
+/// an app can fail at any point during the backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Footer {
     /// The apps that cannot be restored from this backup.
@@ -105,7 +110,7 @@ pub struct Header {
     pub salt: String,
     /// A unique id in hexadecimal, so that no two files are encrypted with the same key.
     pub id: String,
-    /// Proves that a passphrase is the right one, in hexadecimal.
+    /// A hexadecimal value for checking that a passphrase is correct.
     pub proof: String,
 }
 
@@ -122,8 +127,8 @@ impl Header {
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
     }
 
-    /// Builds a header for the age file that starts with `head`. The nonce serves as the content fingerprint, so every
-    /// file differs.
+    /// Builds a header for the `age`-encrypted backup that starts with `head`. The file's nonce serves as the content
+    /// fingerprint, so no two such backups count as identical.
     pub fn from_age(name: &str, head: &[u8]) -> Option<Self> {
         let rest = head.strip_prefix(AGE_MAGIC.as_bytes())?;
         let salt = STANDARD_NO_PAD
@@ -139,7 +144,8 @@ impl Header {
         })
     }
 
-    /// Whether to save this backup on a stick that already holds `last`: at most once a day, and only after a change.
+    /// Whether to save this backup on a USB stick whose newest backup is `last`. A backup is saved at most once a day,
+    /// and only if the content has changed.
     pub fn should_save_after(&self, last: Option<&Self>) -> bool {
         last.is_none_or(|last| last.name != self.name && last.content != self.content)
     }
@@ -150,7 +156,7 @@ impl Header {
 pub struct StickReport {
     /// Name of the newest backup on the stick.
     pub name: String,
-    /// Whether it was saved just now.
+    /// Whether the backup was newly saved, rather than already on the stick.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub saved: bool,
     /// The reason why the backup could not be saved.

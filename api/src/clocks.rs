@@ -47,7 +47,7 @@ pub enum ClockSource {
 pub enum ClockOutcome {
     /// The clock was set.
     Set,
-    /// The clock was already set. Only in responses to the leader's automatic orders.
+    /// The clock was already set. This occurs only when the leader tries to set a clock automatically.
     AlreadySet,
     /// The node has a time server, so its clock was not changed.
     Synchronised,
@@ -74,7 +74,7 @@ impl ClockOutcome {
     }
 }
 
-/// A node's clocks at one moment.
+/// A node's wall-clock time and uptime, read at the same moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
     /// The time of day.
@@ -91,10 +91,10 @@ impl Versioned for ClockReading {
     const VERSION: u32 = 1;
 }
 
-/// An order to set a node's clock.
+/// The leader's request to set a node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockOrder {
-    /// The correct time of the machine's boot. The node adds its uptime.
+    /// The correct time at which the machine booted. The node adds its uptime to get the current time.
     pub booted: Timestamp,
     /// Whether a clock that is already set must be left alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, Timestamp, encoding::versioned::Versioned, i18n, message};
 
-/// The node-port path at which a controller sends an [`Order`] and receives a [`Report`].
+/// The path on the node-to-node port at which a controller sends an [`Order`] and receives a [`Report`].
 pub const SELF_TEST_PATH: &str = "/v1/self-test";
 
-/// The node-port path at which any member reads a node's [`ClockReading`].
+/// The path on the node-to-node port at which any other node can fetch a [`ClockReading`].
 pub const CLOCK_READING_PATH: &str = "/v1/self-test/clock";
 
 /// A controller's request to a node.
@@ -73,7 +73,7 @@ pub struct Report {
     pub os: String,
     /// The kernel's release and architecture.
     pub kernel: String,
-    /// The version of the system image, on cards with system slots.
+    /// The version of the system image, on cards with two system slots (A/B partitions).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub system_version: Option<String>,
     /// The running system slot: `a` or `b`.
@@ -84,7 +84,7 @@ pub struct Report {
     pub docker_version: Option<String>,
     /// One result for each part of the node.
     pub checks: Vec<Check>,
-    /// Whether the status light was blinked, and the user has not yet confirmed or denied seeing it.
+    /// Whether the test blinked the status light and is still waiting for the user to say whether they saw it.
     pub light_unconfirmed: bool,
 }
 
@@ -158,7 +158,7 @@ impl fmt::Display for Part {
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "SelfTestVerdict")]
 pub enum Verdict {
-    /// The node lacks this part, or it cannot be tested there.
+    /// This part is missing or cannot be tested on this node.
     NotApplicable,
     /// No problem was found.
     Passed,

@@ -97,7 +97,7 @@ impl ToMessage for GatewaySettingsError {
 }
 
 impl GatewaySettings {
-    /// Whether nothing is set.
+    /// Whether every setting has its default value.
     pub fn is_usual(&self) -> bool {
         *self == Self::default()
     }
@@ -126,7 +126,7 @@ impl GatewaySettings {
         }
     }
 
-    /// Returns how long an invocation waits for a replica, and then for the response, if configured.
+    /// Returns the configured time that an invocation waits for a replica, and then for the response.
     pub fn upstream_timeout(&self) -> Option<Duration> {
         self.upstream_timeout_s
             .map(|limit| Duration::from_secs(limit.into()))
@@ -153,7 +153,8 @@ impl GatewaySettings {
         visitor
     }
 
-    /// Strips the base path from `path`, so `/bramble/ui/` becomes `/ui/`. Returns `None` for paths outside it.
+    /// Strips the base path from `path`, so `/bramble/ui/` becomes `/ui/`. Returns `None` if `path` is not under the
+    /// base path.
     pub fn strip_base_path<'a>(&self, path: &'a str) -> Option<&'a str> {
         let rest = path.strip_prefix(self.base_path.as_deref()?)?;
         match rest {
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn forwarded_for_is_honoured_only_from_trusted_proxies() {
+    fn only_trusted_proxies_can_set_the_forwarded_for_header() {
         let settings = settings(r#"{"trusted_proxies":["10.0.0.1","10.0.0.2"]}"#);
         let visitor = |client: &str, forwarded_for: &str| {
             settings

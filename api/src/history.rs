@@ -10,19 +10,20 @@ use crate::{
     v1::{FunctionSample, NodeSample},
 };
 
-/// The node-port path of a [`HistoryCopy`], followed by the `until` of the previous copy from this leader, or by 0. The
-/// response is 204 if nothing is new, and 404 from a follower or an older version.
+/// The path prefix for fetching a [`HistoryCopy`] on the node-to-node port. Append the `until` value from this leader's
+/// previous response, or 0 for the first request. The status is 204 if there are no new samples, and 404 if the node is
+/// a follower or runs an older version.
 pub const HISTORY_PREFIX: &str = "/v1/history/";
 
-/// Samples, oldest first, each with the number of times that it occurs in a row. `None` is a gap.
+/// Run-length encoded samples, oldest first, as pairs of repeat count and sample. `None` marks a gap.
 pub type Runs<T> = Vec<(u16, Option<T>)>;
 
 /// The samples for a range of intervals. Every series ends at `until`, but may start later than the others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HistoryCopy {
-    /// The number of intervals that are omitted because the receiver has them.
+    /// The number of earlier intervals that are omitted because the receiver already has their samples.
     pub after: u64,
-    /// The number of intervals so far.
+    /// The number of sampling intervals recorded so far.
     pub until: u64,
     /// The combined samples of all functions.
     pub overall: Runs<FunctionSample>,

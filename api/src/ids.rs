@@ -1,7 +1,7 @@
 //! Ids and names.
 //!
-//! A [`NodeId`] derives from the node's key, never from its address or hostname. All ids have a stable order and text
-//! form, because they break ties in decisions.
+//! A [`NodeId`] derives from the node's key, never from its address or hostname. All ids have a stable sort order and
+//! text form, because they are used to choose between otherwise equal candidates.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{Message, ToMessage, message};
 pub enum IdError {
     /// Not a replica id.
     Replica(String),
-    /// Not a generation.
+    /// The text is not a valid [`Generation`].
     Generation(String),
     /// A name that OpenFaaS clients could not use.
     Name(String),
@@ -115,11 +115,12 @@ travels_as_string!(ReplicaId);
 #[serde(transparent)]
 pub struct Revision(pub u64);
 
-/// The version of a node's desired set, ordered by epoch first. The epoch increases when a bramble is recovered or
-/// restored, so that no node mistakes the previous state for a newer one.
+/// The version of a node's desired set (the replicas that it should run). Generations are compared by epoch first. The
+/// epoch increases when a bramble is recovered or restored, so that no node mistakes the previous state for a newer
+/// one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation {
-    /// How often the bramble was recovered or restored.
+    /// The number of times that the bramble has been recovered or restored.
     pub epoch: u64,
     /// Increases whenever the node's desired set changes.
     pub number: u64,
@@ -165,7 +166,7 @@ struct NameParts {
     name: Box<str>,
 }
 
-/// The default namespace, if a client names none (as in OpenFaaS).
+/// The namespace to use if a client does not specify one. OpenFaaS has the same default.
 pub const DEFAULT_NAMESPACE: &str = "openfaas-fn";
 
 impl FunctionName {
@@ -190,7 +191,7 @@ impl FunctionName {
         })))
     }
 
-    /// The name within its namespace.
+    /// Returns the function's name, without its namespace.
     pub fn name(&self) -> &str {
         &self.0.name
     }
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_without_a_namespace_is_in_the_default_one() {
+    fn unqualified_function_name_gets_the_default_namespace() {
         let name: FunctionName = "env".parse().unwrap();
         assert_eq!(name.to_string(), "env.openfaas-fn");
         assert_eq!(
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_kubernetes_would_refuse_are_refused() {
+    fn function_names_must_be_dns_labels() {
         for bad in ["", "-a", "a-", "A", "a_b", "a b", "ä", &"a".repeat(64)] {
             assert!(FunctionName::new(bad, "").is_err(), "{bad}");
         }

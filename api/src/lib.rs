@@ -8,7 +8,7 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
-// First, because the others use its macros.
+// This module comes first, because the other modules use its macros.
 #[macro_use]
 pub mod encoding;
 

@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::versioned::Versioned;
 
-/// The node-port path at which any member reads a node's [`NameClaim`]. Versions before 0.8 respond with 404.
+/// The path on the node-to-node port at which any member can read a node's [`NameClaim`]. Versions before 0.8 respond
+/// with 404.
 pub const CLAIM_PATH: &str = "/v1/names";
 
-/// The names that a node is responsible for, and the facts that determine its rank as their publisher.
+/// The `.local` names that a node can publish, and the facts that decide which node has priority for publishing them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NameClaim {
-    /// The term in which the node is the leader, if it is.
+    /// The Raft term if the node is the leader, otherwise `None`.
     pub term: Option<u64>,
     /// One entry for each network interface.
     pub networks: Vec<NetworkClaim>,
@@ -25,7 +26,7 @@ impl Versioned for NameClaim {
     const VERSION: u32 = 1;
 }
 
-/// A node's claim on one network.
+/// A node's addresses and `.local` names on one network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkClaim {
@@ -35,33 +36,35 @@ pub struct NetworkClaim {
     pub names: BTreeSet<String>,
 }
 
-/// A name that replaces the one on the SD cards.
+/// A `.local` name for the bramble that overrides the name configured on the SD cards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalName {
     /// The name.
     pub name: String,
-    /// The name on the SD cards, if it was replaced automatically because it was in use. `None` if an admin chose the name.
+    /// The original name from the SD cards, if Bramble replaced it automatically because of a name conflict. `None` if
+    /// an admin chose the new name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
 }
 
 impl LocalName {
-    /// Returns whether this name applies on a node whose card has the name `card`. Editing the card ends an automatic name.
+    /// Returns whether this name overrides `card`, the name on a node's SD card. An automatically chosen name stops
+    /// applying when the user changes the name on the card.
     pub fn overrides(&self, card: &str) -> bool {
         self.replaces.as_deref().is_none_or(|replaced| replaced == card)
     }
 }
 
-/// The name status that a node reports to the leader.
+/// A node's report to the leader about the bramble's `.local` name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NameReport {
-    /// The name on the node's card.
+    /// The bramble's name as configured on the node's SD card.
     pub card: String,
-    /// The bramble's current name, if another device has a better claim to it.
+    /// The bramble's current name, if another device uses the same name and has priority.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub taken: Option<String>,
-    /// The port at which the node serves apps' names, if it can publish them.
+    /// The HTTP port that serves requests for apps' `.local` names, if the node can publish those names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_port: Option<u16>,
 }

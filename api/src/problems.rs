@@ -10,7 +10,7 @@ use crate::{Message, i18n, nodes::sensors::Severity};
 /// A description of something that needs an admin's attention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemDetails {
-    /// Its kind and, after a colon, its subject if it has one. An example is `node-lost:pi-4b-7f2a`.
+    /// The problem's id, as `KIND` or `KIND:SUBJECT`. An example is `node-lost:pi-4b-7f2a`.
     pub id: String,
     /// A stable identifier, such as `node-lost`.
     pub kind: String,
@@ -21,30 +21,31 @@ pub struct ProblemDetails {
     #[serde(flatten, with = "i18n::title")]
     #[schemars(!flatten, with = "Message")]
     pub title: Message,
-    /// What it means.
+    /// An explanation of the problem.
     #[serde(flatten, with = "i18n::text")]
     #[schemars(!flatten, with = "Message")]
     pub text: Message,
-    /// How to fix it.
+    /// How to fix the problem.
     #[serde(flatten, with = "i18n::fix")]
     #[schemars(!flatten, with = "Message")]
     pub fix: Message,
-    /// The path of the portal page on which to fix it.
+    /// The path of the portal page where the problem can be fixed.
     pub link: String,
 }
 
 /// An entry in the list of problems.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListedProblem {
-    /// Its description.
+    /// The problem's description.
     #[serde(flatten)]
     pub details: ProblemDetails,
-    /// When it was recorded, in RFC 3339 format. Omitted if it is very recent, or results from another problem.
+    /// When the problem was recorded, in RFC 3339 format. Omitted if the problem is very recent, or is caused by
+    /// another problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// Whether it currently exists. This is false only for a muted problem.
+    /// Whether the problem currently exists. Only a muted problem can be listed as inactive.
     pub active: bool,
-    /// Whether it stays muted after it ends.
+    /// Whether the problem stays muted after it is resolved.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub always_muted: bool,
 }
@@ -62,7 +63,7 @@ pub struct ProblemList {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct MuteProblem {
-    /// Whether it stays muted if it ends and begins again.
+    /// Whether the problem stays muted if it is resolved and then recurs.
     pub always: bool,
 }
 
@@ -72,7 +73,7 @@ pub struct MuteProblem {
 pub enum NotificationFormat {
     /// JSON that Slack, Discord and Home Assistant accept.
     Webhook,
-    /// Plain text with ntfy's headers.
+    /// Plain text with the HTTP headers that the ntfy service expects.
     Ntfy,
 }
 
@@ -91,9 +92,9 @@ impl fmt::Debug for SecretUrl {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewReceiver {
-    /// The format that it expects.
+    /// The format that the receiver expects.
     pub format: NotificationFormat,
-    /// Its address, which is stored encrypted and never returned.
+    /// The receiver's URL, which is stored encrypted and never returned.
     pub url: SecretUrl,
 }
 
@@ -112,7 +113,7 @@ pub struct Notifications {
     pub format: Option<NotificationFormat>,
     /// Whether a heartbeat address is set.
     pub heartbeat: bool,
-    /// The number of alerts and all-clears that are waiting to be sent.
+    /// The number of unsent notifications about new or resolved problems.
     pub pending: usize,
     /// Why the last notification could not be sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,7 +14,8 @@ use crate::{Message, Reason};
 /// The value of the `Upgrade` header.
 pub const PROTOCOL: &str = "bramble-stream";
 
-/// The content type of a response that holds the process's frames, for a client that did not ask for an upgrade.
+/// The content type used to send the process's frames in a normal HTTP response, when the client did not request a
+/// protocol upgrade.
 pub const CONTENT_TYPE: &str = "application/vnd.bramble.stream";
 
 /// The size of a frame without its payload.
@@ -38,13 +39,13 @@ pub enum Kind {
     Resize = 4,
     /// An [`Exit`], as JSON.
     Exit = 5,
-    /// Keeps an idle connection open. Kinds from later versions are read as this one.
+    /// Keeps an idle connection open. Unknown frame kinds from later versions are also treated as heartbeats.
     Heartbeat = 6,
-    /// A picture, a pin or another event of a [console run](crate::runs), as JSON.
+    /// An event from a [console run](crate::runs), such as a picture or a GPIO pin's state, as JSON.
     Event = 7,
-    /// The number of a run's next frame of output, in decimal.
+    /// The sequence number of a console run's next output frame, as decimal text.
     Position = 8,
-    /// Used only between a node and a run's watchdog.
+    /// A control message between a node and the watchdog of a console run. Clients never use this kind.
     Control = 9,
 }
 
@@ -82,9 +83,9 @@ impl Kind {
 /// The size of a terminal, in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TerminalSize {
-    /// Its height.
+    /// The terminal's height.
     pub rows: u16,
-    /// Its width.
+    /// The terminal's width.
     pub columns: u16,
 }
 

@@ -1,6 +1,6 @@
 //! Suggests the intended name for a mistyped one.
 
-/// Returns the entry of `names` that `typed` is most likely a typo or a prefix of.
+/// Returns the entry of `names` that the user most likely meant, treating `typed` as a typo or a prefix.
 pub fn nearest<'a>(typed: &str, names: &'a [String]) -> Option<&'a str> {
     let allowed = (typed.chars().count() / 3).clamp(1, 3);
     let by_distance = names

@@ -1,5 +1,4 @@
-//! Amounts with their units in the type: memory in bytes, CPU in thousandths of a core, points in time in
-//! milliseconds since 1970.
+//! Types with fixed units: memory in bytes, CPU in thousandths of a core, and timestamps in milliseconds since 1970.
 //!
 //! [`Memory`] and [`Cpu`] parse the Kubernetes quantity strings that OpenFaaS clients send (`128Mi`, `0.5`, `20m`).
 
@@ -348,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_memory_is_rejected_with_examples() {
+    fn error_for_an_invalid_memory_amount_includes_an_example() {
         for text in [
             "",
             "Mi",
@@ -368,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_reads_cores_and_thousandths() {
+    fn cpu_amounts_are_parsed_as_cores_or_millicores() {
         let millis = |text: &str| text.parse::<Cpu>().unwrap().millis();
         assert_eq!(millis("20m"), 20);
         assert_eq!(millis("100m"), 100);
@@ -402,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn written_value_serialises_as_its_original_text() {
+    fn parsed_value_is_serialised_as_its_original_text() {
         let memory: Written<Memory> = serde_json::from_str("\"0.5Gi\"").unwrap();
         assert_eq!(memory.value, Memory::from_mib(512));
         assert_eq!(serde_json::to_string(&memory).unwrap(), "\"0.5Gi\"");

@@ -8,15 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, ToMessage, i18n, ids::NodeId, message};
 
-/// The path on the node-to-node port where a controller uploads an update file. The response is its [`UpdateId`]. Other
-/// nodes download the file from this path, followed by a slash and the id.
+/// The path on the node-to-node port where a controller uploads an update file. The response is the file's
+/// [`UpdateId`]. Other nodes download the file by appending `/ID` to this path.
 pub const UPDATE_PATH: &str = "/v1/update";
 
 /// The path on the node-to-node port where a controller asks a node to import an update from its USB stick (POST). The
 /// query is the [`UpdateId`], which defaults to the newest program update. The response is the file's id.
 pub const STICK_UPDATE_PATH: &str = "/v1/stick-update";
 
-/// The start of a program update's manifest, followed by the version. The number identifies the format.
+/// The text that precedes the version at the start of a program update's manifest. The `1` identifies the manifest
+/// format.
 const MANIFEST: &str = "bramble-update 1 ";
 
 /// The start of a system update's manifest, followed by the version and the architecture.
@@ -165,13 +166,13 @@ impl fmt::Display for UpdateId {
     }
 }
 
-/// The default system on a card that has two slots. The fields are strings because they are replicated, and an unknown
-/// value would stop a controller.
+/// The operating system that boots by default on an SD card with two system partitions. The fields are plain strings,
+/// because they are replicated and a controller would stop on a value that it cannot parse.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemFacts {
-    /// The system's version. A new one is reported only after its trial.
+    /// The operating system's version. A new version is reported only after its trial boot succeeds.
     pub version: String,
-    /// The name of its [`Architecture`].
+    /// The name of the system's [`Architecture`].
     pub architecture: String,
 }
 
@@ -210,11 +211,11 @@ impl Manifest {
     }
 }
 
-/// The leader's order to run another version. The version is a string, so that an invalid one cannot make the orders
-/// unreadable.
+/// The leader's instruction to a node to install another version. The version is a string, so that an invalid value
+/// cannot make the whole sync response unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateOrder {
-    /// The update's number, which reports refer to.
+    /// The number that identifies this update in the node's reports.
     pub number: u64,
     /// The [`UpdateId`].
     pub version: String,
@@ -228,13 +229,14 @@ pub struct UpdateOrder {
 pub struct UpdateReport {
     /// Number of the update.
     pub number: u64,
-    /// The node's progress, or the reason for the failure, as a clause about the node.
+    /// The node's progress, or why the update failed, as a phrase to embed in a sentence about the node.
     #[serde(flatten, with = "i18n::words")]
     pub words: Message,
     /// Whether the update failed, in which case the node keeps running its previous version.
     #[serde(default)]
     pub failed: bool,
-    /// Whether the node has written a new system, and is waiting for the order to reboot.
+    /// Whether the node has written a new operating system to its card, and is waiting for the leader to request a
+    /// reboot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,
 }
@@ -277,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn system_update_id_has_an_architecture_and_is_not_a_version() {
+    fn system_update_id_includes_the_architecture() {
         let id = Manifest::id_in("bramble-system-update 1 0.8.0 armhf").unwrap();
         assert_eq!(id.file_name(), "bramble-0.8.0-armhf-system.update");
         assert_eq!(id.to_string().parse(), Ok(id));

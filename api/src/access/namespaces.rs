@@ -64,8 +64,8 @@ impl Egress {
         networks: BTreeSet::new(),
     };
 
-    /// Returns the egress that reaches every IPv4 address, but from a closed network, where other containers cannot
-    /// connect to the replica.
+    /// Returns egress rules that allow every IPv4 address, but put the replica in an isolated network where other
+    /// containers cannot connect to it.
     pub fn isolated() -> Self {
         Self {
             networks: BTreeSet::from([v4([0; 4], 0)]),
@@ -78,7 +78,7 @@ impl Egress {
         self.internet && self.lan
     }
 
-    /// Whether `other` is a subset of this.
+    /// Whether these rules allow every destination that `other` allows.
     pub fn allows(&self, other: &Self) -> bool {
         (self.internet || !other.internet)
             && (self.lan || !other.lan)
@@ -88,7 +88,7 @@ impl Egress {
     /// Whether every address in `network` is allowed.
     pub fn covers(&self, network: Network) -> bool {
         let is_local = || LOCAL_NETWORKS.iter().any(|local| local.contains(network));
-        // Devices on a home network may have public IPv6 addresses.
+        // Only IPv4 addresses count as public, because devices on a home network may have public IPv6 addresses.
         let is_public = || {
             let overlaps = |local: &Network| local.contains(network) || network.contains(*local);
             network.first.is_ipv4() && !LOCAL_NETWORKS.iter().any(overlaps)
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn egress_allows_only_its_subsets() {
+    fn requested_egress_must_be_a_subset_of_the_allowed_egress() {
         for (allowed, requested) in [
             ("none", "none"),
             ("internet", "none"),

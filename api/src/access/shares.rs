@@ -1,6 +1,6 @@
-//! The resources shared by all namespaces, and the format of their amounts.
+//! The resources that all namespaces share, and how amounts of them are written.
 //!
-//! `cluster::access::shares` sizes the shares and counts usage.
+//! `cluster::access::shares` calculates each namespace's share and counts its usage.
 
 use std::{fmt, str::FromStr};
 
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, message, units::Memory};
 
-/// The label that passes the [`Resource::Logs`] share of a replica's namespace from the leader to the agent.
+/// The replica label with which the leader tells the agent the namespace's log rate limit ([`Resource::Logs`]).
 pub const LOG_SHARE_LABEL: &str = "bramble.log-share";
 
-/// Bytes per second that all namespaces other than `openfaas-fn` may log together on one node.
+/// The combined log rate limit for all namespaces except `openfaas-fn`, in bytes per second on each node.
 pub const LOG_POOL: u64 = 2 << 20;
 
 /// A resource of which each namespace has a share.
@@ -53,7 +53,7 @@ impl Resource {
         Self::MqttMessages,
     ];
 
-    /// Formats an amount the way it can be typed: `2500`, `256Ki`, `4Mi`. Bytes are rounded up to a whole KiB.
+    /// Formats an amount in the syntax that users type: `2500`, `256Ki`, `4Mi`. Bytes are rounded up to a whole KiB.
     pub fn amount(self, amount: u64) -> String {
         match amount.div_ceil(1024) {
             _ if matches!(self, Self::QueuedCalls | Self::Callbacks | Self::MqttMessages) => {

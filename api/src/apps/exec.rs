@@ -1,4 +1,5 @@
-//! Running a command in a service's container. The client talks to it through a [stream](crate::streams).
+//! Running a command in a service's container. The client exchanges input and output with the command through a
+//! [stream](crate::streams).
 
 use std::collections::BTreeMap;
 
@@ -7,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{encoding::versioned::Versioned, streams::TerminalSize};
 
-/// The path prefix for running a command, followed by a generation. The request holds an [`Exec`] that names its
-/// service, and is upgraded to a stream.
+/// The path prefix for running a command. It is followed by the id (generation) of the app's volume copy. The request
+/// holds an [`Exec`] that must name the service, and the connection is upgraded to a stream.
 pub const EXEC_PREFIX: &str = "/v1/apps/exec/";
 
 /// The size limit for an [`Exec`].
@@ -20,7 +21,7 @@ pub const MAX_EXEC_BYTES: usize = 1 << 20;
 pub struct Exec {
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// The service. It is optional if the app has only one.
+    /// The service to run the command in. Optional if the app has only one service.
     pub service: Option<String>,
     /// The user, or `user:group`. The default is the service's user.
     pub user: Option<String>,

@@ -1,6 +1,6 @@
 //! Listing, copying and deleting an app's files.
 //!
-//! A path that starts with a slash is in a service's container. Any other starts with the name of a volume.
+//! A path that starts with a slash refers to a service's container. All other paths start with the name of a volume.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use schemars::JsonSchema;
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::versioned::{Versioned, decode, encode};
 
-/// The path prefix for file operations, followed by a generation. The query is a [`FileRequest`], and the bodies hold
-/// the content.
+/// The path prefix for file operations. It is followed by the id (generation) of the app's volume copy. The query
+/// string is a [`FileRequest`], and file content is sent in the request or response body.
 pub const FILES_PREFIX: &str = "/v1/apps/files/";
 
 /// The response header with the total size of the files in a download.
 pub const TOTAL_BYTES: &str = "x-bramble-total-bytes";
 
-/// The maximum number of entries in a [`Listing`].
+/// The maximum number of entries in a folder [`Listing`].
 pub const MAX_ENTRIES: usize = 10_000;
 
 /// A controller's request to the node that has the files.
@@ -23,7 +23,7 @@ pub const MAX_ENTRIES: usize = 10_000;
 pub struct FileRequest {
     /// The service, if the path is in a container.
     pub service: Option<String>,
-    /// The path. An empty one lists the volumes.
+    /// The path of the file or folder. An empty path lists the app's volumes.
     pub path: String,
     /// The operation to perform.
     pub action: FileAction,
@@ -50,7 +50,7 @@ impl FileRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileAction {
-    /// Sends a [`Listing`].
+    /// Returns a [`Listing`] of the folder or file.
     List,
     /// Sends a file's content.
     Read,
@@ -66,9 +66,9 @@ pub enum FileAction {
     },
     /// Extracts a tar archive.
     Unpack {
-        /// Whether the archive holds one file or folder, which is placed by the rules of `docker cp`.
+        /// Whether the archive holds a single file or folder, whose destination is chosen as `docker cp` would.
         as_copy: bool,
-        /// Whether to use the owners in the archive.
+        /// Whether to keep the file owners that are recorded in the archive.
         keep_owners: bool,
     },
     /// Deletes a file, a link or a folder.
@@ -99,21 +99,21 @@ pub struct Listing {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FileEntry")]
 pub struct Entry {
-    /// Its name.
+    /// The entry's name.
     pub name: String,
-    /// Its type.
+    /// The entry's type.
     pub kind: EntryKind,
-    /// Its size, if it is a file.
+    /// The size in bytes, if the entry is a file.
     pub bytes: Option<u64>,
-    /// Its permission bits.
+    /// The Unix permission bits.
     pub mode: u32,
-    /// The id of its owner.
+    /// The owner's user id.
     pub user: u32,
-    /// The id of its group.
+    /// The id of the entry's group.
     pub group: u32,
-    /// When it was last changed, in RFC 3339.
+    /// When the entry was last modified, in RFC 3339 format.
     pub modified: String,
-    /// The path that it points to, if it is a link.
+    /// The target path, if the entry is a symbolic link.
     pub target: Option<String>,
 }
 

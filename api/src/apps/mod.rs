@@ -37,26 +37,27 @@ pub const MAX_PORTS: usize = 128;
 /// The maximum size of a project's Compose file, variables and other files together.
 pub const MAX_PROJECT_BYTES: usize = 512 << 10;
 
-/// The memory that is reserved for a service which states neither a reservation nor a limit.
+/// The memory reserved for a service that specifies neither a memory reservation nor a memory limit.
 pub const DEFAULT_SERVICE_MEMORY: Memory = Memory::from_mib(64);
 
 /// The default limit on a service's processes and threads.
 pub const DEFAULT_PIDS: i64 = 2048;
 
-/// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory for each.
+/// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory in
+/// proportion to this limit.
 pub const DEFAULT_OPEN_FILES: i64 = 65_536;
 
 /// The maximum grace period for stopping a service, in seconds. This is well below a node's time limit for powering
 /// off.
 pub const MAX_STOP_SECONDS: u64 = 240;
 
-/// The port at which a node accepts its functions' connections to apps.
+/// The port on each node through which that node's functions connect to apps.
 pub const LINK_PORT: u16 = 8079;
 
 /// The label that lists the app host names a function needs: `db.shop=198.18.1.1,shop=198.18.1.1`.
 pub const HOSTS_LABEL: &str = "bramble.app-hosts";
 
-/// The image that runs the Mosquitto broker which is installed on the node.
+/// The built-in image that runs the node's preinstalled Mosquitto broker.
 pub const MOSQUITTO_IMAGE: &str = "bramble/mosquitto:latest";
 
 /// A Compose file, with everything that it refers to.
@@ -98,8 +99,8 @@ impl fmt::Debug for Project {
     }
 }
 
-/// The confidential part of an app. The model is stored too, so that a later version's reading of the project cannot change
-/// a running app.
+/// The confidential part of an app. The parsed model is stored with the project, so that a running app does not change
+/// if a later Bramble version parses the project differently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Definition {
     /// The files and variables that the user sent.

@@ -1,4 +1,4 @@
-//! An app's services and volumes, after interpolation and with every short form expanded.
+//! An app's services and volumes, with all Compose variables substituted and all short syntax expanded.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,12 +29,12 @@ impl fmt::Debug for Model {
     }
 }
 
-/// One container of an app. Undocumented fields mean what they do in the Compose specification.
+/// One container of an app. Undocumented fields have the same meaning as in the Compose specification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(missing_docs, reason = "the Compose specification defines them")]
 pub struct Service {
-    /// The image. For a service with `build`, this is the name to give the result.
+    /// The image to run. For a service with `build`, this is the name of the built image.
     pub image: String,
     pub build: Option<Build>,
     #[serde(skip_serializing_if = "PullPolicy::is_default")]
@@ -56,7 +56,7 @@ pub struct Service {
     pub network_of: Option<String>,
     /// Whether the service has `network_mode: none`.
     pub no_network: bool,
-    /// The ports that every node publishes.
+    /// The service's published ports. They are reachable on every node.
     pub ports: Vec<Port>,
     /// Entries of the form `NAME:ADDRESS`.
     pub extra_hosts: Vec<String>,
@@ -77,7 +77,8 @@ pub struct Service {
     pub stdin_open: bool,
     pub read_only: bool,
     pub no_new_privileges: bool,
-    /// Capabilities, without the prefix `CAP_`. Only `NET_RAW` reaches beyond the container, so a node confines it.
+    /// The Linux capabilities to add, without the prefix `CAP_`. Of the permitted ones, only `NET_RAW` has effects
+    /// outside the container, so the node restricts its use.
     pub cap_add: BTreeSet<String>,
     pub cap_drop: BTreeSet<String>,
     pub sysctls: BTreeMap<String, String>,
@@ -90,12 +91,13 @@ pub struct Service {
     pub pids_limit: Option<u32>,
     /// The kinds of device that the service needs. An admin must allow them.
     pub devices: Devices,
-    /// The node's path for each device that has another path in the container.
+    /// The host path of each device that has a different path inside the container.
     pub device_paths: BTreeMap<String, String>,
 }
 
 impl Service {
-    /// Returns the memory to reserve for the service. Limits are often generous, so a limit can only lower the default.
+    /// Returns the memory to reserve for the service. Without an explicit reservation, this is the smaller of the
+    /// default and the service's memory limit, because limits are often far above actual use.
     pub fn memory_request(&self) -> Memory {
         let default = self.memory_limit.unwrap_or(DEFAULT_SERVICE_MEMORY);
         self.memory_reservation
@@ -103,16 +105,16 @@ impl Service {
     }
 }
 
-/// When a deployment looks up a service's image, from the most to the least permissive.
+/// Controls when a deployment looks up a service's image. The variants are ordered from most to least permissive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PullPolicy {
-    /// Every time.
+    /// Look up the image on every deployment.
     #[default]
     Always,
     /// Only if the app does not have the image yet.
     Missing,
-    /// Like [`Self::Missing`], but never in a registry.
+    /// Like [`Self::Missing`], but never contacts a registry.
     Never,
 }
 
@@ -168,7 +170,7 @@ impl Port {
         SYSTEM_PORTS.contains(&(self.published, self.protocol))
     }
 
-    /// Returns the error for a port that the nodes need.
+    /// Returns the error for publishing a port that Bramble itself uses.
     pub fn used_by_bramble(self) -> Message {
         message!(
             "apps.port-reserved",
@@ -233,14 +235,16 @@ pub enum MountSource {
 pub struct Volume {
     /// The user and group that own the new volume, instead of root.
     pub owner: Option<(u32, u32)>,
-    /// Whether to skip copying the image's content and owner at the mount point into the new volume.
+    /// Whether to skip initialising the new volume from the image. Normally, the image's files and owner at the mount
+    /// point are copied.
     pub no_copy: bool,
-    /// Files that are copied into the new volume, and again when they change, unless a service has modified them.
+    /// Project files to copy into the new volume. A file is copied again when it changes in the project, unless a
+    /// service has modified the volume's copy.
     pub files: Files,
     /// Makes the volume a single writable file instead of a folder. The file is updated like `files`.
     pub file: Option<File>,
-    /// Whether the volume replaces a host path. If so, it hides the image's content, and the node chooses any missing
-    /// `owner`.
+    /// Whether the volume stands in for a host path in the Compose file. Such a volume hides the image's files at the
+    /// mount point, and the node chooses an owner if `owner` is not set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_host_path: bool,
     /// The empty folders to create in the new volume, by relative path.
@@ -258,10 +262,10 @@ pub struct File {
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     #[schemars(with = "String")]
     pub content: Vec<u8>,
-    /// Whether it can be executed.
+    /// Whether the file is executable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub executable: bool,
-    /// The permissions of a writable copy, as a number, if they are neither 0644 nor 0755.
+    /// The numeric Unix permissions for a writable copy of the file. Omitted if they are 0644 or 0755.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<u32>,
 }
@@ -282,7 +286,7 @@ fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D:
     decoded.map_err(|_| serde::de::Error::custom("a file's content must be base64"))
 }
 
-/// The state of a dependency that a service waits for.
+/// The state that a dependency must reach before the dependent service starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Condition {

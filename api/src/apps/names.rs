@@ -1,6 +1,8 @@
-//! Chooses an app's name on the local network, and the port that it leads to (docs/apps/names.md).
+//! Chooses an app's host name on the local network, and the port that serves requests to that name
+//! (docs/apps/names.md).
 //!
-//! Nothing is stored. Nodes derive the names from their orders, and the API derives the same ones from the state.
+//! The names are not stored. Nodes derive them from the leader's orders, and the API derives the same names from the
+//! state.
 
 use super::{Port, Protocol};
 use crate::{Message, message, names::is_host_name};
@@ -34,7 +36,8 @@ pub fn web_port<'a>(
         })
 }
 
-/// Returns the app's name without `.local`. It is a single label, because Windows and Linux resolve no others.
+/// Returns the app's host name without `.local`. The name has no dots, because Windows and Linux resolve only
+/// single-label `.local` names.
 ///
 /// # Errors
 /// Returns a warning if the name would be too long, or belongs to a node.
@@ -63,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the choice for the app `shop`, whose services publish these container ports.
+    /// Returns the chosen web service and port for the app `shop`, whose services publish these container ports.
     fn chosen(services: &[(&str, &[u16])]) -> Option<String> {
         let port = |target: &u16| Port {
             published: 30000,
@@ -91,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_one_valid_label_that_no_node_has() {
+    fn app_hostname_is_rejected_if_too_long_or_used_by_a_node() {
         assert_eq!(local_name("grafana", "home", |_| false).unwrap(), "grafana-home");
         assert!(local_name("grafana", "home", |name| name == "grafana-home").is_err());
         assert!(local_name(&"a".repeat(58), "home", |_| false).is_ok());

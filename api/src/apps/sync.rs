@@ -1,10 +1,11 @@
-//! The protocol for apps between nodes.
+//! The node-to-node protocol for apps.
 //!
-//! Once a bramble has had an app, each node long-polls [`SYNC_PATH`] with a [`Report`] and receives its [`Orders`]. The
-//! leader confirms its leadership before it responds, so orders are never stale.
+//! Once the first app has been deployed, each node long-polls [`SYNC_PATH`] with a [`Report`] and receives its
+//! [`Orders`] from the leader. The leader confirms its leadership before it responds, so orders are never stale.
 //!
-//! Orders and reports are about *copies*. A copy is one set of an app's volumes on one disk, and is identified by the
-//! [`Generation`] at which it was ordered. Generations are never reused, and only one copy of an app is ever told to run.
+//! Orders and reports are about *volume copies*. A volume copy is one complete set of an app's volumes on one disk. Its
+//! id is the [`Generation`] at which the leader requested it. Generations are never reused, and an app is only ever
+//! told to run on one of its copies.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,25 +22,26 @@ use crate::{
     Devices, Generation, NodeId, Reason, encoding::versioned::Versioned, functions::images::ImageFacts,
 };
 
-/// The path at which the leader accepts a [`Report`] and returns a [`AppSyncResponse`].
+/// The path at which the leader accepts a [`Report`] and returns an [`AppSyncResponse`].
 pub const SYNC_PATH: &str = "/v1/app-sync";
 
 /// The prefix of the paths that every node serves.
 pub const NODE_PREFIX: &str = "/v1/apps/";
 
-/// The path prefix for copies, followed by a generation. `GET` streams that copy as a tar archive, and `PUT` fills it
-/// from one. In a transfer, the query is the generation of the new copy.
+/// The path prefix for volume copies, followed by the copy's id (a generation). `GET` streams the copy as a tar
+/// archive, and `PUT` writes a tar archive into it. In a transfer between nodes, the query string is the id of the
+/// destination copy.
 pub const COPY_PREFIX: &str = "/v1/apps/copies/";
 
-/// The path prefix for unused volumes, followed by `GENERATION/VERSION/VOLUME`. `DELETE` deletes the volume if that
-/// version of the app is current and does not use it.
+/// The path prefix for unused volumes, followed by `GENERATION/VERSION/VOLUME`. `DELETE` deletes the volume if
+/// `VERSION` is the app's current version and does not use the volume.
 pub const UNUSED_VOLUME_PREFIX: &str = "/v1/apps/unused-volumes/";
 
 /// The path prefix for tunnels, followed by `APP/SERVICE/PROTOCOL/PORT`. The request is upgraded to a connection to
 /// that port.
 pub const TUNNEL_PREFIX: &str = "/v1/apps/tunnels/";
 
-/// Takes a [`LogsRequest`], and responds with one [`LogLine`] per line.
+/// The path for reading an app's logs. It takes a [`LogsRequest`], and responds with one [`LogLine`] per line.
 pub const LOGS_PATH: &str = "/v1/apps/logs";
 
 /// The path prefix for formatting, followed by a [`Disk::id`]. `POST` erases that disk and prepares it for volumes.
@@ -48,19 +50,19 @@ pub const FORMAT_PREFIX: &str = "/v1/apps/format/";
 /// How long the leader holds a long poll open if nothing changes.
 pub const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// How long an app with a standby copy keeps running without a response from the leader.
+/// How long an app that has a standby node keeps running without a response from the leader.
 pub const LEASE: Duration = Duration::from_secs(60);
 
-/// The space that apps must leave free on a node's card, for its controller and its system.
+/// The space that apps must leave free on a node's card, for the controller and the operating system.
 pub const CARD_RESERVE: u64 = 256 << 20;
 
-/// A node's report on its copies.
+/// A node's report on the app volume copies that it holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// The [`AppSyncResponse::digest`] of the node's current orders.
+    /// The [`AppSyncResponse::digest`] of the last orders that the node received from the leader.
     pub digest: String,
-    /// The state of each copy in the node's orders.
+    /// The state of each volume copy that the leader has assigned to the node.
     pub copies: BTreeMap<Generation, CopyReport>,
     /// The node's USB disks.
     pub disks: Vec<Disk>,
@@ -73,31 +75,33 @@ impl Versioned for Report {
     const VERSION: u32 = 1;
 }
 
-/// The state of one copy.
+/// The state of one copy of an app's volumes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyReport {
-    /// The copy's phase.
+    /// The volume copy's phase.
     pub phase: CopyPhase,
     /// The current problem or activity, if any.
     pub reason: Option<Reason>,
     /// The [`Order::version`] that `services` refers to.
     pub version: u64,
-    /// The services. Empty once none has a container, unless the copy is told to run.
+    /// The state of each service. If the app is not meant to run on this volume copy, the map is empty once all
+    /// containers are gone.
     pub services: BTreeMap<String, ServiceReport>,
     /// The volumes, once they have been measured.
     pub volumes: BTreeMap<String, VolumeUsage>,
-    /// The bytes received so far.
+    /// The bytes of volume data received so far in a transfer.
     pub received_bytes: u64,
-    /// Some of the files whose new versions were not copied into their volumes, because a service had modified them.
+    /// A partial list of the project files that were not updated in their volumes, because a service had modified them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_files: Vec<String>,
-    /// The volumes that no service of `version` mounts. `None` until that version has started, or if the node runs 0.7.
+    /// The volumes that are not mounted by any service in this `version` of the app. `None` until that version has
+    /// started, or if the node runs Bramble 0.7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unused_volumes: Option<BTreeSet<String>>,
 }
 
-/// A node's progress with a copy.
+/// A node's progress on its task for a volume copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CopyPhase {
@@ -106,13 +110,13 @@ pub enum CopyPhase {
     Pending,
     /// The node has the app's images.
     Prepared,
-    /// The copy is complete and durable.
+    /// The volume copy is complete and safely written to disk.
     Present,
-    /// The copy should exist, but does not.
+    /// The volume copy should exist, but does not.
     Missing,
-    /// The node has given up preparing or receiving the copy.
+    /// The node has given up preparing or receiving the volume copy.
     Failed,
-    /// The copy has been deleted.
+    /// The volume copy has been deleted.
     Gone,
 }
 
@@ -132,18 +136,18 @@ pub struct ServiceReport {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ServicePhase {
-    /// It is waiting for its image, its dependencies or its first health check.
+    /// The service is waiting for its image, its dependencies or its first health check.
     #[default]
     Starting,
-    /// It is running, and passes its health check if it has one.
+    /// The service is running, and passes its health check if it has one.
     Running,
-    /// It has exited with code 0, and is not restarted.
+    /// The service has exited with code 0, and is not restarted.
     Completed,
-    /// It cannot start, has exited or is unhealthy.
+    /// The service cannot start, has exited or is unhealthy.
     Failing,
-    /// It is being stopped.
+    /// The service is being stopped.
     Stopping,
-    /// It has no container.
+    /// The service has no container.
     Stopped,
 }
 
@@ -161,13 +165,13 @@ pub struct VolumeUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Disk {
-    /// Identifies it by letters, digits, `_`, `.` and `-`. The id changes when the disk is formatted.
+    /// The disk's id, which consists of letters, digits, `_`, `.` and `-`. It changes when the disk is formatted.
     pub id: String,
-    /// Its maker and model.
+    /// The disk's manufacturer and model.
     pub model: String,
-    /// Its size.
+    /// The disk's size in bytes.
     pub bytes: u64,
-    /// Its free space, if it is ready for volumes. Otherwise it must be formatted first.
+    /// The free space in bytes, if the disk is ready to hold volumes. Otherwise the disk must be formatted first.
     pub free_bytes: Option<u64>,
 }
 
@@ -175,9 +179,9 @@ pub struct Disk {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AppSyncResponse {
-    /// Identifies the current orders.
+    /// A hash of the leader's current orders for the node.
     pub digest: String,
-    /// The orders, unless the node has them already.
+    /// The leader's orders, or `None` if the node already has the current ones.
     pub orders: Option<Orders>,
 }
 
@@ -186,72 +190,75 @@ impl Versioned for AppSyncResponse {
     const VERSION: u32 = 1;
 }
 
-/// Everything that a node does for apps.
+/// The leader's complete instructions to one node about apps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Orders {
-    /// The node's copies. The node stops the containers of any other copy, but deletes data only for [`Task::Discard`].
+    /// The volume copies assigned to the node. The node stops the containers of any copy that is not listed, but
+    /// deletes data only for [`Task::Discard`].
     pub copies: BTreeMap<Generation, Order>,
     /// The routes to all apps, by name.
     pub routes: BTreeMap<String, Route>,
-    /// The names of all nodes, which apps cannot use on the local network. Empty if the leader runs 0.7.
+    /// The names of all nodes. Apps must not use these as host names on the local network. Empty if the leader runs
+    /// 0.7.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub node_names: BTreeSet<String>,
 }
 
-/// A node's order for one copy.
+/// The leader's instruction to a node for one volume copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Order {
     /// The app.
     pub app: String,
-    /// The USB disk that holds the copy, or `None` for the card.
+    /// The USB disk that holds the volume copy, or `None` for the SD card.
     pub disk: Option<String>,
-    /// The task.
+    /// What the node must do with the volume copy.
     pub task: Task,
-    /// The version of the app's definition if this is its home copy, and otherwise 0.
+    /// The version of the app's definition if this is the volume copy that the app runs on, and otherwise 0.
     pub version: u64,
-    /// The definition, for tasks that [need it](Task::needs_model).
+    /// The app's definition, for tasks that [need it](Task::needs_model).
     pub model: Option<Arc<Model>>,
     /// The lookup results for the app's images, by name.
     pub images: BTreeMap<String, Arc<ImageFacts>>,
     /// The devices that an admin has allowed on this node.
     pub devices: Devices,
-    /// The node that may read the copy, besides controllers, and the copy that it is filling.
+    /// The destination of a transfer: the node that may download this volume copy, and the id of that node's new copy.
+    /// Controllers may always download the copy.
     pub reader: Option<(NodeId, Generation)>,
 }
 
-/// A node's task for a copy.
+/// What a node must do with a copy of an app's volumes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
-    /// Keep the copy without running the app.
+    /// Keep the volume copy without running the app.
     #[default]
     Keep,
-    /// Create the copy without any volumes.
+    /// Create an empty volume copy, which contains no volumes yet.
     Create,
-    /// Wait for a controller to fill the copy from a backup.
+    /// Wait for a controller to upload the volumes' data from a backup.
     Await,
-    /// Run the app on the copy.
+    /// Run the app on this volume copy.
     Run {
         /// Whether to stop after [`LEASE`] without a response from the leader.
         leased: bool,
     },
     /// Fetch the app's images.
     Prepare,
-    /// Fill the copy from another one.
+    /// Download the data from another copy of the app's volumes.
     Receive {
         /// The node that has the source copy.
         from: NodeId,
-        /// The source copy.
+        /// The id of the volume copy to download.
         source: Generation,
     },
-    /// Delete the copy.
+    /// Delete the volume copy.
     Discard,
 }
 
 impl Task {
-    /// Whether the order must include the app's definition.
+    /// Whether the leader must send the app's definition with this task.
     pub fn needs_model(self) -> bool {
         matches!(self, Self::Run { .. } | Self::Prepare)
     }
@@ -287,7 +294,7 @@ pub struct LogsRequest {
     pub service: Option<String>,
     /// The number of recent lines of each service.
     pub tail: u32,
-    /// Whether to continue with new lines.
+    /// Whether to keep streaming new lines.
     pub follow: bool,
 }
 
@@ -299,9 +306,9 @@ impl Versioned for LogsRequest {
 /// One line of an app's output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
-    /// The service that wrote it.
+    /// The service that wrote the line.
     pub service: String,
-    /// When it was written, in RFC 3339.
+    /// When the line was written, in RFC 3339 format.
     pub timestamp: String,
     /// The text, without the line ending.
     pub text: String,

@@ -1,4 +1,5 @@
-//! The volumes that only an image declares. A node adds them to the model, so the leader knows only their names.
+//! Volumes that are declared by an image but not by the Compose file. The app's node adds them to the model, so the
+//! leader knows only their names.
 
 use super::Service;
 
@@ -12,8 +13,8 @@ impl Service {
     }
 }
 
-/// Returns the name of the volume that the image of `service` declares at `path`. The node adds a hyphen and four hexadecimal
-/// digits. Changing this would give existing apps empty volumes.
+/// Returns the base name for a volume that the image of `service` declares at `path`. The node appends a hyphen and
+/// four hexadecimal digits. The naming scheme must not change, or existing apps would get new, empty volumes.
 pub fn image_volume_stem(service: &str, path: &str) -> String {
     let slug = path
         .chars()

@@ -108,7 +108,7 @@ mod tests {
     use crate::functions::openfaas::FunctionDeployment;
 
     #[test]
-    fn a_runtime_is_read_from_its_name() {
+    fn runtime_enum_is_deserialised_from_a_string() {
         let read = read(r#"{"Service":"a","source":{"Runtime":"javascript","files":{"handler.js":"x"}}}"#);
         let source = read.source.unwrap();
         assert_eq!(source.runtime, crate::functions::source::Runtime::JavaScript);

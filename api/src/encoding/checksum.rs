@@ -42,7 +42,8 @@ mod tests {
             let mut damaged = file.clone().into_bytes();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let text = str::from_utf8(&damaged).ok().and_then(check);
-            // If the prefix itself is damaged, the rest is intact.
+            // If the flipped bit is in the prefix, the checksum line is not recognised, but the text after it is
+            // intact.
             assert!(text.is_none_or(|text| text.ends_with(TEXT)), "bit {bit}");
         }
         for length in 0..file.len() {

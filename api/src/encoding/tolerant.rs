@@ -24,11 +24,11 @@ use serde::{
 };
 use serde_json::Value;
 
-/// The maximum number of distinct values to drop from one message.
+/// The maximum number of distinct unreadable values that may be dropped from one message.
 const MAX_UNREADABLE: usize = 64;
 
-/// Deserialises `text`, skipping unknown values. If the remainder is incomplete, returns the error for the first of
-/// them.
+/// Deserialises `text`, skipping unknown values. If the result is incomplete without those values, returns the error
+/// for the first unknown value.
 pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
     let error = match serde_json::from_str(text) {
         Ok(value) => return Ok(value),
@@ -37,8 +37,8 @@ pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json:
     let Ok(mut json) = serde_json::from_str::<Value>(text) else {
         return Err(error);
     };
-    // A value's expected type is known only after reading everything before it. So remove each unreadable value and
-    // start again.
+    // A value's expected type is known only after reading everything before the value. So each attempt removes one
+    // unreadable value, and the next attempt starts from the beginning.
     for _ in 0..MAX_UNREADABLE {
         match T::deserialize(Reader(&json)) {
             Ok(value) => return Ok(value),
@@ -56,7 +56,7 @@ pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json:
 /// One segment of a path into a JSON value.
 #[derive(Clone, Debug)]
 enum Step {
-    /// A field of an object, the content of a variant, or an entry of a map that has an unreadable name.
+    /// An object's field, an enum variant's content, or a map entry whose key cannot be read.
     Field(String),
     /// An entry of a map.
     Entry(String),
@@ -84,7 +84,8 @@ impl Unreadable {
         }
     }
 
-    /// Adds the step from the containing value. `is_optional` is whether that value is valid without this part.
+    /// Extends the path with `step`, which leads from a parent value to its unreadable child. `is_optional` is true if
+    /// the parent is still valid without that child.
     fn within(mut self, step: Step, is_optional: bool) -> Self {
         if self.is_located || is_optional {
             self.is_located = true;
@@ -122,8 +123,8 @@ impl From<serde_json::Error> for Unreadable {
     }
 }
 
-/// Removes the value at `path`, and equal values at the same position in sibling items and entries. If one replica has
-/// an unknown phase, others probably have it too.
+/// Removes the value at `path`. Also removes equal values at the same position in sibling list items and map entries,
+/// because unknown values tend to repeat. For example, many replicas may report the same unknown phase.
 fn drop_unreadable(json: &mut Value, path: &[Step]) {
     let mut unreadable = &*json;
     for step in path.iter().rev() {
@@ -242,7 +243,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Value::Object(object) if object.len() == 1 => {
                 object.iter().next().ok_or(Unreadable::new(true))?
             }
-            // This cannot be a variant that this version knows.
+            // No enum variant known to this version has this JSON shape.
             _ => return Err(Unreadable::new(true)),
         };
         visitor.visit_enum(EnumVariant { name, content })
@@ -331,7 +332,7 @@ impl<'de> MapAccess<'de> for Entries<'de> {
     }
 }
 
-/// A field name or map key, which may represent a number. It also borrows [`Entries::is_map`].
+/// A field name or map key, which may represent a number. The second field points to [`Entries::is_map`].
 struct Name<'de, 'a>(&'de str, &'a mut bool);
 
 macro_rules! numbers {
@@ -350,7 +351,8 @@ impl<'de> Deserializer<'de> for Name<'de, '_> {
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
-        // A struct with a flattened field asks for a map. Unlike a real map, it reads its keys as identifiers.
+        // Serde deserialises a struct with a flattened field as a map. Only such a struct reads its keys as
+        // identifiers, so record that this is not a real map.
         *self.1 = false;
         self.deserialize_any(visitor)
     }
@@ -543,14 +545,14 @@ mod tests {
     }
 
     #[test]
-    fn repeated_unknown_value_does_not_exhaust_the_limit() {
+    fn same_unknown_value_is_tolerated_thousands_of_times() {
         let flowers = vec![r#"{"flower":{"petals":5,"colour":"ultraviolet"}}"#; 10_000].join(",");
         let parsed = garden(&format!(r#"{{"beds":{{"1":[{flowers}]}}}}"#));
         assert_eq!(parsed.beds[&1].len(), 10_000);
     }
 
     #[test]
-    fn malformed_text_stays_an_error() {
+    fn malformed_or_incomplete_input_is_rejected() {
         #[derive(Debug, Deserialize)]
         struct Door {
             #[expect(dead_code, reason = "only read")]

@@ -1,16 +1,17 @@
-//! The versioned envelope around every stored or sent value: `{"v":1,"body":…}`. In files, it also has a checksum.
+//! The versioned envelope around every stored or sent value: `{"v":1,"body":…}`. In files, the envelope also has a
+//! checksum.
 //!
-//! Brambles are upgraded node by node, and a card may hold data of an older version of this program. A field that is
-//! added with `#[serde(default)]` keeps the version, and so does another variant of an enum; any other change raises
-//! it, and a reader reports an unknown version instead of guessing.
+//! Brambles are upgraded node by node, and an SD card may hold data from an older version of this program. Adding an
+//! enum variant, or a field with `#[serde(default)]`, does not change the format version. Any other change needs a
+//! higher version. A reader that finds an unknown version reports an error instead of guessing.
 //!
 //! Messages between nodes are read leniently: an unknown value becomes its field's default, and unreadable items of
 //! lists and maps are skipped (module `tolerant`). Replicated data must be identical on every controller, so it is read
-//! strictly, and an unknown value is an error that asks for an update. Both modes ignore unknown fields.
-//! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write something new.
+//! strictly: an unknown value causes an error that asks the user to update the node. Both modes ignore unknown fields.
+//! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write new kinds of data.
 //!
-//! One codec, JSON, for everything: it is human-readable, needs no schema to skip a field, and the values are small
-//! (docs/internals/architecture.md#the-core-idea).
+//! Everything is encoded as JSON, because people can read it, a parser can skip a field without a schema, and the
+//! values are small (docs/internals/architecture.md#the-core-idea).
 
 use serde::{
     Deserialize, Serialize,
@@ -22,7 +23,7 @@ use crate::encoding::tolerant;
 
 /// A value whose stored or sent form has a version.
 pub trait Versioned: Serialize + DeserializeOwned {
-    /// Name of the value, for errors: "sync request".
+    /// What error messages call this value, such as "sync request".
     const NAME: &'static str;
     /// The version that this program writes.
     const VERSION: u32;
@@ -31,8 +32,8 @@ pub trait Versioned: Serialize + DeserializeOwned {
     /// Whether an unknown value is an error. Set this for replicated data.
     const EXACT: bool = false;
 
-    /// Returns the version to write this value in. It is later than [`Self::VERSION`] if the value has data that older
-    /// programs must not ignore.
+    /// Returns the format version for encoding this value. The version is higher than [`Self::VERSION`] if the value
+    /// has data that older programs must not ignore.
     fn version(&self) -> u32 {
         Self::VERSION
     }
@@ -41,12 +42,12 @@ pub trait Versioned: Serialize + DeserializeOwned {
 /// Why a stored or received value cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// The JSON does not match the version.
+    /// The JSON is damaged, or lacks the structure that its format version requires.
     #[error("the {name} is damaged or invalid")]
     Malformed {
         /// Name of the value.
         name: &'static str,
-        /// The position of the error.
+        /// The parser's error, including its position.
         #[source]
         source: serde_json::Error,
     },
@@ -55,7 +56,7 @@ pub enum DecodeError {
     Unknown {
         /// Name of the value.
         name: &'static str,
-        /// The unknown part.
+        /// The parser's error, which identifies the unknown data.
         #[source]
         source: serde_json::Error,
     },
@@ -74,7 +75,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    /// Whether the value is intact, and an update of this program would read it.
+    /// Whether decoding failed only because a newer version of this program wrote the value.
     pub fn is_newer(&self) -> bool {
         match self {
             Self::Malformed { .. } => false,
@@ -114,7 +115,8 @@ pub fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     serde_json::to_vec(&envelope).expect(NEVER_FAILS)
 }
 
-/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the card. Older versions ignore it.
+/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the SD card. Older versions ignore the
+/// checksum.
 pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
     let body = to_raw_value(value).expect(NEVER_FAILS);
     let envelope = EnvelopeOut {
@@ -125,10 +127,10 @@ pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
     serde_json::to_vec(&envelope).expect(NEVER_FAILS)
 }
 
-/// Decodes the output of [`encode`] or [`encode_checked`], of this or another version of the program.
+/// Decodes the output of [`encode`] or [`encode_checked`], even if another version of the program wrote it.
 ///
 /// # Errors
-/// [`DecodeError`] if the bytes are corrupt or of an unknown version.
+/// [`DecodeError`] if the bytes are corrupt or have an unknown format version.
 pub fn decode<T: Versioned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let envelope: EnvelopeIn<'_> = serde_json::from_slice(bytes).map_err(malformed::<T>)?;
     let is_mismatch = |sum: u32| sum != crc32fast::hash(envelope.body.get().as_bytes());
@@ -140,10 +142,10 @@ pub fn decode<T: Versioned>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode_body(envelope.v, envelope.body)
 }
 
-/// Decodes the content of an envelope of version `v`.
+/// Decodes an envelope's body, given its format version `v`.
 ///
 /// # Errors
-/// As [`decode`].
+/// Fails in the same cases as [`decode`].
 pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeError> {
     if !(T::VERSION..=T::NEWEST).contains(&v) {
         return Err(DecodeError::Version {
@@ -238,7 +240,7 @@ mod tests {
         );
     }
 
-    /// A value with a newer part that older versions must not ignore.
+    /// A test type with a newly added field that older versions must not ignore.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Promise {
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -256,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn later_version_is_written_only_when_its_field_is_set() {
+    fn new_format_version_is_used_only_when_the_new_field_is_set() {
         for (until, bytes) in [
             (None, r#"{"v":1,"body":{}}"#),
             (Some(7), r#"{"v":2,"body":{"until":7}}"#),
@@ -284,7 +286,8 @@ mod tests {
             let mut damaged = intact.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let decoded = decode::<Note>(&damaged).ok();
-            // If it still decodes, the damage hit the name of the checksum field and the value is intact.
+            // Decoding can succeed only if the flipped bit is in the checksum field's name, which leaves the value
+            // intact.
             assert!(decoded.is_none_or(|decoded| decoded == note), "bit {bit}");
         }
     }

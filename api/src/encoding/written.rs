@@ -21,7 +21,7 @@ macro_rules! described_as_string {
     };
 }
 
-/// Serialises a type as the string that `Display` prints and `FromStr` parses, also as a map's key.
+/// Serialises a type as a string, using `Display` and `FromStr`. The type can then also be a map key.
 macro_rules! travels_as_string {
     ($type:ty) => {
         described_as_string!($type);

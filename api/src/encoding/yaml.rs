@@ -1,15 +1,16 @@
-//! Reads YAML with helpful errors, and writes single values. The parser is `serde-saphyr`, which is maintained, is pure
-//! Rust, limits alias expansion, and can read `true` or `10` as strings, as environment variables require.
+//! Reads YAML with helpful errors, and writes YAML scalars. The parser is `serde-saphyr`, because it is maintained, is
+//! pure Rust and limits alias expansion. It can also read `true` or `10` as strings, which is necessary for environment
+//! variables.
 
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, ExternalMessageSource, Options, granit_parser::ErrorKind};
 
 use crate::{Message, message};
 
-/// Parses one document, ignoring any empty ones.
+/// Parses a single YAML document. Empty documents in `text` are ignored.
 ///
 /// # Errors
-/// Returns the problem as a clause, with its line number if known.
+/// Describes the problem in a phrase that can be embedded in a sentence, with the line number if known.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
     let describe = |error: Error| {
         let Some(number) = error.location().map(|location| location.line()) else {
@@ -37,8 +38,8 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
     }
 }
 
-/// Aliases can expand a small file enormously. The parser's default limits assume more memory than a Pi has, and a
-/// larger stack than a node's threads have.
+/// Returns stricter parser limits, because YAML aliases can expand a small file enormously. The default limits assume
+/// more memory than a Pi has, and a larger stack than a node's threads have.
 fn limits() -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -181,7 +182,8 @@ fn syntax_error(kind: &ErrorKind) -> Message {
     }
 }
 
-/// Decodes a file, tolerating other encodings, code fences and curly quotes. Also returns a note for each guess.
+/// Decodes a file, tolerating encodings other than UTF-8, code fences and curly quotes. Also returns a note for the
+/// user wherever the file's meaning had to be guessed.
 pub fn decode_leniently(bytes: &[u8]) -> (String, Vec<Message>) {
     let (text, problem) = text::decode(bytes);
     let (text, curly) = straighten(&strip_code_fence(text));
@@ -197,7 +199,7 @@ pub fn decode_leniently(bytes: &[u8]) -> (String, Vec<Message>) {
     )
 }
 
-/// Adds an id to a problem that [`text::decode`] reported.
+/// Converts a problem reported by [`text::decode`] to a message with a translation id.
 fn encoding_problem(problem: &str) -> Message {
     let known = [
         message!(
@@ -250,7 +252,7 @@ fn straighten(text: &str) -> (String, bool) {
     (output, changed)
 }
 
-/// `brackets` is the number of open flow lists and maps.
+/// Straightens the curly quotes in one line. `brackets` counts the `[` and `{` that are still open.
 fn straighten_line(line: &str, brackets: &mut usize, output: &mut String) {
     let mut at_value_start = true;
     let mut rest = line;
@@ -317,7 +319,7 @@ pub fn scalar(text: &str) -> String {
     if plain {
         return text.to_owned();
     }
-    // A JSON string is a double-quoted scalar.
+    // A JSON string is also a valid double-quoted YAML scalar.
     serde_json::Value::from(text).to_string()
 }
 
@@ -352,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn every_encoding_problem_has_an_id() {
+    fn every_encoding_problem_has_a_translation_id() {
         for bytes in [&b"name: hello\0"[..], b"name: caf\xc3", b"name: K\xe4se\n"] {
             let (_, notes) = decode_leniently(bytes);
             assert!(matches!(&notes[..], [note] if note.id().is_some()), "{notes:?}");
@@ -389,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_documents_are_ignored_and_multiple_documents_rejected() {
+    fn only_one_non_empty_document_is_allowed() {
         for text in ["a\n---\n", "---\na\n...\n", "a\n---\n# nothing\n---\n"] {
             assert_eq!(read::<String>(text).as_deref(), Ok("a"), "{text:?}");
         }

@@ -19,15 +19,15 @@ use crate::{
 pub const BUILD_PATH: &str = "/v1/images/build";
 
 /// The maximum length of a line of build output, in bytes. Longer lines are split, because `faas-cli` reads JSON lines
-/// of up to 64 KiB and an escaped byte can take six.
+/// of up to 64 KiB, and JSON escaping can turn one byte into six.
 pub const MAX_LINE_BYTES: usize = 8 << 10;
 
-/// The image to build.
+/// A controller's request to build an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuildOrder {
     /// The name for the new image.
     pub name: String,
-    /// Values for the `ARG`s of its Dockerfile.
+    /// Values for the Dockerfile's `ARG`s.
     #[serde(default)]
     pub args: BTreeMap<String, String>,
     /// The built-in images that the Dockerfile uses. The node creates them first.
@@ -57,7 +57,8 @@ impl Versioned for BuildEvent {
     const VERSION: u32 = 1;
 }
 
-/// The id of a failure. It is sent in the envelope, because older versions accept only a string in the body.
+/// The translation id of a failure message. The id is sent in the JSON envelope, because older versions accept only a
+/// plain string as the failure in the body.
 #[derive(Deserialize)]
 struct FailureId {
     failed_i18n: MessageId,
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_keeps_its_id_and_older_versions_can_read_it() {
+    fn failure_message_id_is_sent_without_breaking_older_versions() {
         let reason = crate::message!("example.full", "the card is full");
         let failed = BuildEvent::Failed(reason.clone());
         let line = failed.to_line();

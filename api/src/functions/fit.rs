@@ -1,4 +1,4 @@
-//! `/api/v1/fit`: checks whether deployments would fit, without deploying them.
+//! `/api/v1/fit`: checks whether the bramble has capacity for some functions, without deploying them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,10 +11,10 @@ pub const MAX_FUNCTIONS: usize = 100;
 /// Body of POST `/api/v1/fit`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FitQuestion {
-    /// Up to 100 deployments. Each uses up capacity before the next is checked. An entry with only `service` and
-    /// `namespace` refers to the function as currently deployed.
+    /// Up to 100 deployments, checked in order. Each is checked against the capacity that the earlier ones leave. An
+    /// entry with only `service` and `namespace` refers to the function as currently deployed.
     pub functions: Vec<FunctionDeployment>,
-    /// The number of replicas of each function. Defaults to the number that deploying it would start.
+    /// The number of replicas of each function. Defaults to the number that a real deployment would start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u64>,
     /// Whether these are new functions, as opposed to updates of existing ones.
@@ -27,15 +27,15 @@ pub struct FitQuestion {
 pub struct Fit {
     /// Whether the name is available.
     pub name: NameIs,
-    /// The requested name if it is available, otherwise a similar name that is.
+    /// The requested name, or a similar available name if the requested one cannot be used.
     pub free_name: String,
-    /// The reason why the deployment would be rejected, apart from its name and secrets.
+    /// Why the deployment would be rejected. Problems with its name or secrets are reported in other fields.
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub problem: Option<Message>,
     /// The secrets that the function uses but that do not exist in its namespace.
     pub missing_secrets: Vec<String>,
-    /// The capacity for its replicas. Omitted if the deployment cannot be parsed.
+    /// The capacity for the function's replicas. Omitted if the deployment cannot be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room: Option<Room>,
 }
@@ -59,7 +59,7 @@ pub struct Room {
     pub replicas: u64,
     /// The maximum number of replicas, including existing ones.
     pub most: u32,
-    /// The limiting factor.
+    /// The factor that limits the number of replicas.
     pub limit: RoomLimit,
     /// The memory request of each replica, in bytes.
     pub memory_bytes: u64,
@@ -92,7 +92,7 @@ pub struct NodeRoom {
     #[serde(flatten, with = "i18n::reason")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub reason: Option<Message>,
-    /// Free memory in bytes. Present only if the node has too little.
+    /// Free memory in bytes. Present only if the node has too little memory for a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! An image's `HEALTHCHECK` as a liveness check (docs/functions/images.md).
+//! Uses an image's `HEALTHCHECK` as a liveness check (docs/functions/images.md).
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub const ANNOTATION: &str = "bramble.healthcheck";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthCheckKind {
-    /// A check of the watchdog's lock file, which the HTTP probe already covers.
+    /// A check of the watchdog's lock file. The HTTP probe makes this check redundant.
     Watchdog,
     /// Any other check.
     Custom,

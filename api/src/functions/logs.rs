@@ -1,4 +1,4 @@
-//! Replica logs: the request between nodes and the lines of the response.
+//! The types that nodes use to request and return a replica's log lines.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::{
     units::Timestamp,
 };
 
-/// Path on the node-to-node port where a node takes a [`LogsRequest`]. The response is one [`LogLine`] as JSON per
-/// line.
+/// Path on the node-to-node port where a node accepts a [`LogsRequest`]. Each line of the response is a [`LogLine`] in
+/// JSON.
 pub const LOGS_PATH: &str = "/v1/logs";
 
 /// How far back to read if a request has neither `since` nor `tail`.
@@ -31,8 +31,8 @@ pub struct LogsRequest {
     /// The maximum number of recent lines per replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<u32>,
-    /// The earliest time to include, by the clock of the replica's node. If `tail` is also unset, the default is
-    /// [`RECENT`] ago.
+    /// The earliest time to include, according to the node that runs the replica. If this field and `tail` are both
+    /// unset, the output starts [`RECENT`] before the current time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     /// Whether to follow the log.

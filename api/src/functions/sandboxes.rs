@@ -1,4 +1,4 @@
-//! Pre-started sandboxes: running containers of a runtime that have no function yet
+//! Pre-started sandboxes: containers that already run a language runtime but have no function yet
 //! (docs/internals/decisions/0041-sandboxes.md).
 
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ pub const SANDBOX_MEMORY: Memory = Memory::from_mib(8);
 pub struct SandboxKind {
     /// The language.
     pub runtime: Runtime,
-    /// The destinations allowed besides the gateway.
+    /// The network destinations that the sandbox may reach, besides the gateway.
     pub egress: Egress,
     /// The memory limit.
     pub memory: Memory,
@@ -23,8 +23,8 @@ pub struct SandboxKind {
 }
 
 impl SandboxKind {
-    /// Returns the kind that suits `spec`, or `None` if it needs a container of its own. An `egress` of `None` is
-    /// unrestricted.
+    /// Returns the kind of sandbox that can run `spec`, or `None` if the function needs a container of its own. If
+    /// `egress` is `None`, outgoing traffic is unrestricted.
     pub fn of(spec: &FunctionSpec, egress: Option<Egress>) -> Option<Self> {
         let kind = Self {
             runtime: Runtime::from_image(&spec.image)?,
@@ -35,7 +35,7 @@ impl SandboxKind {
         (spec.devices().is_empty() && spec.user().is_none()).then_some(kind)
     }
 
-    /// Returns the kind that suits a pupil's Python function with default settings.
+    /// Returns the kind of sandbox that can run a pupil's Python function with default settings.
     pub fn for_lessons() -> Self {
         Self {
             runtime: Runtime::Python,

@@ -25,7 +25,8 @@ pub enum SecretError {
     Name(String),
     /// The value is empty.
     Empty,
-    /// The value is UTF-16 without a byte order mark, so functions would see a zero byte beside each letter.
+    /// The value is UTF-16 without a byte order mark. If it were stored, functions would see a zero byte beside each
+    /// letter.
     Utf16,
     /// The value is too long.
     TooLong,
@@ -73,8 +74,9 @@ pub fn check_name(name: &str) -> Result<(), SecretError> {
 }
 
 /// Returns the value to store. Bytes are normally stored unchanged, because they may be a key or a picture. Text with a
-/// byte order mark is converted to UTF-8 without the mark, and if it is a single line, such as a password, the line
-/// ending is removed. Apparent UTF-16 without a mark is rejected, because converting it would be a guess.
+/// byte order mark is converted to UTF-8 without the mark. If such text is a single line, such as a password, its line
+/// ending is also removed. A value that looks like UTF-16 but has no mark is rejected, because its encoding is
+/// uncertain.
 ///
 /// # Errors
 /// Any [`SecretError`] except [`SecretError::Name`].
@@ -113,9 +115,9 @@ pub struct SecretInUse {
     pub namespace: String,
     /// Whether the secret was deleted although functions still use it.
     pub missing: bool,
-    /// The functions that use it, each as `name.namespace`.
+    /// The functions that use the secret, each as `name.namespace`.
     pub used_by: Vec<String>,
-    /// Whether the current user may change it.
+    /// Whether the current user may change the secret.
     pub may_change: bool,
 }
 
@@ -134,7 +136,7 @@ impl Versioned for SecretsRequest {
 /// The secrets of one function, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretsResponse {
-    /// The secrets with their values. Deleted ones are missing.
+    /// The secrets with their values. Deleted secrets are omitted.
     pub secrets: BTreeMap<String, DecryptedSecret>,
 }
 
@@ -146,7 +148,7 @@ impl Versioned for SecretsResponse {
 /// Path on the node-to-node port where the leader takes a [`KeyRequest`].
 pub const KEY_PATH: &str = "/v1/key";
 
-/// A controller's request for the key that encrypts secrets. Only controllers receive it.
+/// A controller's request for the key that encrypts secrets. The key is sent only to controllers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRequest {}
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The version of the OpenFaaS store format.
 const FORMAT: &str = "0.2.1";
 
-/// The platform names used in stores. Clients on a laptop request `x86_64`, while users write `amd64`.
+/// The platform names used in stores. `x86_64` and `amd64` are both listed, because clients on a laptop request
+/// `x86_64` while users type `amd64`.
 const PLATFORMS: [&str; 4] = ["x86_64", "amd64", "arm64", "armhf"];
 
 /// The author of the built-in functions.
@@ -54,10 +55,10 @@ pub struct CatalogueEntry {
     /// Memory that a replica requests, such as `16Mi`.
     #[serde(default)]
     pub memory: Option<String>,
-    /// Whether it works with a read-only root file system.
+    /// Whether the function works with a read-only root file system.
     #[serde(default)]
     pub read_only_root: bool,
-    /// Whether it is a runtime for source code, which is not listed in the store.
+    /// Whether this entry is a language runtime. Runtimes are not listed in the store.
     #[serde(default)]
     pub hidden: bool,
 }
@@ -93,16 +94,16 @@ pub struct StoreEntry {
     /// The URL of the function's documentation.
     #[serde(default, rename = "repo_url")]
     pub repo_url: String,
-    /// Whether it works with a read-only root file system.
+    /// Whether the function works with a read-only root file system.
     #[serde(default)]
     pub read_only_root_filesystem: bool,
-    /// Environment variables to deploy it with.
+    /// Environment variables for the deployment.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Labels to deploy it with.
+    /// Labels for the deployment.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Annotations to deploy it with.
+    /// Annotations for the deployment.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
     /// The URL of the icon.
@@ -130,13 +131,14 @@ pub struct StoreOption {
     pub name: String,
     /// The display name.
     pub label: String,
-    /// The control for it: `select`, `checkbox`, `integer`, `number`, `date` or `text`. Treat any other as `text`.
+    /// The type of form field: `select`, `checkbox`, `integer`, `number`, `date` or `text`. Treat unknown types as
+    /// `text`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The value that applies if the parameter is omitted. Without a default, the function chooses a value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
-    /// The values of a `select`, or those of a `checkbox` when it is off and on.
+    /// For a `select`, the available values. For a `checkbox`, the off value followed by the on value.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub choices: Vec<String>,
     /// The lowest valid number.
@@ -145,7 +147,7 @@ pub struct StoreOption {
     /// The highest valid number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max: Option<f64>,
-    /// A valid value for a `date` or `text`.
+    /// An example value for a `date` or `text` parameter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub example: Option<String>,
 }

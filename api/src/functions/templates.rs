@@ -13,7 +13,8 @@ pub const HANDLER_TEMPLATE: &str = "handler_template";
 /// The value of [`HANDLER_TEMPLATE`] for new functions.
 pub const OWN_CONVENTIONS: &str = "bramble";
 
-/// The environment variable that selects how `bramble.map` copies values, and its value for new functions.
+/// The name of the environment variable that selects how `bramble.map` copies values, paired with the setting that new
+/// functions get.
 pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
 
 /// A template.
@@ -21,11 +22,11 @@ pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
 pub struct Template {
     /// The template's name, used as `lang` in a stack file.
     pub name: &'static str,
-    /// The language of its handlers.
+    /// The programming language of the template's handlers.
     pub language: &'static str,
     /// A short description.
     pub description: &'static str,
-    /// The runtime that runs its handlers as source code; none if they need an image.
+    /// The runtime that runs the template's handlers as source code, or `None` if an image must be built.
     pub runtime: Option<Runtime>,
     /// The text of each file, by path. The files under `function/` are the starter code for a new function.
     pub files: &'static [(&'static str, &'static str)],
@@ -37,7 +38,7 @@ macro_rules! files {
     };
 }
 
-/// All templates. The first one for each runtime is its default.
+/// All templates. Each runtime's default template comes before its other templates.
 pub static TEMPLATES: [Template; 5] = [
     Template {
         name: "python3-http",
@@ -81,12 +82,13 @@ pub fn find(name: &str) -> Option<&'static Template> {
     TEMPLATES.iter().find(|template| template.name == name)
 }
 
-/// Returns the value of [`HANDLER_TEMPLATE`] for a stack file's `lang`, if a runtime can follow that template.
+/// Returns the value of [`HANDLER_TEMPLATE`] for a stack file's `lang`, if a built-in runtime supports that template's
+/// calling conventions.
 pub fn conventions_of(lang: &str) -> Option<&'static str> {
     successor_of(lang).or_else(|| current_conventions(lang))
 }
 
-/// Returns the conventions that replace a discontinued template.
+/// Returns the calling conventions to use instead of the discontinued template `lang`.
 fn successor_of(lang: &str) -> Option<&'static str> {
     if let Some(lang) = lang.strip_suffix("-armhf").or(lang.strip_suffix("-arm64")) {
         return conventions_of(lang);
@@ -99,7 +101,7 @@ fn successor_of(lang: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns a notice if `lang` is a discontinued template, whose handlers run with a newer one.
+/// If `lang` is a discontinued template, returns a notice that its handlers will run with a newer template.
 pub fn outdated_notice(lang: &str) -> Option<String> {
     let successor = successor_of(lang)?;
     let caveat = if lang.starts_with("python") && !lang.starts_with("python3") {
@@ -162,7 +164,7 @@ fn conventions(runtime: Runtime) -> &'static [&'static str] {
     }
 }
 
-/// Checks a value of [`HANDLER_TEMPLATE`]. An empty value is the same as none.
+/// Checks a value of [`HANDLER_TEMPLATE`]. An empty value counts as unset.
 ///
 /// # Errors
 /// [`UnknownConventions`] lists the values that `runtime` supports.
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn each_lang_selects_conventions_that_its_runtime_supports() {
+    fn each_lang_maps_to_supported_calling_conventions() {
         for (lang, selected, template) in [
             ("python3-http", "python3-http", "python3-http"),
             ("python3-http-debian", "python3-http", "python3-http"),
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_function_has_the_handler_that_its_runtime_looks_for() {
+    fn every_template_contains_the_required_handler_file() {
         for template in &TEMPLATES {
             let handler = template.runtime.map_or("Dockerfile", Runtime::handler);
             let handler_path = format!("function/{handler}");

@@ -1,4 +1,4 @@
-//! Jobs, which call one function for many items on all nodes (docs/reference/jobs.md).
+//! Jobs: calling one function for each of many input items, spread across all nodes (docs/reference/jobs.md).
 
 pub mod protocol;
 
@@ -15,13 +15,14 @@ pub const MAX_ITEM_BYTES: usize = 1 << 20;
 /// The content type of JSON lines.
 pub const JSON_LINES: &str = "application/x-ndjson";
 
-/// The header that names the part of a function's source code that `bramble.map` runs.
+/// The header that specifies which part of a function's source code to run for `bramble.map`.
 pub const TASK_HEADER: &str = "x-bramble-task";
 
-/// The header with the job's id, in its response and in the call for each item.
+/// The header with the job's id. It is set on the job's response and on the call for each item.
 pub const JOB_HEADER: &str = "x-bramble-job";
 
-/// The request header with the milliseconds that an item or an inner call has until its caller's deadline.
+/// The request header with the milliseconds left until the caller's deadline. It is sent with job items and nested
+/// calls.
 pub const TIME_LEFT_HEADER: &str = "x-bramble-time-left";
 
 /// The limits that an admin sets for jobs.
@@ -30,7 +31,7 @@ pub const TIME_LEFT_HEADER: &str = "x-bramble-time-left";
 pub struct JobLimits {
     /// How long a job may run, in seconds.
     pub time_limit_s: u32,
-    /// How many workers a namespace may borrow beyond its quota.
+    /// How many job workers a namespace may use in excess of its quota.
     pub borrowed_workers: u32,
 }
 
@@ -64,14 +65,14 @@ impl JobLimits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
-    /// It has items left.
+    /// The job has unfinished items.
     #[default]
     Running,
     /// Every item has a result, which may be an error.
     Finished,
-    /// A user cancelled it, or its client disconnected.
+    /// A user cancelled the job, or its client disconnected.
     Cancelled,
-    /// It ended early for another reason, such as its time limit or the loss of its coordinator.
+    /// The job ended early without being cancelled, for example because it timed out or its coordinator was lost.
     #[serde(other)]
     Failed,
 }
@@ -79,44 +80,45 @@ pub enum JobState {
 /// A job's progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobProgress {
-    /// Its stage.
+    /// The job's state.
     pub state: JobState,
     /// The number of items with a result.
     pub done: u64,
-    /// How many of those failed.
+    /// The number of finished items that failed.
     pub failed: u64,
     /// The number of items, once it is known.
     pub total: Option<u64>,
-    /// The time since it started, or its duration if it has ended, in milliseconds.
+    /// The job's running time so far, or its total duration if it has ended, in milliseconds.
     pub ms: u64,
 }
 
 /// A running or recent job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
-    /// Its id.
+    /// The job's id.
     pub id: String,
     /// The function's name.
     pub function: String,
     /// The function's namespace.
     pub namespace: String,
-    /// The user or function that started it.
+    /// The user or function that started the job.
     pub started_by: String,
-    /// The name of the node that coordinates it.
+    /// The name of the node that coordinates the job.
     pub coordinator: String,
-    /// The tag from its `watch` option.
+    /// The tag from the job's `watch` option, which a web page uses to follow the job.
     pub watch: Option<String>,
-    /// Its current number of workers.
+    /// The current number of workers.
     pub workers: usize,
-    /// Its progress.
+    /// The job's progress.
     #[serde(flatten)]
     pub progress: JobProgress,
-    /// Its first attempts, in the order in which they ended. Omitted from lists.
+    /// The attempts to process items, in order of completion. A large job records only its earliest attempts. Omitted
+    /// when jobs are listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spans: Option<Vec<JobSpan>>,
 }
 
-/// One attempt at one item.
+/// One attempt to process one of a job's items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSpan {
     /// The item's position in the input.
@@ -125,18 +127,18 @@ pub struct JobSpan {
     pub node: String,
     /// The worker's number on that node, starting at 0.
     pub lane: u32,
-    /// When it started, in milliseconds since the job did.
+    /// When the attempt started, in milliseconds since the start of the job.
     pub start_ms: u64,
-    /// Its duration in milliseconds.
+    /// The attempt's duration, in milliseconds.
     pub ms: u64,
-    /// The function's status, or 0 if the worker was lost.
+    /// The HTTP status of the function's response, or 0 if the worker was lost.
     pub status: u16,
-    /// The result as JSON text, if the job is watched and the result is small.
+    /// The result as JSON text, if the job has the `watch` option and the result is small.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
 }
 
-/// The last line of a job that ends early.
+/// The last line of the response when a job ends early.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobFailure {
     /// The cause and the fix.

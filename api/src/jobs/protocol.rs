@@ -1,7 +1,7 @@
 //! The messages between a job's coordinator and the leader.
 //!
-//! The leader responds to a [`Start`] with a [`Ticket`], and to each [`Report`] with a [`Grant`]. Reports repeat the
-//! ticket, so a new leader learns about running jobs from them.
+//! The leader responds to a [`Start`] with a [`Ticket`], and to each [`Report`] with a [`Grant`]. Every report includes
+//! the ticket, so that a new leader can learn about running jobs.
 
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use super::{JobFailure, JobProgress, JobSpan};
 use crate::{FunctionName, NodeId, ReplicaId, encoding::versioned::Versioned};
 
-/// The node-port path for a [`Start`].
+/// The path on the node-to-node port that accepts a [`Start`].
 pub const START_PATH: &str = "/v1/jobs/start";
 
-/// The node-port path for a [`Report`].
+/// The path on the node-to-node port that accepts a [`Report`].
 pub const REPORT_PATH: &str = "/v1/jobs/report";
 
 /// A request to start a job.
@@ -21,9 +21,9 @@ pub const REPORT_PATH: &str = "/v1/jobs/report";
 pub struct Start {
     /// The job's id.
     pub id: String,
-    /// The function's name, as the client wrote it. Empty for the calling function itself.
+    /// The function's name, as the client wrote it. Empty if a function starts a job that calls the same function.
     pub name: String,
-    /// The calling function, if the client is one.
+    /// The function that sent the request, or `None` if the client is not a function.
     pub caller: Option<FunctionName>,
     /// The request's headers, which identify the user if the client is not a function.
     pub headers: Vec<(String, String)>,
@@ -32,7 +32,7 @@ pub struct Start {
     pub address: Option<IpAddr>,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,
-    /// The tag under which a page is watching the job.
+    /// The tag that a web page uses to follow the job.
     pub watch: Option<String>,
 }
 
@@ -55,7 +55,7 @@ pub enum Starter {
     Function(FunctionName),
 }
 
-/// An admitted job.
+/// The details of a job that the leader has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
     /// The job's id.
@@ -66,17 +66,17 @@ pub struct Ticket {
     pub starter: Starter,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,
-    /// The tag under which a page is watching the job.
+    /// The tag that a web page uses to follow the job.
     pub watch: Option<String>,
     /// The time limit in seconds.
     pub time_limit_s: u32,
-    /// The version of the source code that all items use, if the function has any.
+    /// The source code version that runs for every item, if the function has source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
-    /// Whether the function's errors must be hidden from the starter.
+    /// Whether the function's errors must be hidden from whoever started the job.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hides_errors: bool,
-    /// The caller that was admitted, if the function is protected.
+    /// The name of the caller that passed the access check, if the function is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admitted: Option<String>,
 }
@@ -88,22 +88,22 @@ pub struct Report {
     pub ticket: Ticket,
     /// The job's progress.
     pub progress: JobProgress,
-    /// The nodes in the job's latest grant, so that a new leader keeps them.
+    /// The nodes in the job's latest [`Grant`], so that a new leader can assign the same nodes.
     pub nodes: BTreeSet<NodeId>,
-    /// The position of `spans` in the job's timeline.
+    /// The index of the first entry of `spans` in the job's full list of spans.
     pub first_span: usize,
-    /// The spans that the leader has not confirmed.
+    /// The records of item attempts that the leader has not acknowledged yet.
     pub spans: Vec<JobSpan>,
 }
 
-/// The workers that a job may use until the next grant.
+/// The leader's assignment of workers to a job. It is valid until the leader sends another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// The workers.
     pub workers: Vec<Worker>,
     /// The nodes that are down. Their unfinished items must run again.
     pub down: BTreeSet<NodeId>,
-    /// The number of spans that the leader has.
+    /// The number of the job's spans that the leader has received.
     pub spans: usize,
     /// The reason to stop the job, if any.
     pub stop: Option<JobFailure>,

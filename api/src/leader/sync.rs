@@ -1,16 +1,17 @@
-//! The sync protocol between agent and leader: a long-polling request of at most a second.
+//! The sync protocol between agent and leader: a long-polling request that lasts at most a second.
 //!
 //! ```text
 //! agent ── report + phases + counters + last generation and route revision seen ──► leader
 //! agent ◄── desired set (whole), routes (whole or changes), light ────────────────── leader
 //! ```
 //!
-//! It combines heartbeat, report and orders. The leader responds immediately if something has changed for this node,
-//! and otherwise after [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are omitted. The
-//! desired set is always sent in full. If only the routes to some functions have changed, only those are sent.
+//! One exchange carries the node's heartbeat, its status report and the leader's orders. The leader responds
+//! immediately if something has changed for this node, and otherwise after [`MAX_WAIT`]. The response omits whatever
+//! the node already has, judging by its generation and route revision. The desired set (the replicas that the node
+//! should run) is never sent in part. If only the routes to some functions have changed, only those routes are sent.
 //!
 //! Counters and totals grow with the number of functions, so exchanges in quick succession are
-//! [brief](SyncRequest::brief) and leave most of them out.
+//! [brief](SyncRequest::brief) and omit most of this data.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,31 +55,35 @@ pub const SYNC_PATH: &str = "/v1/sync";
 /// Path on the node-to-node port where the leader returns the [`LatestRoutes`]. Other nodes do not serve it.
 pub const ROUTES_PATH: &str = "/v1/routes";
 
-/// Path on the node-to-node port where every node returns, as [`LatestRoutes`], the version of the routes that it has.
+/// Path on the node-to-node port where any node reports the version of its own routes. The response is a
+/// [`LatestRoutes`].
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
 /// The path at which a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
 pub const METRICS_PATH: &str = "/v1/metrics";
 
-/// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. The
-/// function's name follows. The status is 204 if it can run. Only the leader responds.
+/// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. Append the
+/// function's name. The status is 204 if the function can run. Only the leader responds.
 pub const PROBLEM_PREFIX: &str = "/v1/problem/";
 
-/// The prefix of the path at which a controller checks an error key. The function's name, a slash and the key follow.
+/// The path prefix at which a controller checks an error key, which entitles a caller to see a function's errors.
+/// Append `FUNCTION/KEY`.
 pub const ERROR_KEY_PREFIX: &str = "/v1/error-key/";
 
 /// How long the leader holds a sync request open if nothing changes.
 pub const MAX_WAIT: Duration = Duration::from_secs(1);
 
-/// How long requests may be brief after a complete one was sent, and how long a brief one is held. Complete requests are
-/// therefore still at most [`MAX_WAIT`] apart.
+/// How long after a full sync request a node may send brief ones. The leader also holds a brief request open for at
+/// most this long, so full requests are still at most [`MAX_WAIT`] apart.
 pub const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
-/// A brief request with this many counters may omit functions that have calls in flight, but none with waiting calls.
+/// Once a brief sync request has this many counters, it may omit further functions that have calls in flight. Functions
+/// with waiting calls are always included.
 pub const BRIEF_COUNTERS: usize = 32;
 
-/// The silence after which the leader considers a node down, and a node considers the leader unreachable: four missed
-/// responses plus half a second for the network. Shorter gaps move no replicas.
+/// The time without contact after which the leader considers a node down, and a node considers the leader unreachable.
+/// It allows for four missed responses plus half a second of network delay. Shorter interruptions do not cause replicas
+/// to move.
 pub const SILENCE: Duration = Duration::from_millis(4500);
 
 /// The maximum size of a sync request, in bytes. Even a node with hundreds of replicas and functions needs far less.
@@ -127,19 +132,21 @@ pub struct SyncRequest {
     pub facts: NodeFacts,
     /// The node's current condition.
     pub vitals: NodeVitals,
-    /// The last generation that this agent applied, or `None` if it has applied none since it started.
+    /// The generation of the last desired set that this agent applied, or `None` if it has applied none since it
+    /// started.
     pub generation: Option<Generation>,
     /// The last route revision that this agent applied, or `None` if it has applied none since it started.
     pub routes: Option<Generation>,
     /// Whether this agent can apply [`RouteChanges`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_route_changes: bool,
-    /// All replicas on this node. `None` means unknown, because the agent has not yet been able to list them from its
+    /// All replicas on this node, or `None` if the agent has not yet been able to get the list from its container
     /// engine.
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
     /// The gateway's counters since this process started.
     pub counters: Vec<FunctionCounters>,
-    /// Whether `counters` lists only functions with calls in flight or waiting. The response then has no totals.
+    /// Whether `counters` lists only functions that have running or waiting calls. If so, the response omits the
+    /// invocation totals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brief: bool,
     /// Images on the node's engine.
@@ -151,7 +158,8 @@ pub struct SyncRequest {
     /// The outcome of the last update that this node was ordered to install.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateReport>,
-    /// The newest version among the update files on this node's USB sticks. A string, as in [`UpdateOrder`].
+    /// The newest version among the update files on this node's USB sticks. As in [`UpdateOrder`], it is a string so
+    /// that an invalid version cannot make the message unreadable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_on_stick: Option<String>,
     /// The id of the newest system update for each architecture on this node's USB sticks.
@@ -160,7 +168,8 @@ pub struct SyncRequest {
     /// The last [`Orders::urgent`] that this agent received; `None` before version 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub urgent: Option<BTreeSet<ReplicaId>>,
-    /// The latest totals that this node received, or saved at a planned stop. Sent only until a leader first responds.
+    /// The latest invocation totals that this node received, or that it saved during a planned shutdown. The node stops
+    /// sending them once a leader responds.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,
 }
@@ -181,7 +190,7 @@ pub struct RejectedPeer {
     /// The purpose of the connection.
     #[serde(default)]
     pub wanted: PeerIntent,
-    /// The reason, as a clause.
+    /// Why the peer was rejected, as a phrase that can be embedded in a sentence.
     #[serde(flatten, with = "i18n::why")]
     pub why: Message,
 }
@@ -190,10 +199,10 @@ pub struct RejectedPeer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PeerIntent {
-    /// To join the bramble.
+    /// The peer wanted to join this bramble.
     #[default]
     In,
-    /// To be accepted as a bramble that the node could join.
+    /// The peer claimed to be a bramble that this node could join.
     Trust,
 }
 
@@ -205,7 +214,7 @@ pub struct ReplicaReport {
     /// The replica's phase.
     #[serde(default)]
     pub phase: Phase,
-    /// The reason for the phase, or empty if none is needed.
+    /// Why the replica is in this phase. Empty if no explanation is needed.
     #[serde(flatten, with = "i18n::reason::or_empty")]
     pub reason: Message,
     /// The number of restarts after a crash.
@@ -234,14 +243,14 @@ pub struct ReplicaUsage {
     pub memory: Memory,
 }
 
-/// A gateway's counters for one function since its process started. They are totals rather than increments, so a lost
-/// message loses no data.
+/// A gateway's counters for one function since the gateway's process started. The counters are cumulative, so no data
+/// is lost if a message is dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionCounters {
     /// The function.
     pub function: FunctionName,
-    /// When the function was first deployed, according to the routes. A later function with the same name starts at
-    /// zero.
+    /// When the function was first deployed, according to the routes. If the function is removed and created again, its
+    /// counters restart at zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
     /// Number of invocations started.
@@ -269,7 +278,7 @@ pub struct FunctionCounters {
 pub struct CallError {
     /// The time of the failure, by the clock of the node that received the call.
     pub at: Timestamp,
-    /// The explanation from a runtime or a gateway, or else the status.
+    /// The explanation from a runtime or a gateway. If there is none, a message with the HTTP status.
     #[serde(flatten, with = "i18n::text")]
     pub text: Message,
     /// The first line of the function's own response. It may contain a caller's data.
@@ -281,7 +290,7 @@ pub struct CallError {
 }
 
 impl CallError {
-    /// Returns the explanation for a failure of which only the status is known.
+    /// Returns the error message to use when only a failed call's HTTP status is known.
     pub fn status_message(status: u16) -> Message {
         crate::message!(
             "gateway.error-status",
@@ -349,27 +358,30 @@ impl Versioned for SyncResponse {
 /// The leader's orders for one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Orders {
-    /// Version of this node's desired set. An agent refuses one that is older than its own.
+    /// The version of this node's desired set of replicas. An agent rejects a version older than the one that it
+    /// already has.
     pub generation: Generation,
-    /// The complete desired set; `None` if the agent has this generation already.
+    /// All replicas that the node should run, or `None` if the agent already has this generation.
     pub desired: Option<BTreeMap<ReplicaId, DesiredReplica>>,
     /// All routes; `None` if the agent has this revision already, or gets `route_changes` instead.
     pub routes: Option<Routes>,
-    /// The changes since the routes that the agent has.
+    /// The changes that bring the agent's routes up to date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_changes: Option<RouteChanges>,
     /// The state of the node's status light.
     pub light: Light,
-    /// Version of this node's image list that the leader has; if it differs, the node sends the whole list.
+    /// The version of the leader's copy of this node's image list. If the node's own version differs, the node sends
+    /// the whole list.
     #[serde(default)]
     pub holdings: Option<u64>,
-    /// The code with which the first visitor chooses the admin password; every node shows it.
+    /// The first-visit code, which is needed to set the first admin password. Every node displays the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_visit_code: Option<String>,
     /// Whether a user has ever changed anything in this bramble.
     #[serde(rename = "work", default, skip_serializing_if = "std::ops::Not::not")]
     pub modified_by_user: bool,
-    /// The bramble into which this one has dissolved. The node stops its replicas and moves there.
+    /// If this bramble has been dissolved, the bramble that takes over its nodes. The node stops its replicas and joins
+    /// that bramble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dissolved: Option<BrambleId>,
     /// The power action to perform now. The node exits and sends no further requests.
@@ -381,10 +393,10 @@ pub struct Orders {
     /// The update to install. Set only while it is this node's turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateOrder>,
-    /// The other nodes that hold the images which this node needs, by [`ImageFacts::digest`].
+    /// For each image that this node needs, the other nodes that have it. The key is [`ImageFacts::digest`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub holders: BTreeMap<String, BTreeSet<NodeId>>,
-    /// This node's replicas that calls are waiting for. They start before all others.
+    /// The replicas that this node must start first, because calls are waiting for them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub urgent: BTreeSet<ReplicaId>,
     /// The sandboxes to keep ready if memory allows, most important first.
@@ -396,7 +408,7 @@ pub struct Orders {
     /// The functions that are waiting for jobs, and whose calls must therefore not time out.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub job_callers: BTreeSet<FunctionName>,
-    /// The time limit for jobs in seconds, unless it is the default.
+    /// The time limit for jobs in seconds, or `None` for the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_limit_s: Option<u32>,
     /// Whether this leader understands [brief](SyncRequest::brief) requests.
@@ -405,7 +417,8 @@ pub struct Orders {
     /// Whether `totals` was left out, because the request was brief.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brief: bool,
-    /// Invocation totals that are not yet in the log, so that they outlive this leader.
+    /// Invocation totals that are not yet in the Raft log. Nodes keep a copy so that the totals survive the loss of
+    /// this leader.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,
 }
@@ -459,7 +472,7 @@ pub struct Routes {
     /// The revision at which the HTTPS certificates or settings last changed. `None` until HTTPS is first used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<u64>,
-    /// The name that replaces the one on the SD cards, if any.
+    /// The bramble's `.local` name, if the name configured on the SD cards has been overridden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_name: Option<crate::names::LocalName>,
     /// Whether the bramble has ever had an app. Nodes then take part in [`crate::apps::sync`].
@@ -485,7 +498,7 @@ impl Routes {
     }
 }
 
-/// The difference between two versions of the routes that differ only in their functions.
+/// An incremental update of the routes. It is used when only the routes to functions have changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteChanges {
     /// The version that the changes are based on.
@@ -496,7 +509,7 @@ pub struct RouteChanges {
     pub functions: BTreeMap<FunctionName, Option<FunctionRoute>>,
 }
 
-/// The version of the latest routes, for a gateway that may have missed them.
+/// The version of the latest routes, which lets a gateway check whether its routes are out of date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LatestRoutes {
     /// The version of the routes.

@@ -13,14 +13,15 @@ use crate::{
     units::Timestamp,
 };
 
-/// The number of a node's processes that are recorded separately. A report from a process that has exited may still be
-/// in flight, and incarnations have no order. Reports live for seconds, so none arrives three restarts late.
+/// How many of a node's most recent processes keep separate counts. Several are needed, because a report may arrive
+/// after its process has exited, and incarnation ids do not show which process is newer. Reports are delayed by seconds
+/// at most, so none arrives three restarts late.
 const MAX_PROCESSES: usize = 3;
 
-/// The placeholder incarnation for the sum of a node's older processes.
+/// The reserved incarnation id of the entry that sums the counts of a node's older processes.
 const EARLIER: u64 = 0;
 
-/// The totals of functions, by name.
+/// The invocation totals, by function name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Totals(pub BTreeMap<FunctionName, FunctionTotals>);
@@ -43,7 +44,8 @@ pub struct FunctionTotals {
     /// When the function was first deployed. This distinguishes it from a removed function with the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// Invocations that are no longer attributed to a node. Earlier releases fold old per-node counts into this.
+    /// Invocations that are no longer attributed to a node. Earlier releases add their old per-node counts to this
+    /// field.
     pub base: u64,
     /// The counts of each node's latest processes, the newest last.
     pub nodes: BTreeMap<NodeId, Vec<ProcessCount>>,
@@ -59,7 +61,7 @@ pub struct ProcessCount {
 }
 
 impl FunctionTotals {
-    /// Whether these totals belong to the function first deployed at `created`. Assumed if they have no date.
+    /// Whether these totals belong to the function first deployed at `created`. True if they have no deployment time.
     pub fn is_since(&self, created: Timestamp) -> bool {
         self.created.is_none_or(|own| own == created)
     }
@@ -70,8 +72,8 @@ impl FunctionTotals {
         process.fold(self.base, |sum, process| sum.saturating_add(process.total))
     }
 
-    /// Merges the count of the process `incarnation` of `node`. A total only grows, so an older report of the same
-    /// process changes nothing.
+    /// Records the invocation count of one process on `node`, identified by `incarnation`. Counts only grow, so an
+    /// outdated report from the same process changes nothing.
     pub fn observe(&mut self, node: NodeId, incarnation: u64, total: u64) {
         if total == 0 {
             return;
@@ -84,9 +86,9 @@ impl FunctionTotals {
         compact(processes);
     }
 
-    /// Merges totals that another node has received, now or earlier.
+    /// Merges another node's copy of the totals, which may be out of date.
     pub fn merge(&mut self, other: &Self) {
-        // The side with the larger sum of older processes is more recent.
+        // Of `self` and `other`, the more recent is the one that has summed more invocations from older processes.
         let mut older = other.nodes.clone();
         let same_base = other.base == self.base;
         if other.base > self.base {
@@ -104,7 +106,7 @@ impl FunctionTotals {
                 match find(merged, process.incarnation) {
                     Some(known) => known.total = known.total.max(process.total),
                     None if same_sum => merged.insert(first, process),
-                    // Already included in the sum of older processes.
+                    // This process's count is already included in the sum for older processes.
                     None => {}
                 }
             }
@@ -126,7 +128,7 @@ fn earlier_total(processes: &[ProcessCount]) -> u64 {
     first.map_or(0, |first| first.total)
 }
 
-/// Folds all but the newest [`MAX_PROCESSES`] processes into one entry.
+/// Keeps the counts of the newest [`MAX_PROCESSES`] processes, and sums the older counts into one entry.
 fn compact(processes: &mut Vec<ProcessCount>) {
     while processes.len() > MAX_PROCESSES + 1 {
         let second = processes.remove(1);
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_totals_never_counts_twice() {
+    fn merging_totals_never_counts_an_invocation_twice() {
         let mut local = totals_from(&[(PI, 1, 10), (OTHER, 7, 5)]);
         let remote = totals_from(&[(PI, 1, 8), (PI, 2, 3), (OTHER, 7, 6)]);
         for _ in 0..3 {
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn compacted_processes_are_not_counted_again() {
+    fn merging_does_not_duplicate_the_summed_counts_of_old_processes() {
         let early: Vec<_> = (1..=4).map(|incarnation| (PI, incarnation, 10)).collect();
         let late: Vec<_> = (1..=9).map(|incarnation| (PI, incarnation, 10)).collect();
         let (early, late) = (totals_from(&early), totals_from(&late));
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn base_from_an_earlier_release_is_not_counted_again() {
+    fn merging_does_not_duplicate_counts_summed_by_an_older_release() {
         let old = totals_from(&[(PI, 1, 10), (PI, 2, 10)]);
         let new = FunctionTotals {
             base: 10,

@@ -10,9 +10,9 @@ use crate::functions::source::Source;
 /// One draft in GET `/api/v1/drafts/{namespace}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListedDraft {
-    /// The id of the editor that wrote it.
+    /// The id of the code editor that wrote the draft.
     pub editor: String,
-    /// Changes whenever the draft does.
+    /// A number that changes whenever the draft changes.
     pub tag: u64,
     /// The function's short name, or an empty string if the function does not exist yet.
     pub function: String,
@@ -21,7 +21,7 @@ pub struct ListedDraft {
     pub based_on: Option<u64>,
     /// The code.
     pub source: Source,
-    /// When it was last changed, in RFC 3339 format.
+    /// When the draft was last changed, in RFC 3339 format.
     pub at: String,
 }
 
@@ -37,7 +37,8 @@ pub struct NewDraft {
     pub based_on: Option<u64>,
     /// The code.
     pub source: Source,
-    /// The drafts that this one continues: their tags, by editor. Each is removed, unless its tag has changed.
+    /// The drafts that this draft replaces, as a map from editor id to draft tag. Each is deleted unless its tag has
+    /// changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaces: BTreeMap<String, u64>,
 }
@@ -45,7 +46,7 @@ pub struct NewDraft {
 /// Response to PUT and DELETE `/api/v1/drafts/{namespace}/{editor}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DraftReceipt {
-    /// Whether the change has been written to the cards. Repeat the request every few seconds until it has.
+    /// Whether the change has been written to the SD cards. Repeat the request every few seconds until this is true.
     pub stored: bool,
     /// The draft's tag, if the draft exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]

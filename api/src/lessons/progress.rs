@@ -12,7 +12,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct NewCheck {
-    /// Whether to check the model answer instead of the saved code. Only a task itself has one.
+    /// Whether to check the model answer instead of the saved code. Only the teacher's task has a model answer; pupils'
+    /// copies do not.
     pub answer: bool,
 }
 
@@ -32,7 +33,7 @@ pub struct CheckResults {
 pub struct CheckResult {
     /// The check's name.
     pub name: String,
-    /// Whether it passed.
+    /// Whether the check passed.
     pub passed: bool,
     /// The lines that the program was given.
     pub input: String,
@@ -41,7 +42,7 @@ pub struct CheckResult {
     pub expected: Option<String>,
     /// What the program printed, without prompts, trailing spaces and trailing blank lines.
     pub actual: String,
-    /// The program's error, or the assertion that failed. A difference in the output has none.
+    /// The program's error, or the assertion that failed. Omitted if the only problem is incorrect output.
     #[serde(flatten)]
     pub error: Option<RunError>,
 }
@@ -49,7 +50,7 @@ pub struct CheckResult {
 /// The latest results of a pupil's function.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Progress {
-    /// When a result last changed, in milliseconds since 1970. It is missing if there are none.
+    /// When a result last changed, in milliseconds since 1970. Omitted if there are no results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<u64>")]
     pub at: Option<Timestamp>,
@@ -61,16 +62,16 @@ pub struct Progress {
     pub checks: Option<Score>,
 }
 
-/// The last run that a pupil started and did not stop.
+/// The pupil's most recent run, excluding runs that the pupil stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LastRun {
-    /// When this code first had this outcome, in milliseconds since 1970.
+    /// When this version of the code first produced this outcome, in milliseconds since 1970.
     #[schemars(with = "u64")]
     pub at: Timestamp,
-    /// How it ended.
+    /// How the run ended.
     #[serde(flatten)]
     pub outcome: RunOutcome,
-    /// Whether the code has changed since.
+    /// Whether the code has changed since the run.
     pub outdated: bool,
 }
 
@@ -81,6 +82,6 @@ pub struct Score {
     pub passed: usize,
     /// The number of checks.
     pub total: usize,
-    /// Whether the code or the checks have changed since.
+    /// Whether the code or the checks have changed since this score was recorded.
     pub outdated: bool,
 }

@@ -85,7 +85,7 @@ pub trait Field: Default + PartialEq + Serialize {
     /// Returns the ids to write, if there are any.
     fn ids(&self) -> Option<impl Serialize>;
 
-    /// Combines the two fields. Fails if a map has an invalid key.
+    /// Builds the value from its text and its translation ids. Fails if a map has an invalid key.
     fn combine<E: Error>(text: Self::Text, ids: Self::Ids) -> Result<Self, E>;
 }
 
@@ -119,7 +119,8 @@ impl Field for Option<Message> {
 macro_rules! lists {
     ($($list:ident)*) => {$(
         impl Field for $list<Message> {
-            // The tolerant reader cannot see into a flattened field, so unknown items are skipped here.
+            // The `tolerant` deserialiser cannot skip items inside a flattened field, so this implementation skips
+            // unknown items itself.
             type Text = Vec<Value>;
             type Ids = Vec<Option<MessageId>>;
 
@@ -202,7 +203,8 @@ impl<'de, T: Field> Visitor<'de> for Pair<T> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<T, A::Error> {
         let (mut text, mut ids) = (None, T::Ids::default());
-        // Serde passes only our two fields. They are buffered, so reading can continue after an error.
+        // Serde passes only the text field and the `_i18n` field. Both are buffered, so reading can continue after an
+        // error.
         while let Some(name) = map.next_key::<String>()? {
             if name == self.ids {
                 ids = map.next_value().unwrap_or_default();
@@ -218,7 +220,8 @@ impl<'de, T: Field> Visitor<'de> for Pair<T> {
     }
 }
 
-/// Marks the schema of a message for [`describe_ids`], and holds the schema of its id.
+/// The schema keyword by which [`describe_ids`] recognises a message. The keyword's value is the schema of the
+/// message's id.
 const MARKER: &str = "x-i18n";
 
 impl JsonSchema for Message {

@@ -46,7 +46,8 @@ macro_rules! message {
     }};
     ($id:literal, [$one:literal, $other:literal] $(, $name:ident $(= $value:expr)?)+ $(,)?) => {{
         let ($($name,)+) = ($($crate::message!(@argument $name $(= $value)?),)+);
-        // `{count:.0}` prints nothing. It requires the argument, and lets a text leave it out.
+        // `{count:.0}` prints nothing. It makes the `count` argument mandatory, and avoids an unused-argument error if
+        // the text has no `{count}`.
         let one = format!(concat!($one, "{count:.0}") $(, $name = $name)+);
         let other = format!(concat!($other, "{count:.0}") $(, $name = $name)+);
         $crate::Message::plural($id, one, other, vec![$((stringify!($name), $name)),+])
@@ -62,9 +63,9 @@ macro_rules! message {
     }};
 }
 
-/// English text for users, with its id if it has one. Text from elsewhere, such as an error from Docker, has none.
+/// English text for users, with an optional translation id. External text, such as an error from Docker, has no id.
 ///
-/// Comparison uses only the text. So does serialisation, unless the field has an [`i18n`] adapter.
+/// Comparisons ignore the id. Serialisation omits the id too, unless the field has an [`i18n`] adapter.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Message {
@@ -108,7 +109,7 @@ impl MessageId {
 pub enum Argument {
     /// Text that is shown as it is, such as a name or a number.
     Text(String),
-    /// The items of the message `list`.
+    /// The parts of a joined message, whose id is `list`.
     List(Vec<Argument>),
     /// Another message.
     Message(MessageId),
@@ -241,7 +242,8 @@ impl ToMessage for Reason {
     }
 }
 
-/// An argument of [`message!`](crate::message!). Its inherent method takes precedence over [`DisplayedArgument`].
+/// Wraps an argument of [`message!`](crate::message!). Rust prefers inherent methods to trait methods, so
+/// [`DisplayedArgument`] is used only if the argument is not translatable.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct MacroArgument<'a, T: ?Sized>(pub &'a T);
@@ -355,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_keep_their_text_and_nested_messages_keep_their_ids() {
+    fn message_id_records_text_arguments_and_nested_message_ids() {
         let name = "{reason}";
         let reason = message!("example.full", "the card is full");
         let failed = message!("example.failed", "{name} failed: {reason}", name, reason);
@@ -368,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn the_header_is_printable_ascii_and_bounded() {
+    fn i18n_header_is_printable_ascii_of_limited_length() {
         let id = |name: &str| message!("example.named", "{name}", name).id.unwrap();
         let value = id("Jörg 🍓\n\x7f").to_header().unwrap();
 
@@ -391,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn joined_messages_are_read_back_with_every_id() {
+    fn joined_messages_keep_their_ids_when_serialised() {
         let parts = [
             message!("example.off", "it is off").sentence(),
             "Docker says no".into(),

@@ -1,9 +1,10 @@
 //! The kinds of hardware device that functions can use.
 //!
-//! A function gets a device only if it requests it with [`ANNOTATION`], the node has it
-//! ([`crate::NodeFacts::devices`]), and an admin has allowed it on that node.
+//! A function gets a device only if the function requests it with [`ANNOTATION`], the node has the device
+//! ([`crate::NodeFacts::devices`]), and an admin has allowed its use on that node.
 //!
-//! The `hardware` crate finds the device files, `cluster` decides which replicas get them, and `agent` passes them in.
+//! The `hardware` crate finds the device files, `cluster` decides which replicas get them, and `agent` makes them
+//! available to those replicas.
 
 use std::{borrow::Cow, collections::BTreeSet, fmt, str::FromStr};
 
@@ -20,9 +21,9 @@ pub const ANNOTATION: &str = "bramble.devices";
 pub enum Device {
     /// The GPIO header's pins.
     Gpio,
-    /// The bus for sensors and small displays.
+    /// The I²C bus, for sensors and small displays.
     I2c,
-    /// The faster bus, for displays and converters.
+    /// The SPI bus, for displays and converters. It is faster than I²C.
     Spi,
     /// Cameras.
     Camera,
@@ -79,8 +80,9 @@ impl FromStr for Device {
 
 /// A set of devices.
 ///
-/// Serialised as a list of names. Names from newer versions are preserved and treated like any other, because the state
-/// must be identical on every controller, and a function that requests such a device can run on a node that offers it.
+/// Serialised as a list of names. Unknown names from newer versions are preserved and treated like known ones. This
+/// keeps the state identical on every controller, and lets a function that requests such a device run on a node that
+/// offers it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Devices {
     known: BTreeSet<Device>,

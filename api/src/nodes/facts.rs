@@ -92,8 +92,8 @@ impl<'de> Deserialize<'de> for Platform {
     }
 }
 
-/// Facts about a node. They are replicated, so that any controller can place replicas on it. Every sync request
-/// includes them in full, but they are proposed to Raft only when they change.
+/// Facts about a node. They are replicated, so that any controller can place replicas on the node. Every sync request
+/// includes all the facts, but they are proposed to Raft only when they change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFacts {
     /// The node's name, made from its board and the end of its id, such as `pi-3b-plus-7f2a`.
@@ -126,7 +126,7 @@ pub struct NodeFacts {
     /// Further facts about the board.
     #[serde(default, skip_serializing_if = "BoardDetails::is_empty")]
     pub details: BoardDetails,
-    /// The system on the node's card, if the card supports system updates.
+    /// The operating system on the node's SD card, if the card supports system updates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<crate::updates::SystemFacts>,
     /// The node's Python installation, if it has one and supports packages.
@@ -233,7 +233,7 @@ pub struct NodeVitals {
     pub shortage: Shortage,
     /// Size of the file system that holds the node's state, in bytes.
     pub disk_total_bytes: u64,
-    /// Free space of that file system, in bytes.
+    /// Free space on the file system that holds the node's state, in bytes.
     pub disk_free_bytes: u64,
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
@@ -250,7 +250,7 @@ pub struct NodeVitals {
     /// calls are omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub calls: BTreeMap<ReplicaId, u64>,
-    /// The state of the bramble's name on this node's networks. Versions before 0.8 do not report it.
+    /// The status of the bramble's `.local` name on this node's networks. Versions before 0.8 omit this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<crate::names::NameReport>,
 }

@@ -27,8 +27,9 @@ impl BrambleId {
 
 written_in_hexadecimal!(BrambleId, 16);
 
-/// A tag that lets nodes with the same join key recognise each other's announcements: eight bytes derived from the
-/// stretched key. If two keys have the same tag, the proof distinguishes them.
+/// A tag that lets nodes with the same join key recognise each other's announcements. It is eight bytes derived from
+/// the join key after key stretching. If two keys happen to have the same tag, the join protocol's authentication still
+/// distinguishes them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyTag([u8; 8]);
 
@@ -45,7 +46,7 @@ written_in_hexadecimal!(KeyTag, 8);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// The leader, since this term.
+    /// The leader. The value is the Raft term in which it was elected.
     Leader(u64),
     /// Runs a controller.
     Controller,
@@ -60,7 +61,7 @@ pub enum Role {
 pub enum Standing {
     /// The node is not part of a bramble.
     Candidate {
-        /// The tag of the node's join key. A node without one waits for a user to admit it.
+        /// The tag of the node's join key. A node without a join key waits for a user to admit it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<KeyTag>,
     },

@@ -16,9 +16,9 @@ pub enum PowerAction {
 }
 
 impl PowerAction {
-    /// Returns the exit code that requests this action. The node lacks the privileges to perform it, so its supervisor
-    /// does: `bramble.service` on a real machine, `bramble demo` for a virtual Pi. Without a supervisor, the process
-    /// just exits.
+    /// Returns the exit code that asks the node's supervisor to perform this action, because the node lacks the
+    /// necessary privileges. The supervisor is `bramble.service` on a real machine, and `bramble demo` for a virtual
+    /// Pi. Without a supervisor, the process just exits.
     pub const fn exit_code(self) -> u8 {
         match self {
             Self::Shutdown => 10,

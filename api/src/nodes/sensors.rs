@@ -12,10 +12,12 @@ use crate::{Message, ToMessage, i18n, nodes::light::LightSignal};
 /// The approximate number of devices that a Pi's Wi-Fi chip supports as an access point.
 pub const ACCESS_POINT_LIMIT: usize = 8;
 
-/// The file, relative to the root, in which a card's access point reports its number of devices.
+/// The file with the number of devices connected to the Pi's Wi-Fi access point. The path is relative to the root
+/// directory.
 pub const WIFI_CLIENTS_FILE: &str = "run/bramble/wifi-clients";
 
-/// The file, relative to the root, in which a card reports a fixed address that another device is using.
+/// The file which reports that another device is using the Pi's static IP address. The path is relative to the root
+/// directory.
 pub const ADDRESS_IN_USE_FILE: &str = "run/bramble/address-in-use";
 
 /// Sensor readings other than load and memory. Fields are omitted if the node cannot measure them.
@@ -133,9 +135,9 @@ pub enum CardKind {
 pub struct Link {
     /// The interface name, such as `eth0`.
     pub name: String,
-    /// Whether it is connected.
+    /// Whether the interface is connected.
     pub up: bool,
-    /// Whether it is wireless.
+    /// Whether the interface is wireless.
     pub wireless: bool,
     /// The speed of a wired link, in Mbit/s.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -166,7 +168,7 @@ pub struct Warning {
     #[serde(flatten, with = "i18n::sentence")]
     #[schemars(!flatten, with = "Message")]
     pub sentence: Message,
-    /// How to fix it.
+    /// How to fix the problem.
     #[serde(flatten, with = "i18n::cure")]
     #[schemars(!flatten, with = "Message")]
     pub cure: Message,

@@ -1,7 +1,8 @@
 //! Python packages from `requirements.txt` (docs/internals/architecture.md#runtimes).
 //!
-//! The leader locks a function's [`Requirements`] to a set of wheels for each kind of Python in the bramble
-//! ([`PythonFacts`]). Nodes receive that lock with the source code, and fetch the wheels from a controller by their hash.
+//! The leader resolves a function's [`Requirements`] to a *lock*: a fixed set of wheels for each kind of Python
+//! installation in the bramble ([`PythonFacts`]). Nodes receive the lock with the source code, and fetch each wheel
+//! from a controller by its hash.
 
 mod requirements;
 
@@ -14,7 +15,7 @@ pub use requirements::{REQUIREMENTS_FILE, Requirements};
 
 use crate::{Message, ToMessage, message, text::hex};
 
-/// The path on a controller's node-to-node port that serves a wheel. The wheel's SHA-256 follows it.
+/// The path prefix for downloading a wheel from a controller's node-to-node port. Append the wheel's SHA-256.
 pub const WHEELS_PREFIX: &str = "/v1/wheels/";
 
 /// The maximum size of a wheel, in bytes.
@@ -32,18 +33,18 @@ pub type WheelsByTarget = BTreeMap<String, BTreeSet<String>>;
 pub struct PythonFacts {
     /// The version without its patch level, such as `3.13`.
     pub version: String,
-    /// The architecture as wheels name it: `aarch64`, `armv7l` or `x86_64`.
+    /// The architecture as written in wheel file names: `aarch64`, `armv7l` or `x86_64`.
     pub machine: String,
     /// The minor version of the C library: 41 for glibc 2.41.
     pub glibc: u32,
-    /// The version of each package in the kit, by name.
+    /// The version of each preinstalled package (the Python kit), by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub kit: BTreeMap<String, String>,
 }
 
 impl PythonFacts {
-    /// Returns the name under which locks list the wheels for this Python, such as `3.13-aarch64-1a2b3c4d`. Stored locks
-    /// depend on it, so it must not change.
+    /// Returns an id for this kind of Python installation, such as `3.13-aarch64-1a2b3c4d`. Locked package versions are
+    /// stored under this id, so the way it is computed must not change.
     pub fn target(&self) -> String {
         let mut hasher = Sha256::new_with_prefix(self.glibc.to_string());
         for (name, version) in &self.kit {
@@ -74,7 +75,7 @@ pub fn is_sha256(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// Returns the form of a package's name in which indexes compare it.
+/// Normalises a package name, as package indexes do before comparing names.
 fn normalised(name: &str) -> String {
     let words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_target_is_stable_and_depends_on_the_kit() {
+    fn python_target_id_changes_with_the_preinstalled_packages() {
         let mut python = PythonFacts {
             version: "3.13".to_owned(),
             machine: "aarch64".to_owned(),

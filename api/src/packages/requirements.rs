@@ -22,15 +22,16 @@ const ARCHIVES: [&str; 12] = [
     ".whl", ".zip", ".tar", ".gz", ".tgz", ".bz2", ".tbz", ".xz", ".txz", ".lz", ".tlz", ".lzma",
 ];
 
-/// The requirements of a function, without comments and in a normal form.
+/// A function's package requirements, normalised and without comments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirements(BTreeSet<String>);
 
 impl Requirements {
-    /// Parses the text of the file.
+    /// Parses the text of `requirements.txt`.
     ///
     /// # Errors
-    /// The first line that is refused, and the reason. The message does not quote a line that may contain a password.
+    /// Returns the number of the first rejected line, and the reason. The message does not quote a line that may
+    /// contain a password.
     pub fn parse(text: &str) -> Result<Self, Message> {
         let mut requirements = BTreeSet::new();
         let lines = text.trim_start_matches('\u{feff}').lines();
@@ -57,8 +58,8 @@ impl Requirements {
         &self.0
     }
 
-    /// Returns the key of the lock for these requirements, or `None` if there are none. Stored locks depend on it, so
-    /// neither the hash nor the normal form may change.
+    /// Returns the key under which the locked package versions for these requirements are stored, or `None` if there
+    /// are no requirements. Stored keys must stay valid, so neither the hash nor the normalisation may change.
     pub fn key(&self) -> Option<String> {
         let lines: Vec<&str> = self.0.iter().map(String::as_str).collect();
         (!lines.is_empty()).then(|| hex(&Sha256::digest(lines.join("\n"))[..16]))
@@ -74,7 +75,7 @@ fn at_line(line: usize, reason: &Message) -> Message {
     )
 }
 
-/// Returns the normal form of one line.
+/// Validates and normalises one line of `requirements.txt`.
 fn normalise_requirement(line: &str) -> Result<String, Message> {
     if line.split_whitespace().any(|word| word.starts_with('-')) || line.ends_with(" \\") {
         return Err(message!(
@@ -134,7 +135,7 @@ fn normalise_requirement(line: &str) -> Result<String, Message> {
     Ok(normal)
 }
 
-/// Whether `text` is a comparison with a version, such as `>=1.2`.
+/// Whether `text` is a version constraint, such as `>=1.2`.
 fn is_version(text: &str) -> bool {
     let operators = ["===", "==", "~=", "!=", "<=", ">=", "<", ">"];
     let version = operators.iter().find_map(|operator| text.strip_prefix(operator));
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spelling_order_and_comments_do_not_change_the_key() {
+    fn equivalent_requirements_files_have_the_same_key() {
         let text = "\u{feff}# Games\r\nDice_Cup [big] >= 1.0, <2  # see https://example.org\r\n\r\n\
                     zope.interface (==7.*) ; python_version >= '3.9'\n";
         let normal = [
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_paths_and_options_are_refused_with_their_line() {
+    fn urls_paths_and_pip_options_are_rejected_with_a_line_number() {
         for (line, reason) in [
             ("https://anna:secret@example.org/dice.whl", "URLs"),
             ("git+ssh://example.org/dice", "URLs"),

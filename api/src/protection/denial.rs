@@ -19,7 +19,7 @@ pub enum Denial {
     OtherFunctions,
     /// The caller's address is not allowed.
     Address(IpAddr),
-    /// The call is a callback, so it has no address of its own.
+    /// The call is a callback, so there is no caller address to check against the allowed networks.
     Callback,
     /// A queued call or job was accepted before the function was protected.
     AcceptedEarlier,
@@ -27,9 +27,9 @@ pub enum Denial {
     RulesChanged,
     /// No controller could check the password or call key.
     NoController,
-    /// The token's expiry cannot be checked.
+    /// The token's expiry cannot be checked, because the node's clock is not set.
     NoClock,
-    /// The call came through a node that is too old to identify callers.
+    /// The call came through a node whose Bramble version is too old to identify callers.
     OutdatedNode,
 }
 
@@ -48,7 +48,8 @@ impl Denial {
         }
     }
 
-    /// Returns the message for a caller of `function`. The portal and the `bramble` command recognise the ids' prefix.
+    /// Returns the message for a caller of `function`. The portal and the `bramble` command recognise these messages by
+    /// the `protection.` prefix of their ids.
     pub fn explain(&self, function: &FunctionName) -> Message {
         let function = function.name();
         match self {

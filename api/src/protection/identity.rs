@@ -15,18 +15,19 @@ use crate::{FunctionName, SessionId, Timestamp, access::tokens::is_token, encodi
 /// An authenticated caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The name in grants and in the caller header: `user:anna`, `token:anna/doorbell` or `function:button.garden`.
+    /// The caller's name, as used in access rules and in the `X-Bramble-Caller` header: `user:anna`,
+    /// `token:anna/doorbell` or `function:button.garden`.
     pub name: String,
-    /// The name of a token's user, such as `user:anna`.
+    /// If the caller is a token, the user who owns it, such as `user:anna`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Whether the caller can deploy to every namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owns_all: bool,
-    /// Otherwise, the namespaces that the caller can deploy to.
+    /// The namespaces that the caller can deploy to, if `owns_all` is false.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub owns: BTreeSet<String>,
-    /// The functions that a token is limited to. Empty if it has no limit.
+    /// The only functions that a token may call. Empty if the token is unrestricted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub limited_to: BTreeSet<FunctionName>,
     /// Whether the call comes from the portal.
@@ -69,7 +70,7 @@ impl Identity {
     }
 }
 
-/// Percent-encodes the bytes that do not fit in a header or a comma-separated list. Existing escapes are kept.
+/// Percent-encodes the bytes that are not allowed in a header or a comma-separated list. Existing escapes are kept.
 fn escape(name: &str) -> String {
     let mut escaped = String::new();
     for byte in name.bytes() {
@@ -87,13 +88,14 @@ fn escape(name: &str) -> String {
 pub struct KnownToken {
     /// The caller that the token identifies.
     pub identity: Identity,
-    /// For a token that expires, the earliest plausible time and the expiry time.
+    /// The start and end of an expiring token's validity. A clock that shows a time before the start is assumed not to
+    /// be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validity: Option<(Timestamp, Timestamp)>,
 }
 
 impl KnownToken {
-    /// Returns the caller. The clock is read only for a token that expires.
+    /// Returns the token's identity. Calls `now` only if the token has an expiry time.
     ///
     /// # Errors
     /// [`Denial`] if the token has expired, or the clock is not set.
@@ -106,7 +108,7 @@ impl KnownToken {
     }
 }
 
-/// Whether an `Authorization` header has the form of a bramble's password or token.
+/// Whether an `Authorization` header appears to contain a Bramble password or token.
 pub fn is_credential(authorization: &[u8]) -> bool {
     authorization
         .get(..6)
@@ -114,7 +116,8 @@ pub fn is_credential(authorization: &[u8]) -> bool {
         || token_in(authorization).is_some()
 }
 
-/// Returns the hash of the token in an `Authorization` header, where it is a bearer token or a Basic password.
+/// Returns the hash of the token in an `Authorization` header. The token may be sent as a bearer token or as the Basic
+/// authentication password.
 pub fn token_in(authorization: &[u8]) -> Option<SessionId> {
     let hash = |text: &str| is_token(text).then(|| SessionId::from_token(text));
     let (scheme, rest) = str::from_utf8(authorization).ok()?.split_once(' ')?;
@@ -136,7 +139,7 @@ pub struct NewCallKey {
     pub function: FunctionName,
 }
 
-/// A key that identifies you in calls to one protected function for five minutes.
+/// A key that identifies you when you call one protected function. It is valid for five minutes.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CallKey {
     /// The value for the `X-Bramble-Call-Key` header. It is null if the function is not protected.

@@ -32,19 +32,19 @@ pub const ANNOTATIONS: [&str; 3] = [AUTH, ALLOW, ALLOW_FROM];
 /// The header that tells a protected function who called it.
 pub const CALLER_HEADER: &str = "x-bramble-caller";
 
-/// The name of a caller who was admitted by address alone.
+/// The name given to a caller who is allowed only because of their IP address.
 pub const ANONYMOUS: &str = "anonymous";
 
 /// The request header with a [`CallKey`].
 pub const CALL_KEY_HEADER: &str = "x-bramble-call-key";
 
-/// A header that every callback has. Callbacks come from the leader's address, but anyone can ask for one, so
-/// [`ALLOW_FROM`] must not trust that address.
+/// A header that identifies the callback of a queued call. Callbacks come from the leader's address, but anyone can
+/// request a callback, so [`ALLOW_FROM`] must not trust that address.
 pub const CALLBACK_HEADER: &str = "x-function-status";
 
 /// The API path that issues a [`CallKey`].
 pub const CALL_KEYS_PATH: &str = "/api/v1/call-keys";
 
-/// The node-port path at which a controller returns the [`Identity`] for a password or a [`CallKey`]. The function's
-/// name follows.
+/// The path prefix on the node-to-node port at which a controller returns the [`Identity`] for a password or a
+/// [`CallKey`]. Append the function's name.
 pub const IDENTIFY_PREFIX: &str = "/v1/identify-caller/";

@@ -22,7 +22,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Checks a call of `function` by `caller`, and returns the name that the function receives.
+    /// Checks whether `caller` may call `function`, and returns the caller's name to pass to the function.
     ///
     /// # Errors
     /// [`Denial`] if the call is not allowed.
@@ -45,7 +45,8 @@ impl Policy {
                 .user
                 .as_ref()
                 .is_some_and(|user| self.grants.contains(user));
-        // A function's address changes with every start, and an owner in the portal could change the rules anyway.
+        // Skip the address check for functions that were granted access, because their addresses change with every
+        // start. Also skip it for owners using the portal, who could change the rules anyway.
         let is_exempt = is_granted && caller.name.starts_with("function:") || is_owner && caller.is_portal;
         if !is_exempt {
             self.check_address(address)?;
@@ -72,10 +73,11 @@ impl Policy {
         is_allowed.then_some(()).ok_or(Denial::Address(address))
     }
 
-    /// Checks a queued call or a job's item. `admitted` is the result of [`Self::check`] when it was accepted.
+    /// Checks a queued call or a job's item. `admitted` is the caller name that [`Self::check`] returned when the call
+    /// or job was accepted.
     ///
     /// # Errors
-    /// [`Denial`] if it was accepted without the check that is required now.
+    /// [`Denial`] if the call or job was accepted without an access check that is now required.
     pub fn check_admitted<'a>(&self, admitted: Option<&'a str>) -> Result<&'a str, Denial> {
         admitted
             .filter(|name| self.allows_anonymous || *name != ANONYMOUS)
@@ -90,7 +92,8 @@ pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-/// Returns the name of the caller in one item of [`ALLOW`](super::ALLOW). A function is in `namespace` unless the item names another.
+/// Parses one item of the [`ALLOW`](super::ALLOW) annotation into a caller's name. `namespace` is the default namespace
+/// for function names.
 pub(crate) fn grant(text: &str, namespace: &str) -> Option<String> {
     let user =
         |name: &str| (!name.is_empty() && !name.contains([' ', ':', '/'])).then(|| Identity::user(name));

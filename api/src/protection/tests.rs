@@ -28,7 +28,7 @@ fn deployer(namespace: &str) -> Identity {
 }
 
 #[test]
-fn only_owners_and_callers_with_a_grant_have_access() {
+fn only_owners_and_listed_callers_have_access() {
     let spec =
         door(&json!({ALLOW: "user:anna, token:ben/Tür 1\nfunction:button,function:pump.garden"})).unwrap();
     let token = |user, name| Identity::user(user).with_token(name, [].into());
@@ -63,7 +63,7 @@ fn only_owners_and_callers_with_a_grant_have_access() {
 }
 
 #[test]
-fn networks_limit_everyone_except_granted_functions_and_owners_in_the_portal() {
+fn only_allowed_functions_and_owners_in_the_portal_bypass_ip_rules() {
     let spec = door(&json!({ALLOW_FROM: "10.0.0.0/24, fd00::/8"})).unwrap();
     for (address, expected) in [
         ("10.0.0.9", 200),
@@ -90,7 +90,7 @@ fn networks_limit_everyone_except_granted_functions_and_owners_in_the_portal() {
 }
 
 #[test]
-fn invalid_rules_are_rejected_and_admit_nobody_if_already_stored() {
+fn invalid_access_rules_never_grant_access() {
     for (key, value) in [
         (AUTH, "true"),
         (AUTH, ""),

@@ -11,7 +11,8 @@ pub const ANNOTATION: &str = "bramble.events";
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
-        /// A kind of event. Kinds are replicated, so a new one needs a release check.
+        /// A kind of event. Kinds are stored in the replicated state, so a new kind may be used only after checking
+        /// that the controllers' versions support it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum EventKind {
             $($(#[$doc])* #[serde(rename = $name)] $variant,)*
@@ -46,7 +47,7 @@ kinds! {
     LeaderChanged = "leader.changed",
     /// A function is deployed, or its code or settings are saved.
     FunctionDeployed = "function.deployed",
-    /// A function is removed, other than with its namespace or class.
+    /// A function is removed individually. Removing a whole namespace or class does not trigger this event.
     FunctionRemoved = "function.removed",
     /// Calls to a function start failing.
     FunctionFailing = "function.failing",
@@ -72,10 +73,10 @@ kinds! {
     UpdateStopped = "update.stopped",
 }
 
-/// The body of a call that an event triggers. Fields may be added, but never changed or removed.
+/// The request body that a function receives for an event. Fields may be added, but never changed or removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriggerEvent {
-    /// Identifies the event within its bramble. It is the same for every function and every attempt.
+    /// Identifies the event within its bramble. Every triggered function receives the same id, including on retries.
     pub id: String,
     /// The kind of event.
     #[serde(rename = "type")]
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_and_the_portal_list_every_event() {
+    fn every_event_is_listed_in_the_manual_and_the_portal() {
         let manual = include_str!("../../../docs/functions/events.md");
         let portal = include_str!("../../../web/static/controls/events.js");
         for name in EventKind::ALL.iter().map(|kind| kind.name()) {

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use crate::{Message, ToMessage, message};
 
-/// The prefix of a shared subscription; the name of the group and the filter follow.
+/// The prefix of a shared subscription, which has the form `$share/GROUP/FILTER`.
 const SHARE: &str = "$share/";
 
 /// The longest string that fits into an MQTT packet.
 const MAX_BYTES: usize = 65_535;
 
-/// Mosquitto disconnects a client that subscribes to a filter with more levels.
+/// The maximum number of levels in a topic filter. Mosquitto disconnects clients that exceed it.
 const MAX_LEVELS: usize = 200;
 
 /// The longest topic that a function can publish to, in bytes.
 const MAX_NAME_BYTES: usize = 1024;
 
-/// The maximum number of prefixes per namespace.
+/// The maximum number of topic prefixes that a namespace may be allowed to publish to.
 const MAX_PREFIXES: usize = 16;
 
 /// Why a topic cannot be sent to a broker.
@@ -29,7 +29,7 @@ pub enum TopicError {
     TooLong,
     /// `$share` without a group or a filter.
     Share(String),
-    /// A misplaced wildcard. The topics of other connectors may look like this.
+    /// A wildcard in a position that MQTT does not allow. The topic may still be valid for other connectors.
     Wildcard(String),
 }
 
@@ -112,7 +112,7 @@ pub fn check_name(topic: &str) -> Result<(), Message> {
     check(topic).map_err(|error| error.message())
 }
 
-/// Parses the prefixes that an admin grants to a namespace. A trailing `/` is dropped.
+/// Parses the topic prefixes that an admin allows a namespace to publish to. A trailing `/` is dropped.
 ///
 /// # Errors
 /// A message about the first invalid prefix.
@@ -150,10 +150,11 @@ pub fn unshared(filter: &str) -> &str {
     parts.map_or(filter, |(_, filter)| filter)
 }
 
-/// Whether `filter` matches `topic`. If `topic` is itself a filter, returns whether `filter` covers all of its topics.
+/// Whether `filter` matches `topic`. If `topic` contains wildcards, `filter` must match everything that `topic`
+/// matches.
 pub fn matches(filter: &str, topic: &str) -> bool {
     let filter = unshared(filter);
-    // A leading wildcard excludes the topics about the broker itself.
+    // A leading wildcard does not match the broker's own topics, which start with `$`.
     if topic.starts_with('$') != filter.starts_with('$') {
         return false;
     }
@@ -169,7 +170,8 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     }
 }
 
-/// Returns the narrowest unshared filter that covers both filters, or `None` if they do not overlap.
+/// Returns the narrowest filter that covers both filters, without any `$share` prefix. Returns `None` if the two
+/// filters do not overlap.
 pub fn merge(one: &str, other: &str) -> Option<String> {
     let (one, other) = (unshared(one), unshared(other));
     if one.starts_with('$') != other.starts_with('$') {
@@ -197,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcards_match_one_level_or_the_rest() {
+    fn wildcards_match_one_topic_level_or_all_remaining_levels() {
         for (topic, filter) in [
             ("garden", "garden"),
             ("garden/3/moist", "garden/+/moist"),
@@ -225,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_is_a_topic_without_wildcards() {
+    fn prefixes_must_be_valid_topics_without_wildcards() {
         let parsed = prefixes([" garden/ ", "class/ada", "garden"]).unwrap();
         assert_eq!(Vec::from_iter(parsed), ["class/ada", "garden"]);
         for invalid in ["", "/", "#", "a/#", "a/+", "a/#/b", "$SYS", "a\nb", "a,b"] {

@@ -1,7 +1,8 @@
-//! Console runs: a function's script as one interactive process (docs/functions/console.md).
+//! Console runs, which execute a function's script as one interactive process (docs/functions/console.md).
 //!
-//! The replica's node owns a run, so it survives a change of leader. Controllers authorise clients and pass their
-//! requests on as a [`NodeRequest`]. The node sends the leader a [`Report`] every second, and gets a [`Verdict`].
+//! The node that hosts the replica manages the run, so the run survives a change of leader. Controllers authorise
+//! clients and forward each request as a [`NodeRequest`]. The node sends the leader a [`Report`] every second, and gets
+//! a [`Verdict`].
 
 mod outcome;
 
@@ -59,22 +60,23 @@ impl RunLimits {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NewRun {
-    /// The size of the program's terminal. Without one, it gets pipes.
+    /// The size of the program's terminal. If omitted, the program uses pipes instead of a terminal.
     pub terminal: Option<TerminalSize>,
     /// The program's arguments.
     pub args: Vec<String>,
-    /// The oldest version of the source code that may run. A run always uses the newest one.
+    /// The minimum source code version required. The run always uses the newest version.
     pub version: Option<u64>,
 }
 
-/// Makes a run one of a task's checks: it shows no prompts, uses no real pins, and keeps no files.
+/// The settings for a run that performs one of a task's checks. Such a run shows no prompts, uses no real GPIO pins,
+/// and saves no files.
 ///
-/// It never includes the expected output, which only the controller knows.
+/// The settings never include the expected output, which only the controller knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckRun {
     /// All of the program's input.
     pub input: String,
-    /// The assertions that follow the program.
+    /// The assertions to run after the program finishes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assertions: Option<Assertions>,
     /// The name and text of a file that is replaced for this run only.
@@ -87,23 +89,23 @@ pub struct CheckRun {
 pub struct Assertions {
     /// The statements.
     pub python: String,
-    /// A random string that the runtime returns in an event once the last statement has finished.
+    /// A random string that the runtime sends back in an event, to prove that the last statement has finished.
     pub proof: String,
 }
 
 /// A run that has started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StartedRun {
-    /// Its id.
+    /// The run's id.
     pub id: String,
-    /// The name of its node.
+    /// The name of the node that hosts the run.
     pub node: String,
 }
 
-/// The result of a run, which is the last frame of its stream.
+/// A run's result, sent as the last frame of the output stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunExit {
-    /// The exit code, and the reason why the run was ended or its files were not kept.
+    /// The exit code, with an explanation if the run was terminated or its files were not saved.
     #[serde(flatten)]
     pub exit: Exit,
     /// Whether the program was stopped before it finished.
@@ -117,7 +119,7 @@ pub struct RunExit {
 /// Identifies a run and its owner.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RunKey {
-    /// The node's id, a dash and a random number.
+    /// The run's id, which consists of the node's id, a dash and a random number.
     pub id: String,
     /// The user who started the run.
     pub user: String,
@@ -125,7 +127,8 @@ pub struct RunKey {
     pub function: FunctionName,
 }
 
-/// A controller's request to a run's node. It is followed by a line break, and by any frames of input.
+/// A controller's request to the node that hosts a run. In the HTTP body, this value is followed by a line break and
+/// any input frames.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRequest {
     /// The run.
@@ -149,7 +152,7 @@ pub enum Operation {
         replica: ReplicaId,
         /// The client's request.
         run: NewRun,
-        /// The admin's limits.
+        /// The limits that an admin has set for console runs.
         limits: RunLimits,
         /// The check's settings, if this run is one of a task's checks.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -157,7 +160,7 @@ pub enum Operation {
     },
     /// Upgrade the connection, and send the output.
     Follow {
-        /// The number of the first frame.
+        /// The number of the first output frame to send.
         from: u64,
     },
     /// Forward input to the program.
@@ -178,7 +181,7 @@ pub struct Report {
     pub replica: ReplicaId,
     /// Whether the run has ended.
     pub ended: bool,
-    /// How the run ended, unless it was a check, was stopped or lost its replica.
+    /// How the run ended. `None` if the run was a task's check, was stopped, or lost its replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<RunOutcome>,
 }
@@ -200,7 +203,7 @@ impl Versioned for Verdict {
     const VERSION: u32 = 1;
 }
 
-/// Returns the error for a program that was killed although nobody stopped it.
+/// Returns the error for a program that was killed unexpectedly.
 pub fn killed() -> Message {
     message!(
         "runs.killed",
@@ -208,7 +211,7 @@ pub fn killed() -> Message {
     )
 }
 
-/// Returns the error for a run that its node does not know.
+/// Returns the error for a run that cannot be found on its node.
 pub fn not_found() -> Message {
     message!(
         "runs.not-found",

@@ -1,4 +1,4 @@
-//! How a program ended. Programs and browsers supply these texts, so their size is limited.
+//! Describes how a program ended. The error texts come from user programs and browsers, so their size is limited.
 
 use std::collections::HashMap;
 
@@ -17,7 +17,7 @@ const MAX_FILE_BYTES: usize = 200;
 pub struct RunOutcome {
     /// Whether the program ended without an error.
     pub ok: bool,
-    /// Its error.
+    /// The program's error, if any.
     #[serde(flatten)]
     pub error: Option<RunError>,
 }
@@ -36,10 +36,10 @@ pub struct RunError {
     #[serde(flatten, with = "i18n::error")]
     #[schemars(!flatten, with = "Message")]
     pub error: Message,
-    /// The file in which it occurred.
+    /// The file in which the error occurred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The line in that file, counting from 1.
+    /// The error's line number, counting from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u32>,
 }
@@ -53,7 +53,8 @@ impl From<Message> for RunError {
     }
 }
 
-/// The event with which a runtime explains an uncaught error. It has the headers and body of a failed call.
+/// The event that a runtime sends for an uncaught error. Its headers and body are the same as in the response to a
+/// failed call.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct FailureEvent {
     /// The headers, with their names in lower case.
@@ -66,7 +67,7 @@ impl RunError {
     /// The exit code of a program that was killed.
     pub const KILLED: u16 = 137;
 
-    /// Returns the error of a program that exited with `code`, unless it succeeded.
+    /// Returns the error for a program's exit code, or `None` if the code is 0.
     pub fn from_exit(code: u16, failure: Option<&FailureEvent>) -> Option<Self> {
         match (code, failure) {
             (0, _) => None,
@@ -92,7 +93,7 @@ impl RunError {
         error.shortened()
     }
 
-    /// Reduces the error to one short line. A message id that is large or nested is dropped.
+    /// Reduces the error to one short line. Drops the translation id if it is too large or contains nested messages.
     #[must_use]
     pub fn shortened(self) -> Self {
         let line = self.error.trim().lines().next().unwrap_or_default();
@@ -109,7 +110,8 @@ impl RunError {
         }
     }
 
-    /// Turns an explanation into a sentence. A language's own error, which has no id, stays as it is.
+    /// Formats Bramble's explanation of the error as a sentence. An error from the language's interpreter has no
+    /// translation id and is left unchanged.
     #[must_use]
     pub fn sentence(self) -> Self {
         if self.error.id().is_none() {
@@ -135,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_separated_from_its_file_and_line() {
+    fn file_and_line_are_split_from_the_error_text() {
         let event = failure(r#"{"id": "python.memory"}"#, "dice.py, line 3: no memory.\n");
         assert_eq!(RunError::from_exit(0, Some(&event)), None);
         let error = RunError::from_exit(1, Some(&event)).unwrap();
@@ -145,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_cannot_make_its_error_large() {
+    fn oversized_program_errors_are_truncated() {
         let long = "ü".repeat(5000);
         for id in [
             format!(r#"{{"id": "{long}"}}"#),

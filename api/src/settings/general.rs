@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, i18n};
 
-/// The maximum length of the portal's name, in characters. It must fit in a heading on a phone.
+/// The maximum length of the portal's name, in characters. The name must fit in a heading on a phone.
 pub const MAX_NAME: usize = 40;
 
 /// The name that the portal shows.
@@ -41,9 +41,10 @@ pub struct Mqtt {
     /// The broker's host and port, without credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<String>,
-    /// Whether the leader is connected to the broker. It connects only while a function has a topic.
+    /// Whether the leader is connected to the broker. The leader connects only while at least one function subscribes
+    /// to a topic.
     pub is_connected: bool,
-    /// The reason why it is not connected.
+    /// Why the leader is not connected to the broker.
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>", skip_serializing_if = "Option::is_none")]
     pub problem: Option<Message>,

@@ -30,7 +30,8 @@ impl Versioned for CertificatesRequest {
 /// The certificates and settings with which a node serves HTTPS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificates {
-    /// The [`Routes::https`](crate::leader::sync::Routes::https) that this belongs to.
+    /// The revision of the HTTPS settings ([`Routes::https`](crate::leader::sync::Routes::https)) that these
+    /// certificates belong to.
     pub revision: u64,
     /// Whether plain HTTP is refused.
     #[serde(default)]
@@ -54,7 +55,7 @@ impl Versioned for Certificates {
 pub struct KeyedChain {
     /// The certificate followed by its issuers' certificates, in PEM format.
     pub chain: String,
-    /// The private key, PEM.
+    /// The private key, in PEM format.
     pub key: SecretBytes,
 }
 
@@ -90,7 +91,7 @@ pub struct GivenCertificate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpsOnly {
-    /// Can be enabled only by a request made over HTTPS.
+    /// Whether HTTPS is required. Only a request made over HTTPS can enable this setting.
     pub only: bool,
 }
 

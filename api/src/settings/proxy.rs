@@ -54,7 +54,7 @@ impl fmt::Debug for Proxy {
 }
 
 impl FromStr for Proxy {
-    /// The cause and the fix. It never repeats the input, which may contain a password.
+    /// A message with the cause and the fix. It never quotes the input, which may contain a password.
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -109,7 +109,7 @@ pub fn is_host_name(text: &str) -> bool {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
         (1..=63).contains(&label.len()) && label.bytes().all(is_allowed)
     };
-    // Digits and dots alone are a mistyped address.
+    // Text with only digits and dots must be a valid IP address. Otherwise it is a typo, not a host name.
     let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     text.len() <= 253 && text.split('.').all(is_label) && (!is_numeric || text.parse::<IpAddr>().is_ok())
 }
@@ -125,7 +125,7 @@ fn encode(bytes: &[u8]) -> String {
     encoded.collect()
 }
 
-/// Decodes `%40` and similar escapes. Any other percent sign stands for itself.
+/// Decodes `%40` and similar escapes. A percent sign that does not start an escape is kept.
 fn decode(text: &str) -> Vec<u8> {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
@@ -139,12 +139,12 @@ fn decode(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// Hosts that are reached directly.
+/// A set of hosts that bypass the proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exception {
     /// A domain and all its subdomains.
     Domain(String),
-    /// Hosts that are given by an address in this network. Names are not resolved for the comparison.
+    /// The IP addresses in this network. Host names never match, because they are not resolved.
     Network(Network),
 }
 
@@ -180,7 +180,7 @@ impl fmt::Display for Exception {
 }
 
 impl FromStr for Exception {
-    /// The cause and the fix.
+    /// A message with the cause and the fix.
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_proxy_is_rejected_with_its_fix() {
+    fn error_for_an_invalid_proxy_url_suggests_a_fix() {
         for (text, fix) in [
             ("socks5://proxy:1080", "must start with http://"),
             ("https://proxy:3128", "must start with http://"),

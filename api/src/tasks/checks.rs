@@ -1,4 +1,4 @@
-//! Reads `teacher/checks.toml`. It is read strictly, because a mistyped key would otherwise let every program pass.
+//! Reads `teacher/checks.toml`. Unknown keys are errors, because ignoring a mistyped key could let every program pass.
 
 use toml::{
     Spanned,
@@ -13,7 +13,7 @@ use crate::{
     suggest::nearest,
 };
 
-/// The maximum number of checks per task. Each one runs the program again.
+/// The maximum number of checks per task. Each check needs a separate run of the program.
 const MAX_CHECKS: usize = 20;
 
 /// The maximum size of the file, in bytes.
@@ -34,17 +34,17 @@ pub struct Check {
     pub input: String,
     /// The expected output.
     pub output: Option<String>,
-    /// Python statements that run after the program, with its variables.
+    /// Python statements that run after the program and can access its variables.
     pub python: Option<String>,
 }
 
 /// A mistake, and its byte offset in the file.
 type Mistake = (usize, Message);
 
-/// Reads a task's checks. A task without the file has none.
+/// Reads a task's checks. Returns an empty list if the task has no checks file.
 ///
 /// # Errors
-/// A message that names the first mistake and its line.
+/// A message that describes the first mistake and gives its line number.
 pub fn checks(source: &Source) -> Result<Vec<Check>, Message> {
     if let Some(path) = source.files.keys().find(|path| is_misnamed(path)) {
         return Err(message!(
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_are_read_however_an_editor_saved_them() {
+    fn checks_file_may_contain_a_bom_crlf_or_non_breaking_spaces() {
         let expected = Check {
             name: "Greets".to_owned(),
             input: "Ada\nBen\n".to_owned(),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_reported_with_its_line_and_a_fix() {
+    fn mistakes_are_reported_with_a_line_number_and_a_fix() {
         for (rest, expected) in [
             (
                 "ouput = 'x'",

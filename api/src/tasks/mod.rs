@@ -25,13 +25,15 @@ pub fn is_task(spec: &FunctionSpec) -> bool {
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// Whether `path` is in the teacher's folder. Case is ignored, so that `Teacher/` does not give the answer away.
+/// Whether `path` is in the teacher's folder. Case is ignored, so that a model answer in `Teacher/` is hidden from
+/// pupils too.
 pub fn is_for_teacher(path: &str) -> bool {
     path.get(..TEACHER_FOLDER.len())
         .is_some_and(|start| start.eq_ignore_ascii_case(TEACHER_FOLDER))
 }
 
-/// Returns the model answer, which replaces the handler: `teacher/answer.py` for `handler.py`.
+/// Returns the model answer, which runs in place of the handler file. For `handler.py`, the answer is in
+/// `teacher/answer.py`.
 pub fn answer(source: &Source) -> Option<&str> {
     let name = source.runtime.handler().replace("handler", "answer");
     source
@@ -47,7 +49,8 @@ pub fn instructions(source: &Source) -> &str {
     found.map_or("", |(_, text)| text.trim_start_matches('\u{feff}'))
 }
 
-/// Returns the files that pupils start with. The instructions stay with the task, where the teacher can still edit them.
+/// Returns the files that pupils start with. The instructions are not copied, so that the teacher can still edit them
+/// in the original task.
 pub fn starter(source: &Source) -> Source {
     let mut starter = source.clone();
     starter

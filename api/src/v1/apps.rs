@@ -27,53 +27,53 @@ pub struct Apps {
 /// An app, without its variables and files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct App {
-    /// Its name.
+    /// The app's name.
     pub name: String,
-    /// Its phase.
+    /// The app's phase.
     pub status: AppPhase,
-    /// Its state or problem, as a sentence.
+    /// The app's state or problem, as a sentence.
     pub sentence: Reason,
-    /// The node that it lives on.
+    /// The node that hosts the app.
     pub node: String,
-    /// The USB disk that holds its volumes, or none for the card.
+    /// The USB disk that holds the app's volumes, or null if they are on the SD card.
     pub disk: Option<String>,
-    /// The memory that is reserved for it.
+    /// The memory reserved for the app.
     pub memory_bytes: Memory,
-    /// The namespaces whose functions may connect to it.
+    /// The namespaces whose functions may connect to the app.
     pub namespaces: BTreeSet<String>,
-    /// Its services.
+    /// The app's services.
     pub services: Vec<AppService>,
-    /// Its web interface, if it publishes a port that is likely to have one.
+    /// The app's web interface, if one of its published ports is likely to serve web pages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web: Option<AppWeb>,
-    /// Its volumes.
+    /// The app's volumes.
     pub volumes: Vec<AppVolume>,
     /// Warnings, such as one about card wear.
     pub warnings: Vec<Reason>,
-    /// The move or standby copy that is in progress.
+    /// The running transfer of the app's volumes, for a move or a standby copy.
     pub transfer: Option<AppTransfer>,
-    /// Why the last standby copy failed, or a move in the last ten minutes.
+    /// The error from the last standby copy, or from a move that failed in the last ten minutes.
     pub transfer_error: Option<Reason>,
-    /// Its update in progress, and the version that a rollback returns to.
+    /// The progress of any running update, and the version that a rollback would restore.
     #[serde(default)]
     pub updates: super::AppUpdates,
-    /// Remarks on a deployment, such as the images that it changes. Only the response to that request has them.
+    /// Notes about a deployment, such as which images changed. Only included in the response to a deployment request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Reason>,
-    /// Its standby copy, if it should have one.
+    /// The app's standby copy, if one is configured.
     pub standby: Option<AppStandby>,
-    /// Every other node, with the reason why the app cannot move there, if any.
+    /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
 }
 
 /// The web interface of an app.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppWeb {
-    /// The service that provides it.
+    /// The service that provides the web interface.
     pub service: String,
-    /// Its published port.
+    /// The web interface's published port.
     pub port: u16,
-    /// Its address on the local network, such as `http://grafana-home.local`, if it has a name there.
+    /// The web interface's URL, such as `http://grafana-home.local`, if the app has a name on the local network.
     pub url: Option<String>,
 }
 
@@ -81,85 +81,85 @@ pub struct AppWeb {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AppPhase {
-    /// Some services are not ready yet, or it is being updated or rolled back.
+    /// Some services are not ready yet, or the app is being updated or rolled back.
     #[default]
     Starting,
     /// At least one service is running, and any others have completed.
     Running,
     /// A service is failing, or the app cannot start.
     Failing,
-    /// Its services are being stopped.
+    /// The app's services are being stopped.
     Stopping,
-    /// An admin has stopped it, or every service has completed.
+    /// An admin has stopped the app, or every service has completed.
     Stopped,
-    /// It is moving.
+    /// The app is moving to another node or disk.
     Moving,
-    /// It is waiting for its volumes from a backup.
+    /// The app is waiting for its volumes to be restored from a backup.
     Restoring,
-    /// Its node is down or has been removed.
+    /// The app's node is down or has been removed.
     Offline,
 }
 
 /// A service of an app.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppService {
-    /// Its name.
+    /// The service's name.
     pub name: String,
-    /// Its image.
+    /// The service's image.
     pub image: String,
-    /// The host name under which functions reach it.
+    /// The host name that functions use to reach the service.
     pub host: String,
-    /// Its published ports.
+    /// The service's published ports.
     pub ports: Vec<Port>,
-    /// Its phase.
+    /// The service's phase.
     pub status: ServicePhase,
-    /// The reason why it is waiting or failing.
+    /// Why the service is waiting or failing.
     pub reason: Option<Reason>,
-    /// How often it has been restarted.
+    /// The number of times that the service has been restarted.
     pub restarts: u32,
 }
 
 /// A volume of an app.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppVolume {
-    /// Its name.
+    /// The volume's name.
     pub name: String,
-    /// Its size, once it has been measured.
+    /// The volume's size, once it has been measured.
     pub bytes: Option<u64>,
-    /// The estimated bytes written per day, once it has been watched for long enough.
+    /// The estimated bytes written per day. Null until the volume has been monitored for long enough.
     pub daily_write_bytes: Option<u64>,
-    /// Whether no service mounts it any more, so that it can be deleted.
+    /// Whether the volume is no longer mounted by any service, and can therefore be deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unused: bool,
 }
 
-/// The progress of a move or a standby copy.
+/// The progress of transferring an app's volumes, for a move or a standby copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppTransfer {
     /// The receiving node.
     pub to: String,
-    /// Whether this is a move.
+    /// True if the app is moving, false if a standby copy is being made.
     pub is_move: bool,
     /// The current step, as a sentence.
     pub sentence: Reason,
     /// The bytes received so far.
     pub done_bytes: u64,
-    /// The estimated total.
+    /// The estimated total number of bytes to transfer.
     pub total_bytes: u64,
 }
 
 /// An app's standby copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppStandby {
-    /// The node that keeps it.
+    /// The node that stores the standby copy.
     pub node: String,
-    /// The USB disk that holds it, or none for the card.
+    /// The USB disk that holds the standby copy, or null if it is on the SD card.
     pub disk: Option<String>,
     /// The time between copies.
     pub every_minutes: u32,
-    /// When the latest copy was started, in RFC 3339. None until the first is complete.
+    /// When the latest standby copy was started, in RFC 3339 format. Null until the first copy is complete.
     pub copied_at: Option<String>,
-    /// The age of that copy.
+    /// The age of the latest standby copy, in seconds.
     pub age_seconds: Option<u64>,
 }
 
@@ -168,29 +168,31 @@ pub struct AppStandby {
 pub struct KeptVolumes {
     /// The id for DELETE `/api/v1/app-volumes/{id}`.
     pub id: String,
-    /// The app that they belonged to.
+    /// The app that the volumes belonged to.
     pub app: String,
-    /// Their node.
+    /// The node that stores the volumes.
     pub node: String,
-    /// Whether a new app with that name uses them. If not, a recovery, an update or a rollback left them behind.
+    /// Whether a new app with the same name would reuse these volumes. False for volumes left behind by a recovery, an
+    /// update or a rollback.
     pub reusable: bool,
-    /// Whether a rollback of the app returns to them.
+    /// Whether rolling back the app would restore these volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub for_rollback: bool,
-    /// Their size, once it has been measured.
+    /// The size of the volumes, once it has been measured.
     pub bytes: Option<u64>,
 }
 
 /// Body of PUT `/api/v1/apps/{name}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PutApp {
-    /// The Compose file, its variables and its files.
+    /// The Compose file, with the variables and other files that it uses.
     #[serde(flatten)]
     pub project: Project,
-    /// The namespaces whose functions may connect to it. If omitted, an existing app keeps its list, and a new one has none.
+    /// The namespaces whose functions may connect to the app. If omitted, an existing app keeps its list, and a new app
+    /// gets an empty list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<BTreeSet<String>>,
-    /// Where a new app should live. An existing app can only be moved.
+    /// The node and disk for a new app. To change these for an existing app, send a move request instead.
     #[serde(flatten)]
     pub place: AppPlace,
     /// Refuses the request if the app exists.
@@ -204,7 +206,7 @@ pub struct PutApp {
     pub keep_images: bool,
 }
 
-/// A place for an app, and the body of POST `/api/v1/apps/{name}/move`.
+/// The node and disk for an app. Also the body of POST `/api/v1/apps/{name}/move`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppPlace {
     /// The node's name. If omitted, Bramble chooses.
@@ -225,7 +227,7 @@ pub struct AppAccess {
 /// Body of PUT `/api/v1/apps/{name}/standby`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NewStandby {
-    /// Where to keep the copy.
+    /// The node and disk on which to store the standby copy.
     #[serde(flatten)]
     pub place: AppPlace,
     /// The time between copies.
@@ -242,35 +244,35 @@ pub struct FormatDisk {
 /// Response to POST `/api/v1/app-check`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppCheck {
-    /// Whether it can be deployed as it is.
+    /// Whether the app can be deployed without changes.
     pub accepted: bool,
     /// The name that `COMPOSE_PROJECT_NAME` or the Compose file gives the app, if any.
     pub name: Option<String>,
-    /// Everything that is refused, ignored or changed, by line.
+    /// The parts of the Compose file that Bramble rejects, ignores or changes, sorted by line.
     pub findings: Vec<Finding>,
-    /// The differences from Docker Compose that apply to the whole app, if it is accepted.
+    /// The ways in which the app as a whole will behave differently than under Docker Compose. Only for accepted apps.
     #[serde(default)]
     pub differences: Vec<Reason>,
     /// The variables that the file uses.
     pub variables: Vec<AppVariable>,
-    /// The relative paths of the files and folders that it refers to. Clients send those that exist.
+    /// The relative paths of the files and folders that the Compose file refers to. Clients upload those that exist.
     pub paths: BTreeSet<String>,
-    /// Those of `paths` that must be sent, but were not.
+    /// The entries of `paths` that are required but were not uploaded.
     pub missing_files: BTreeSet<String>,
     /// The image of each service.
     pub images: BTreeMap<String, String>,
-    /// How to build the images that have `build`, by image name.
+    /// The build settings from the services' `build` keys, by image name.
     pub builds: BTreeMap<String, Build>,
 }
 
 /// A remark about one line of a Compose file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// The line, from 1. None if it concerns the whole project.
+    /// The line number, starting at 1. Null if the finding concerns the whole project.
     pub line: Option<u32>,
     /// The key, such as `services.db.privileged`.
     pub key: String,
-    /// The consequence.
+    /// How Bramble treats this key.
     pub verdict: Verdict,
     /// The reason, and the fix if there is one.
     #[serde(flatten)]
@@ -281,29 +283,29 @@ pub struct Finding {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The app cannot be deployed with it.
+    /// The setting prevents the app from being deployed.
     #[default]
     Refused,
     /// The app cannot be deployed until a variable or file is supplied.
     Missing,
-    /// It has no effect.
+    /// The setting has no effect.
     Ignored,
-    /// It works differently, as when a host folder becomes a volume.
+    /// The setting works differently than in Docker Compose. For example, a host folder becomes a volume.
     Changed,
 }
 
 /// A variable in a Compose file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppVariable {
-    /// Its name.
+    /// The variable's name.
     pub name: String,
-    /// Whether the project gives it a value.
+    /// Whether the project sets the variable.
     pub is_set: bool,
-    /// The value that the file uses if it is not set.
+    /// The value that the Compose file uses if the variable is not set.
     pub default: Option<String>,
-    /// The file's own explanation, from `${NAME:?explanation}`.
+    /// The Compose file's description of the variable, from `${NAME:?explanation}`.
     pub hint: Option<String>,
-    /// Whether its name suggests a password or key.
+    /// Whether the variable's name suggests a password or key.
     pub is_password: bool,
 }
 
@@ -314,14 +316,14 @@ pub struct StoreApp {
     pub name: String,
     /// The product's name.
     pub title: String,
-    /// Its purpose, and how to connect to it.
+    /// What the app does, and how to connect to it.
     pub description: Reason,
-    /// Its Compose file and other files.
+    /// The app's Compose file and other files.
     pub project: Project,
-    /// The memory that it reserves.
+    /// The memory that the app reserves.
     pub memory_bytes: Memory,
-    /// Whether its images must still be downloaded.
+    /// Whether the app's images must still be downloaded.
     pub needs_internet: bool,
-    /// Why no node can run it at the moment.
+    /// Why no node can run the app at the moment.
     pub does_not_fit: Option<Reason>,
 }

@@ -10,10 +10,10 @@ use crate::{Message, i18n};
 /// The header that carries the percent-encoded passphrase for POST `/api/v1/restore`.
 pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
 
-/// The response header that lists the apps which a backup leaves out, separated by commas.
+/// The response header with a comma-separated list of the apps omitted from a backup.
 pub const SKIPPED_APPS_HEADER: &str = "x-bramble-skipped-apps";
 
-/// The response header that lists the volumes which a backup excludes, as `APP/VOLUME` and separated by commas.
+/// The response header with a comma-separated list of the volumes excluded from a backup, each as `APP/VOLUME`.
 pub const EXCLUDED_VOLUMES_HEADER: &str = "x-bramble-excluded-volumes";
 
 /// Body of POST `/api/v1/backup` and `/api/v1/backup/downloads`.
@@ -22,7 +22,8 @@ pub const EXCLUDED_VOLUMES_HEADER: &str = "x-bramble-excluded-volumes";
 pub struct NewBackup {
     /// The passphrase to encrypt the backup with.
     pub passphrase: String,
-    /// Whether to leave out apps whose volumes cannot be read. Otherwise the response is 409.
+    /// Whether to leave out apps whose volumes cannot be read. If false, such an app makes the request fail with status
+    /// 409.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_unavailable_apps: bool,
     /// Volumes to exclude from this backup, as `APP/VOLUME`.
@@ -43,7 +44,7 @@ impl fmt::Debug for NewBackup {
 /// Response to POST `/api/v1/backup/downloads`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupDownload {
-    /// Lets anyone GET `/api/v1/backup/downloads/{ticket}` once within a minute.
+    /// A single-use ticket, valid for one minute. Anyone who has it can GET `/api/v1/backup/downloads/{ticket}`.
     pub ticket: String,
     /// The name of the file.
     pub file: String,
@@ -102,13 +103,13 @@ pub struct BackupSettings {
 /// A volume that backups include or exclude.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupVolume {
-    /// Its app.
+    /// The app that owns the volume.
     pub app: String,
-    /// Its name.
+    /// The volume's name.
     pub name: String,
-    /// Its size, once it has been measured.
+    /// The volume's size, once it has been measured.
     pub bytes: Option<u64>,
-    /// Whether it is excluded from every backup.
+    /// Whether the volume is excluded from every backup.
     pub excluded: bool,
 }
 
@@ -119,7 +120,7 @@ pub struct LastBackup {
     pub at: String,
     /// The name of the node with the stick.
     pub node: String,
-    /// The apps that it lacks, because they were unavailable.
+    /// The apps that were left out of the backup because they were unavailable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_apps: Vec<String>,
 }
@@ -130,7 +131,7 @@ pub struct LastBackup {
 pub struct ChangeBackups {
     /// Whether backups are saved automatically on a USB stick plugged into any node.
     pub usb: bool,
-    /// The passphrase to encrypt these backups with. Required to enable them.
+    /// The passphrase that encrypts automatic USB backups. Required when `usb` is being enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passphrase: Option<String>,
 }

@@ -14,10 +14,11 @@ pub struct ChangeLesson {
     /// True to close the class, false to reopen it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub closed: Option<bool>,
-    /// Whether to hide pupils' work from their classmates, and to require approval for returning on a new device.
+    /// Whether pupils' work is hidden from classmates, and pupils need the teacher's approval to rejoin from a new
+    /// device.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
-    /// Whether to refuse new names.
+    /// Whether to stop new pupils from joining.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joining_closed: Option<bool>,
     /// The new title.
@@ -37,16 +38,17 @@ pub struct RenamePupil {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MergePupil {
-    /// The namespace whose work the pupil gets: that of another pupil in the class, or left-over work. It is removed.
+    /// The namespace to merge into the pupil's own. It must belong to a classmate or be left over from an ended lesson.
+    /// It is removed after the merge.
     pub from: String,
 }
 
 /// Response to POST `/api/v1/lessons/{code}/pupils/{namespace}/merge`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Merged {
-    /// The function names that both had, each with the new name of one of the two functions.
+    /// The function names that existed in both namespaces. Each maps to the new name given to one of the two functions.
     pub renamed: BTreeMap<String, String>,
-    /// The secret names that both had, each with the new name of the secret that moved.
+    /// The secret names that existed in both namespaces. Each maps to the new name of the secret that was moved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed_secrets: BTreeMap<String, String>,
 }
@@ -54,15 +56,15 @@ pub struct Merged {
 /// One entry of GET `/api/v1/lessons/{code}/leftovers`: a pupil's work that was kept when their lesson ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Leftover {
-    /// Its namespace.
+    /// The namespace that holds the pupil's work.
     pub namespace: String,
-    /// The names of its functions.
+    /// The names of the functions in the namespace.
     pub functions: Vec<String>,
     /// When the pupil first joined, in RFC 3339 format.
     pub created: String,
 }
 
-/// One entry of GET `/api/v1/lessons/{code}/requests`: a pupil who is waiting to return on a new device.
+/// One entry of GET `/api/v1/lessons/{code}/requests`: a pupil who is waiting for approval to rejoin from a new device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JoinRequest {
     /// The request's id.
@@ -73,7 +75,7 @@ pub struct JoinRequest {
     pub name: String,
     /// The browser, such as `Safari on iPad`.
     pub device: String,
-    /// When it first asked, in RFC 3339 format.
+    /// When the device first asked to join, in RFC 3339 format.
     pub since: String,
 }
 
@@ -100,11 +102,11 @@ pub struct ClassToJoin {
     pub title: String,
     /// Whether the class is closed.
     pub closed: bool,
-    /// Whether new names are refused.
+    /// Whether new pupils are prevented from joining.
     pub joining_closed: bool,
 }
 
-/// Response to POST `/api/v1/join` with status 409, if the name resembles others.
+/// Response to POST `/api/v1/join` with status 409, if the name resembles that of a pupil already in the class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SimilarNames {
     /// The error.
@@ -114,7 +116,8 @@ pub struct SimilarNames {
     pub similar: Vec<String>,
 }
 
-/// Response to POST `/api/v1/join` with status 202. Repeat the request with its cookie until the teacher has decided.
+/// Response to POST `/api/v1/join` with status 202. Repeat the request, with the cookie from this response, until the
+/// teacher approves or refuses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WaitingToJoin {
     /// Always true.

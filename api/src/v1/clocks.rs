@@ -19,7 +19,7 @@ pub struct NodeClock {
     pub time: Option<String>,
     /// The source of the time.
     pub source: ClockSource,
-    /// The same information as a sentence.
+    /// A sentence that describes the state of the node's clock.
     #[serde(flatten, with = "i18n::text")]
     #[schemars(!flatten, with = "Message")]
     pub text: Message,

@@ -18,8 +18,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Sleep {
-    /// The idle time in seconds after which a function sleeps, unless its labels specify otherwise. If omitted, such
-    /// functions never sleep.
+    /// The idle time in seconds after which a function sleeps, unless its labels specify otherwise. If omitted, a
+    /// function sleeps only if its labels enable sleep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_seconds: Option<u32>,
 }
@@ -48,12 +48,12 @@ pub struct Function {
     /// Whether the function's invocations are failing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub failing: bool,
-    /// The last error, if the function is failing or no invocation has succeeded since.
+    /// The last error, if the function is failing or no invocation has succeeded since that error.
     #[serde(flatten, with = "i18n::error")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub error: Option<Message>,
-    /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
-    /// function.
+    /// The first line of the failed response, if the function itself produced that response. Only visible to users who
+    /// may change the function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_response: Option<String>,
     /// Recent events, newest first.
@@ -89,7 +89,7 @@ pub struct FunctionSummary {
     pub placements: Vec<ReplicaAt>,
     /// Completed invocations per second, averaged over the last few seconds.
     pub rate: f64,
-    /// The last error, if the function is failing or no invocation has succeeded since.
+    /// The last error, if the function is failing or no invocation has succeeded since that error.
     #[serde(flatten, with = "i18n::error")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub error: Option<Message>,
@@ -123,8 +123,8 @@ pub enum FunctionPhase {
     Starting,
     /// No replica is ready, because there is no capacity or the image is not available yet.
     Waiting,
-    /// The function's invocations are failing, or no replica is ready because they are failing. In the first case, the
-    /// function may have ready replicas or be asleep.
+    /// The function's invocations are failing, or its replicas are failing and none is ready. A function with failing
+    /// invocations may still have ready replicas or be asleep.
     Failing,
     /// The function has no replicas. The next invocation starts one.
     ScaledToZero,
@@ -141,7 +141,7 @@ pub struct Placement {
     pub node_id: NodeId,
     /// The replica's phase.
     pub phase: Phase,
-    /// The reason for the phase, or empty if none is needed.
+    /// Why the replica is in this phase. Empty if no explanation is needed.
     #[serde(flatten, with = "i18n::reason")]
     #[schemars(!flatten, with = "Message")]
     pub reason: Message,

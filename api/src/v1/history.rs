@@ -1,9 +1,9 @@
-//! The last hour of a function or a node, as a series of samples.
+//! A function's or node's metrics for the last hour, as a series of samples.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The last hour of a function or a node, as a series of samples.
+/// A function's or node's metrics for the last hour, as a series of samples.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "HistoryOf{T}")]
 pub struct History<T> {
@@ -21,10 +21,11 @@ pub struct FunctionSample {
     pub rate: f32,
     /// Invocations with a status of 500 or above, per second.
     pub error_rate: f32,
-    /// The estimated median duration, capped at 10,000. Omitted if no invocation completed.
+    /// The estimated median invocation duration, capped at 10,000 ms. Omitted if no invocation completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub median_ms: Option<u16>,
-    /// The estimated 95th percentile of the duration, capped at 10,000. Omitted if no invocation completed.
+    /// The estimated 95th percentile of the invocation duration, capped at 10,000 ms. Omitted if no invocation
+    /// completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p95_ms: Option<u16>,
     /// The number of ready replicas.

@@ -16,7 +16,7 @@ pub struct Image {
     pub size_bytes: u64,
     /// The names of the nodes that have the image.
     pub nodes: Vec<String>,
-    /// The names of the functions that use the image. Apps follow, as `app/NAME`.
+    /// The functions and apps that use the image. Apps are listed last, as `app/NAME`.
     pub used_by: Vec<String>,
     /// Whether this is a built-in image, which nodes create themselves.
     pub built_in: bool,

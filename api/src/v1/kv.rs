@@ -30,7 +30,8 @@ pub struct KeptValue {
 pub struct KvSummary {
     /// The storage in use, in bytes. It includes the keys and a small overhead for each.
     pub used_bytes: u64,
-    /// The storage that the function can use, in bytes. It shrinks when the namespace's share is nearly full.
+    /// The storage that the function can use, in bytes. This limit shrinks when the namespace has nearly used up its
+    /// share of the key-value store.
     pub limit_bytes: u64,
     /// The number of keys.
     pub keys: usize,

@@ -20,15 +20,16 @@ pub struct Lesson {
     pub began: String,
     /// The user who started the lesson.
     pub by: String,
-    /// Whether the lesson is paused. While it is, pupils cannot change anything and their functions do not run.
+    /// Whether the lesson is paused. If so, pupils cannot change anything and their functions do not run.
     pub paused: bool,
-    /// Whether the class is closed. While it is, pupils cannot join and their functions do not run.
+    /// Whether the class is closed. If so, pupils cannot join and their functions do not run.
     #[serde(default)]
     pub closed: bool,
-    /// Whether pupils' work is hidden from their classmates, and returning on a new device needs approval.
+    /// Whether pupils' work is hidden from classmates, and pupils need the teacher's approval to rejoin from a new
+    /// device.
     #[serde(default)]
     pub private: bool,
-    /// Whether new names are refused.
+    /// Whether new pupils are prevented from joining.
     #[serde(default)]
     pub joining_closed: bool,
     /// The tasks that were handed out, as `name.namespace`, oldest first.
@@ -57,7 +58,8 @@ pub struct NewLesson {
     /// The quota for each pupil. Omit it to use the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
-    /// Whether to hide pupils' work from their classmates, and to require approval for returning on a new device.
+    /// Whether pupils' work is hidden from classmates, and pupils need the teacher's approval to rejoin from a new
+    /// device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
 }
@@ -76,7 +78,7 @@ pub struct PauseLesson {
 pub struct CopyFunction {
     /// The function whose source code is copied to each pupil, as `name.namespace`.
     pub function: FunctionName,
-    /// Whether to raise the class's quota by five functions first. Only for tasks.
+    /// Whether to raise the class's quota by five functions before copying. Applies only if the function is a task.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raise_quota: bool,
 }
@@ -89,8 +91,8 @@ pub struct Copied {
     /// The pupils whose function was left unchanged, because they edited an earlier copy or created one with the same
     /// name.
     pub kept: Vec<String>,
-    /// For a task, the pupils who already had a function of their own with its name. They are not in `kept`, and get the task
-    /// once that function is deleted.
+    /// The pupils who did not get a task because they already have an unrelated function with the same name. They get
+    /// the task once that function is deleted. They are not listed in `kept`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrelated: Vec<String>,
     /// The pupils for whom copying failed, each with the reason.
@@ -110,7 +112,7 @@ pub struct Join {
     /// Whether the pupil has joined under this name before and is returning.
     #[serde(default)]
     pub again: bool,
-    /// Whether to refuse a new name that resembles those of pupils in the class, and to list them.
+    /// Whether to reject a new name that resembles existing pupils' names. The response then lists the similar names.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suggest: bool,
 }

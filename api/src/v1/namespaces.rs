@@ -19,21 +19,22 @@ use crate::{
 pub struct Namespace {
     /// The namespace's name.
     pub name: String,
-    /// The limits on the total resources of its functions.
+    /// The limits on the total resources of the namespace's functions.
     pub quota: Quota,
     /// The resources currently in use.
     pub used: Quota,
-    /// The namespace's share of each common resource.
+    /// The namespace's share of each bramble-wide resource.
     #[serde(default)]
     pub shares: BTreeMap<Resource, Share>,
-    /// The default network access for its functions.
+    /// The default network access for the namespace's functions.
     pub egress: Egress,
     /// The widest network access that a function may request.
     pub egress_allowed: Egress,
-    /// The MQTT topics that its functions may publish to, each with its subtopics. Omitted if there are none.
+    /// The MQTT topics that the namespace's functions may publish to. Subtopics are allowed too. Omitted if the list is
+    /// empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub publish_prefixes: Vec<String>,
-    /// Whether all of its functions require credentials. Omitted if not.
+    /// Whether every function in the namespace requires credentials. Omitted if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_required: bool,
     /// The pupil who owns the namespace, if it is part of a lesson.
@@ -47,7 +48,7 @@ pub struct Share {
     /// The limit. Omitted if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
-    /// The amount in use. Omitted for resources that are not stored.
+    /// The amount in use. Only reported for resources that consist of stored data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used: Option<u64>,
     /// Whether an admin has set the limit.
@@ -58,22 +59,23 @@ pub struct Share {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeNamespace {
-    /// The new quota, which replaces the old one. Resources that it omits are unlimited.
+    /// The new quota, which replaces the old one completely. Omitted resources become unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
-    /// The shares to change; `null` restores the default.
+    /// New limits for the namespace's shares of resources. A value of `null` restores the default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: BTreeMap<Resource, Option<Amount>>,
-    /// The default network access for its functions.
+    /// The default network access for the namespace's functions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
     /// The widest network access that a function may request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_allowed: Option<Egress>,
-    /// The MQTT topics that its functions may publish to, each with its subtopics. The list replaces the old one.
+    /// The MQTT topics that the namespace's functions may publish to. Subtopics are allowed too. This list replaces the
+    /// old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publish_prefixes: Option<Vec<String>>,
-    /// Whether all of its functions require credentials.
+    /// Whether every function in the namespace requires credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth_required: Option<bool>,
 }

@@ -31,11 +31,13 @@ pub struct Node {
     pub leader: bool,
     /// Whether the node runs a controller.
     pub controller: bool,
-    /// Whether its controller has a vote. A controller gets one after catching up, unless it is a standby for a single
-    /// voter. The bramble accepts changes while more than half of the voters are up. Omitted while there is no leader.
+    /// Whether the node's controller is a Raft voter. A controller becomes a voter once its copy of the state is up to
+    /// date, unless it is the standby in a bramble with only one voter. The bramble accepts changes while more than
+    /// half of the voters are up. Omitted while there is no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub votes: Option<bool>,
-    /// Whether switching this node off would cause a loss of quorum. In a bramble of two nodes, only one votes.
+    /// Whether switching this node off would cause a loss of quorum. A bramble of two nodes has a single voter, so only
+    /// that node must stay on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_on: bool,
     /// Whether the node should run a controller: `pinned` (always), `excluded` (never) or `none` (automatic).
@@ -44,8 +46,7 @@ pub struct Node {
     /// Whether the node is cordoned. `phase` shows this only while the node is up.
     #[serde(default)]
     pub cordoned: bool,
-    /// The pending power action, if any. The node's work moves to other nodes first, and the action is performed as it
-    /// goes down.
+    /// The pending shutdown or reboot, if any. The node's work moves to other nodes first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerAction>,
     /// The memory visible to the operating system.
@@ -84,7 +85,7 @@ pub struct Node {
     pub version: String,
     /// The number of replicas on the node, in any phase.
     pub replicas: u32,
-    /// The number of apps that live on the node.
+    /// The number of apps that the node hosts.
     #[serde(default)]
     pub apps: usize,
     /// The node's problems and how to fix them, most severe first.
@@ -97,8 +98,8 @@ pub struct Node {
     /// Sensor readings. Omitted until the node has reported to the current leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sensors: Option<Sensors>,
-    /// The name of an unresponsive node with the same board and serial number, which suggests that its card was
-    /// reflashed. POST `/api/v1/nodes/{name}/replace` replaces that node with this one.
+    /// The name of an unresponsive node with the same board and serial number. This node is probably the same Pi with a
+    /// reflashed SD card. POST `/api/v1/nodes/{name}/replace` replaces the old node with this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     /// The last state that the current leader sent to the status light, if any.
@@ -124,7 +125,7 @@ pub struct Node {
 /// Response to GET `/api/v1/nodes/{name}`: a node with human-readable details.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeInWords {
-    /// The fields from the list of nodes.
+    /// The same fields as in GET `/api/v1/nodes`.
     #[serde(flatten)]
     pub node: Node,
     /// Facts about the board and its condition, in display order.
@@ -169,7 +170,7 @@ pub struct Identify {
     pub seconds: Option<u32>,
 }
 
-/// One node in GET `/api/v1/waiting`, which has asked to join and is waiting to be admitted.
+/// One entry of GET `/api/v1/waiting`: a node that has asked to join and is waiting to be admitted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WaitingNode {
     /// The node's id.
@@ -191,7 +192,8 @@ pub struct WaitingNode {
     /// Whether the node's status light is currently showing the `identify` signal.
     #[serde(default)]
     pub identifies: bool,
-    /// The name of an existing node with the same board and serial number, which suggests that its card was reflashed.
+    /// The name of an existing node with the same board and serial number. The waiting node is probably the same Pi
+    /// with a reflashed SD card.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
 }
@@ -207,21 +209,22 @@ pub struct AdmitListed {
 /// Response to POST `/api/v1/waiting/admit-listed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AdmittedNodes {
-    /// The listed nodes that are now members, including any that were admitted earlier.
+    /// The nodes from the request that are now members, including any that were admitted earlier.
     pub admitted: Vec<NodeId>,
-    /// The listed nodes that are not waiting, or that were previously removed and must be admitted individually.
+    /// The nodes from the request that were skipped. Either they are not waiting to join, or they were previously
+    /// removed and must be admitted individually.
     pub skipped: Vec<NodeId>,
 }
 
-/// One bramble in GET `/api/v1/meetings`. It has the same join key as this one, but users have modified both, so they
-/// stay separate until a user dissolves one of them.
+/// One entry of GET `/api/v1/meetings`: another bramble with the same join key. Users have modified both brambles, so
+/// the two stay separate until a user dissolves one of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Meeting {
     /// The other bramble's id.
     pub bramble: BrambleId,
-    /// The model names of its discovered nodes, sorted by address.
+    /// The board model of each node discovered in the other bramble, sorted by node address.
     pub boards: Vec<String>,
-    /// The address of one of its nodes, for opening its portal.
+    /// The address of a node at which the other bramble's portal can be opened.
     pub address: String,
 }
 

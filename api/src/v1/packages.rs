@@ -12,20 +12,21 @@ pub struct Wheel {
     pub sha256: String,
     /// The size of the file, in bytes.
     pub size_bytes: u64,
-    /// Whether a user uploaded it. Other wheels were downloaded from an index.
+    /// Whether a user uploaded the wheel. If false, it was downloaded from a package index.
     pub uploaded: bool,
-    /// The functions that use it, as `name.namespace`.
+    /// The functions that use the wheel, as `name.namespace`.
     pub used_by: Vec<String>,
 }
 
 /// Response to GET `/api/v1/packages/index`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PackageIndex {
-    /// The addresses of the indexes, with `***` in place of credentials. An empty list means that nothing is downloaded.
+    /// The URLs of the package indexes, with `***` in place of credentials. An empty list means that downloads are
+    /// turned off.
     pub urls: Vec<String>,
     /// Whether these are the default indexes.
     pub default: bool,
-    /// The kinds of Python that the nodes run, which wheels must support.
+    /// The Python versions and architectures on the nodes. Wheels must be compatible with these.
     pub pythons: Vec<Python>,
 }
 
@@ -34,7 +35,7 @@ pub struct PackageIndex {
 pub struct Python {
     /// The version, such as `3.13`.
     pub version: String,
-    /// The architecture as wheels name it, such as `aarch64` or `armv7l`.
+    /// The architecture as written in wheel file names, such as `aarch64` or `armv7l`.
     pub machine: String,
 }
 

@@ -24,11 +24,11 @@ pub struct Trigger {
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub problem: Option<Message>,
-    /// A limitation that may be intended, such as a topic without a broker.
+    /// A note about a limitation that may be intentional, such as having a topic but no MQTT broker.
     #[serde(flatten, with = "i18n::notice")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub notice: Option<Message>,
-    /// The runs that could not be queued since the current leader took over, if any.
+    /// The triggered runs that the current leader was unable to queue, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<DroppedRuns>,
 }
@@ -65,16 +65,16 @@ pub struct QueuedCall {
     #[serde(flatten, with = "i18n::reason::or_empty")]
     #[schemars(!flatten, with = "Message", default, skip_serializing_if = "str::is_empty")]
     pub reason: Message,
-    /// The error of the last attempt. Omitted if there was none under the current leader.
+    /// The error from the last attempt. Omitted if no attempt has failed since the current leader took over.
     #[serde(flatten, with = "i18n::error")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub error: Option<Message>,
-    /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
-    /// function.
+    /// The first line of the failed response, if the function itself produced that response. Only visible to users who
+    /// may change the function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_response: Option<String>,
-    /// The number of seconds until the next attempt, if the call is waiting for a retry. Otherwise a waiting call runs
-    /// as soon as it is its turn.
+    /// The number of seconds until the next retry. If this field is omitted, a waiting call runs as soon as its turn
+    /// comes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_attempt_seconds: Option<u64>,
 }
@@ -94,7 +94,7 @@ pub enum CallState {
 /// Response to GET `/api/v1/calls/{number}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueuedRequest {
-    /// The fields from the list of calls.
+    /// The same fields as in GET `/api/v1/calls`.
     #[serde(flatten)]
     pub call: QueuedCall,
     /// The request's path and query.
@@ -108,8 +108,8 @@ pub struct QueuedRequest {
     /// The request's body in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_base64: Option<String>,
-    /// Whether the subpath, the query, most header values and the body are hidden, because the user may not change the
-    /// function.
+    /// Whether the subpath, the query, most header values and the body are hidden. They are hidden from users who lack
+    /// permission to change the function.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub redacted: bool,
 }
@@ -122,7 +122,7 @@ pub struct DeletedCalls {
 }
 
 /// Body of POST `/api/v1/calls/retry` and `/api/v1/calls/delete`. A call must match every filter. A misspelt filter is
-/// refused, because ignoring it would select too much.
+/// rejected, because ignoring it would select too many calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CallSelection {
@@ -138,7 +138,7 @@ pub struct CallSelection {
     /// Only include calls in this state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<CallState>,
-    /// Must be `true` if there is no filter.
+    /// Confirms that all calls should be selected. Must be `true` if there is no filter.
     #[serde(default)]
     pub all: bool,
 }

@@ -29,7 +29,7 @@ pub struct FunctionSource {
     pub version: u64,
     /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
-    /// The data files, by path. They have no history, and are read and changed at `…/files/{file}`.
+    /// The data files, by path. They have no version history. Use `…/files/{file}` to read or change them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data: DataFiles,
     /// The stored versions, newest first.
@@ -41,13 +41,13 @@ pub struct FunctionSource {
 pub struct SourceVersion {
     /// The version number.
     pub version: u64,
-    /// The time when it was saved, in RFC 3339 format.
+    /// When this version was saved, in RFC 3339 format.
     pub at: String,
-    /// The user who saved it.
+    /// The user who saved this version.
     pub by: String,
     /// The total size of the files and their names, in bytes.
     pub bytes: usize,
-    /// Whether a console run created this version by writing to a text file.
+    /// Whether a program running in the console created this version by writing to a text file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_run: bool,
 }
@@ -61,9 +61,9 @@ pub struct SavedSource {
     pub version: u64,
     /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
-    /// The time when it was saved, in RFC 3339 format.
+    /// When this version was saved, in RFC 3339 format.
     pub at: String,
-    /// The user who saved it.
+    /// The user who saved this version.
     pub by: String,
 }
 

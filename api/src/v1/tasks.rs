@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, i18n, ids::FunctionName};
 
-/// One task in GET `/api/v1/tasks`, and the response to an import.
+/// One task in GET `/api/v1/tasks`. Also returned when a task is imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Task {
     /// The teacher's function, as `name.namespace`.
@@ -14,9 +14,9 @@ pub struct Task {
     pub title: String,
     /// The number of checks.
     pub checks: usize,
-    /// Whether it has a model answer.
+    /// Whether the task has a model answer.
     pub has_answer: bool,
-    /// The reason why it cannot be handed out. Pupils never get it, because it may quote a check.
+    /// Why the task cannot be handed out. This message is hidden from pupils, because it may quote one of the checks.
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub problem: Option<Message>,
@@ -38,7 +38,7 @@ pub struct FunctionTask {
 pub enum Markup {
     /// Plain text.
     Text(String),
-    /// An element.
+    /// An HTML element.
     Element(MarkupElement),
 }
 
@@ -53,6 +53,6 @@ pub struct MarkupElement {
     /// The first number of a numbered list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<u64>,
-    /// Its contents.
+    /// The element's contents.
     pub children: Vec<Markup>,
 }

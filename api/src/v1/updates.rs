@@ -20,7 +20,7 @@ pub struct Updates {
     #[serde(flatten, with = "i18n::sentences")]
     #[schemars(!flatten, with = "Vec<Message>")]
     pub sentences: Vec<Message>,
-    /// The version on each node, sorted by name.
+    /// The Bramble version on each node, sorted by node name.
     pub nodes: Vec<NodeVersion>,
     /// A newer version found on a USB stick. POST `/api/v1/updates/stick` installs it on all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,23 +38,23 @@ pub enum UpdatePhase {
     None,
     /// The nodes are being updated one at a time.
     Running,
-    /// All running nodes are up to date. The others are updated when they return.
+    /// All running nodes are up to date. Offline nodes are updated when they come back online.
     Done,
     /// The update was stopped, and no further nodes are updated.
     Stopped,
 }
 
-/// The version on one node.
+/// The software versions on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeVersion {
     /// The node's name.
     pub name: String,
-    /// The version that it runs.
+    /// The Bramble version that the node runs.
     pub version: String,
-    /// The version of the system on its card. Omitted if the node supports only program updates.
+    /// The version of the operating system on the node's SD card. Omitted if the node supports only program updates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_version: Option<String>,
-    /// The architecture of that system: `arm64` or `armhf`.
+    /// The operating system's architecture: `arm64` or `armhf`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_architecture: Option<String>,
 }
@@ -73,7 +73,7 @@ pub struct StartedUpdate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateAddress {
-    /// The URL of an update file. If omitted, PUT clears the saved URL and POST uses it.
+    /// The URL of an update file. If omitted, PUT clears the saved URL, while POST downloads from the saved URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }

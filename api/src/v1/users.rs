@@ -131,8 +131,8 @@ pub struct NewToken {
     /// The number of days until the token expires. If omitted, it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
-    /// The only functions that the token can call, as `name` or `name.namespace`. Such a token cannot use the management
-    /// API. If omitted, the token has all the rights of its user.
+    /// Restricts the token to calling these functions, each given as `name` or `name.namespace`. A restricted token
+    /// cannot use the management API. If omitted, the token has all the rights of its user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub functions: Option<BTreeSet<FunctionName>>,
 }
@@ -163,7 +163,7 @@ pub struct Token {
     /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
-    /// The functions that the token is limited to. Omitted if it has no limit.
+    /// The only functions that the token can call. Omitted if the token is unrestricted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<FunctionName>,
     /// The reason why the token is currently rejected. Omitted if it is valid.

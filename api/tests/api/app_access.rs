@@ -11,7 +11,7 @@ use api::{
 use crate::golden::matches_golden;
 
 #[test]
-fn requests_for_commands_and_files_match_their_golden_files() {
+fn exec_and_file_requests_match_their_golden_files() {
     let exec = Exec {
         command: ["psql", "-q"].map(str::to_owned).into(),
         service: Some("db".to_owned()),
@@ -37,7 +37,7 @@ fn requests_for_commands_and_files_match_their_golden_files() {
 }
 
 #[test]
-fn a_frame_of_an_unknown_kind_is_skipped_and_a_huge_one_is_refused() {
+fn frame_parser_accepts_unknown_kinds_but_not_oversized_payloads() {
     assert_eq!(Kind::Errors.header(258), [2, 0, 0, 1, 2]);
     assert_eq!(Kind::parse([99, 0, 0, 1, 2]).unwrap(), (Kind::Heartbeat, 258));
     assert!(Kind::parse(Kind::Input.header(MAX_PAYLOAD + 1)).is_err());

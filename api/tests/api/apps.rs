@@ -132,7 +132,7 @@ fn sync_response() -> AppSyncResponse {
 }
 
 #[test]
-fn a_definition_matches_its_golden_file_and_is_not_logged() {
+fn app_definition_matches_its_golden_file() {
     let project = Project {
         compose: "services: {} # otter".to_owned(),
         variables: [("PASSWORD".to_owned(), "otter".to_owned())].into(),
@@ -148,7 +148,7 @@ fn a_definition_matches_its_golden_file_and_is_not_logged() {
 }
 
 #[test]
-fn a_host_folder_matches_its_golden_file() {
+fn app_definition_with_a_host_folder_matches_its_golden_file() {
     let private = File {
         mode: Some(0o700),
         ..file()
@@ -226,7 +226,7 @@ fn app_messages_match_their_golden_files() {
 }
 
 #[test]
-fn orders_with_the_nodes_names_match_their_golden_file() {
+fn app_sync_response_with_node_names_matches_its_golden_file() {
     let orders = Orders {
         node_names: ["window".to_owned()].into(),
         ..Orders::default()
@@ -239,7 +239,7 @@ fn orders_with_the_nodes_names_match_their_golden_file() {
 }
 
 #[test]
-fn a_copy_with_an_unknown_task_is_kept() {
+fn volume_copy_is_kept_if_the_leader_sends_an_unknown_task() {
     let newer = String::from_utf8(encode(&sync_response()))
         .unwrap()
         .replace(r#""discard""#, r#""shrink""#);

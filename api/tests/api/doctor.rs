@@ -1,4 +1,4 @@
-//! Checks the self-test's messages between nodes against golden files.
+//! Golden file tests for the messages that nodes exchange during a self-test.
 
 use api::{
     Timestamp,
@@ -46,7 +46,7 @@ fn self_test_messages_match_their_golden_files() {
 }
 
 #[test]
-fn a_newer_report_loses_only_its_unknown_parts() {
+fn self_test_report_from_a_newer_version_keeps_its_known_values() {
     let text = String::from_utf8(encode(&report())).unwrap();
     let read = |known, unknown| decode::<Report>(text.replace(known, unknown).as_bytes()).unwrap();
     assert_eq!(

@@ -1,7 +1,7 @@
-//! Golden file tests for the sync protocol, which check that older and newer nodes stay compatible.
+//! Golden file tests for the sync protocol. They check that older and newer nodes stay compatible.
 //!
-//! A golden file may change only together with the version in its envelope, or by gaining a field that has a default.
-//! `UPDATE_GOLDEN=1 cargo test -p api` rewrites them.
+//! A golden file may gain a field that has a default. Any other change requires a new format version in the file's
+//! envelope. `UPDATE_GOLDEN=1 cargo test -p api` rewrites the files.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -114,7 +114,7 @@ fn latest_routes_match_their_golden_file() {
 }
 
 #[test]
-fn a_name_claim_matches_its_golden_file() {
+fn local_name_claim_matches_its_golden_file() {
     let network = api::names::NetworkClaim {
         addresses: [[192, 168, 1, 20].into()].into(),
         names: ["bramble".to_owned()].into(),
@@ -127,7 +127,7 @@ fn a_name_claim_matches_its_golden_file() {
 }
 
 #[test]
-fn totals_match_their_golden_file() {
+fn invocation_totals_match_their_golden_file() {
     matches_golden("totals", &totals());
 }
 
@@ -494,7 +494,7 @@ fn sync_responses_match_their_golden_files() {
 }
 
 #[test]
-fn log_secret_source_and_image_messages_match_their_golden_files() {
+fn messages_for_logs_secrets_code_and_images_match_golden_files() {
     let logs = LogsRequest {
         function: name(),
         instance: Some(ReplicaId(12)),
@@ -623,7 +623,7 @@ fn announcements_match_their_golden_files() {
 }
 
 #[test]
-fn clock_messages_keep_their_format() {
+fn clock_messages_match_their_golden_files() {
     let time = Timestamp::from_millis(1_800_000_000_000);
     let reading = ClockReading {
         time,

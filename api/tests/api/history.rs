@@ -9,7 +9,7 @@ use api::{
 use crate::golden::matches_golden;
 
 #[test]
-fn a_history_copy_matches_its_golden_file() {
+fn graph_history_message_matches_its_golden_file() {
     let function = FunctionSample {
         rate: 2.5,
         error_rate: 0.5,

@@ -1,4 +1,4 @@
-//! Checks that messages containing values from a newer version can be read without losing anything else.
+//! Checks that unknown values from a newer version do not prevent the rest of a message from being read.
 //!
 //! Replicated data is read strictly, and is tested in `cluster/tests/cluster/newer.rs`.
 
@@ -18,7 +18,8 @@ use crate::released::{add_unknown, containers, messages, read_back, unknown_valu
 
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
-/// The places where an unknown value may appear, and the default that replaces it. `None` removes the field.
+/// The enum fields that may hold an unknown value, as message name, JSON pointer and expected default. `None` means
+/// that the field is dropped.
 const EXTENSIBLE_ENUMS: [(&str, &str, Option<&str>); 12] = [
     ("announcement", "/standing/member/role", Some("node")),
     ("loaded-images", "/images/team~1hello:1/brought", None),
@@ -42,7 +43,8 @@ const EXTENSIBLE_ENUMS: [(&str, &str, Option<&str>); 12] = [
     ("sync-request", "/vitals/sensors/card/kind", Some("disk")),
 ];
 
-/// The names of enum variants. An object with one of these as its only key is not a struct, so it cannot gain fields.
+/// The names of enum variants. A JSON object whose only key is one of these names encodes an enum, so the tests must
+/// not add fields to it.
 const VARIANTS: [&str; 5] = ["candidate", "leader", "member", "not_leader", "orders"];
 
 fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
@@ -64,14 +66,14 @@ fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
 }
 
 #[test]
-fn released_messages_round_trip() {
+fn messages_from_a_released_version_round_trip() {
     for (name, message) in messages(RELEASED) {
         assert_eq!(read(&name, &message).unwrap(), message, "{name}");
     }
 }
 
 #[test]
-fn unknown_fields_items_and_entries_change_nothing() {
+fn unknown_parts_of_a_message_are_ignored() {
     for (name, message) in messages(RELEASED) {
         let mut newer = message.clone();
         for pointer in containers(&message) {
@@ -91,7 +93,7 @@ fn unknown_fields_items_and_entries_change_nothing() {
 }
 
 #[test]
-fn unknown_value_becomes_the_default_and_the_rest_is_preserved() {
+fn unknown_enum_variant_falls_back_to_the_default() {
     let messages = messages(RELEASED);
     for (name, pointer, fallback) in EXTENSIBLE_ENUMS {
         let mut expected = messages[name]["body"].clone();

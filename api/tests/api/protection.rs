@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::golden::matches_golden;
 
-/// The part of a sync response that holds the rules and tokens.
+/// The part of a sync response that holds the access rules and tokens.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct SentRoutes(Routes);
 
@@ -22,7 +22,7 @@ impl Versioned for SentRoutes {
 }
 
 #[test]
-fn rules_and_callers_match_their_golden_files() {
+fn access_rules_and_caller_identities_match_their_golden_files() {
     matches_golden(
         "caller",
         &Identity {

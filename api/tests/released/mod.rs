@@ -1,5 +1,5 @@
-//! Messages written by released versions, one file per release, copied from its golden files. They never change. Also
-//! has helpers that modify them as a newer version might.
+//! Messages written by released versions. Each release has one file, which is copied from that release's golden files
+//! and never changes. This module also has helpers that modify the messages as a newer version might.
 
 #![allow(dead_code, reason = "every test file uses its own part")]
 
@@ -48,7 +48,7 @@ pub(crate) fn containers(json: &Value) -> Vec<String> {
     std::iter::once(String::new()).chain(nested).collect()
 }
 
-/// Adds an unknown field to an object, or an item that is unlike the others to a list.
+/// If `container` is an object, adds an unknown field. If it is a list, adds an item of an unexpected type.
 pub(crate) fn add_unknown(container: &mut Value) {
     let [text, object] = unknown_values();
     match container {

@@ -25,7 +25,8 @@ pub const EXPORT_PATH: &str = "/v1/images/export";
 /// Path on the node-to-node port where a node loads an archive of images into its engine.
 pub const LOAD_PATH: &str = "/v1/images/load";
 
-/// Path on the node-to-node port where a node removes an image: `?id=ID`, the id used by its engine.
+/// Path on the node-to-node port where a node removes an image. The query is `?id=ID`, with the container engine's id
+/// for the image.
 pub const REMOVE_PATH: &str = "/v1/images/remove";
 
 /// Path on the node-to-node port where a node refreshes its list of images and returns complete [`Holdings`].
@@ -34,11 +35,11 @@ pub const HELD_PATH: &str = "/v1/images/held";
 /// Path on the node-to-node port where a controller lists the images that functions use.
 pub const USED_PATH: &str = "/v1/images/used";
 
-/// Path on the node-to-node port where a node reports the images that it removed to free space.
+/// Path on the node-to-node port to which a node reports the images that it removed to free space.
 pub const CLEANED_PATH: &str = "/v1/images/cleaned";
 
-/// Path on the node-to-node port where a node that has to fetch an image gets the credentials for its registry:
-/// `?name=FUNCTION&namespace=NAMESPACE`, or `?app-image=IMAGE`.
+/// Path on the node-to-node port where a node requests registry credentials for fetching an image. The query is
+/// `?name=FUNCTION&namespace=NAMESPACE` or `?app-image=IMAGE`.
 pub const CREDENTIALS_PATH: &str = "/v1/images/credentials";
 
 /// Returns the free disk space needed to load an archive of `bytes`. The engine holds the unpacked archive and the
@@ -62,8 +63,8 @@ pub fn built_in(image: &str) -> Option<&str> {
 /// The result of looking up an image's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageFacts {
-    /// The `sha256:…` digest of the manifest or manifest list for a registry image, and otherwise of the image itself.
-    /// Empty if the image was not found.
+    /// The image's `sha256:…` digest, or an empty string if the image was not found. For an image in a registry, this
+    /// is the digest of its manifest or manifest list.
     pub digest: String,
     /// Where the image was found.
     #[serde(default)]
@@ -77,16 +78,16 @@ pub struct ImageFacts {
     pub problem: Option<Message>,
 }
 
-/// Where an image was found. A source from a newer version is treated like a registry, so the node copies the image
-/// from another node if it can.
+/// Where an image was found. Variants added by newer versions are read as `Registry`. A node then copies the image from
+/// another node if possible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImageSource {
-    /// On a node's engine; contains the node's name.
+    /// In the container engine of the node with this name.
     Engine(String),
     /// Pushed to this bramble by a user (`bramble image push`); contains the name of the node that received it.
     Pushed(String),
-    /// In its registry.
+    /// In the image's registry.
     #[default]
     Registry,
     /// The image was not found.
@@ -98,12 +99,12 @@ pub enum ImageSource {
 pub struct ImageVariant {
     /// The configuration and manifest digests by which an engine may identify the image.
     pub ids: BTreeSet<String>,
-    /// [`HeldImage::content`], once a node has it.
+    /// The content digest ([`HeldImage::content`]), which is known once a node has the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
-    /// The total size of its layers in bytes, if known. Sizes from a registry are compressed.
+    /// The total size of the image's layers in bytes, if known. Registries report the compressed size.
     pub size_bytes: u64,
-    /// The largest page size that the image's program supports, in bytes, once a node has checked.
+    /// The largest memory page size that the image's program supports, in bytes. `None` until a node has checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
 }
@@ -136,7 +137,8 @@ impl ImageFacts {
 }
 
 impl ImageVariant {
-    /// Whether `held` is this variant of the image with this manifest `digest`.
+    /// Whether the node's image `held` is this variant. `digest` is the manifest digest of the image that the variant
+    /// belongs to.
     pub fn matches(&self, held: &HeldImage, digest: &str) -> bool {
         let by_digest = || {
             let known = |known: &str| known == digest || self.ids.contains(known);
@@ -150,7 +152,7 @@ impl ImageVariant {
     }
 }
 
-/// One image on a node's engine.
+/// One image stored in a node's container engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldImage {
     /// The engine's id for the image: `sha256:…`.
@@ -172,10 +174,10 @@ pub struct HeldImage {
     /// How the image reached this node, if Bramble put it there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brought: Option<ImageOrigin>,
-    /// The largest page size that the image's program supports, in bytes, if checked.
+    /// The largest memory page size that the image's program supports, in bytes. `None` if it has not been checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
-    /// The kind of its `HEALTHCHECK`, if it has one. Nodes before 0.8 never report it.
+    /// The kind of `HEALTHCHECK` that the image has, if any. Nodes before version 0.8 omit this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health_check: Option<HealthCheckKind>,
 }
@@ -184,7 +186,7 @@ pub struct HeldImage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ImageOrigin {
-    /// From its registry.
+    /// From the image's registry.
     Fetched,
     /// From another node.
     Copied,
@@ -195,9 +197,9 @@ pub enum ImageOrigin {
 /// All images on a node's engine, with a version number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holdings {
-    /// Changes whenever the images do.
+    /// A number that changes whenever the node's images change.
     pub version: u64,
-    /// The images; `None` if the leader has this version already.
+    /// The images, or `None` if the leader already has this version of the list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<Vec<HeldImage>>,
 }
@@ -219,7 +221,7 @@ impl Versioned for Loaded {
     const VERSION: u32 = 1;
 }
 
-/// The images that functions use, by all their known ids and contents.
+/// The images that functions use, each listed under all of its known ids and content digests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsedImages {
     /// The image ids and content digests.
@@ -295,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn image_matches_any_of_its_ids_but_only_on_its_platform() {
+    fn image_is_recognised_by_any_id_if_the_platform_matches() {
         let variant = ImageVariant {
             ids: ["sha256:config".to_owned(), "sha256:manifest".to_owned()].into(),
             content: Some("sha256:content".to_owned()),
@@ -353,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_never_printed() {
+    fn debug_output_omits_the_registry_password() {
         let credentials = RegistryCredentials {
             username: "ada".to_owned(),
             password: "s3cret".to_owned(),

@@ -61,7 +61,7 @@ impl Reference {
         }
     }
 
-    /// Whether its registry is on this machine, where no TLS is required.
+    /// Whether the image's registry is on this machine. Such a registry does not need TLS.
     pub fn is_on_loopback(&self) -> bool {
         let host = match self.registry.rsplit_once(':') {
             Some((host, _)) if !host.is_empty() => host,
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn short_names_are_completed_as_docker_does() {
+    fn short_image_names_are_expanded_with_docker_defaults() {
         for (text, registry, repository, tag) in [
             ("figlet", "docker.io", "library/figlet", "latest"),
             ("figlet:1", "docker.io", "library/figlet", "1"),

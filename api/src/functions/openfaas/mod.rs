@@ -1,6 +1,7 @@
-//! The OpenFaaS JSON, as clients send and expect it (docs/reference/openfaas.md).
+//! The JSON types that OpenFaaS clients send and expect (docs/reference/openfaas.md).
 //!
-//! Unknown fields are ignored; `null` means the same as absent, because the official client sends it.
+//! Unknown fields are ignored. A `null` field is treated as absent, because the official client sends `null` for unset
+//! fields.
 
 mod namespace;
 
@@ -122,15 +123,15 @@ pub struct FunctionResources {
     pub intel_gpu: String,
 }
 
-/// A smaller amount of memory almost certainly lacks its unit.
+/// The minimum amount of memory. A smaller value almost certainly means that the user forgot the unit.
 const MIN_MEMORY: Memory = Memory::from_mib(1);
 
 /// The units of memory and CPU that every version of this program reads.
 const MEMORY_UNITS: [&str; 9] = ["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 const CPU_UNITS: [&str; 2] = ["", "m"];
 
-/// Parses an amount, or returns `None` if it is empty. An amount with another unit or an exponent is reformatted, so
-/// that nodes running older versions can read it.
+/// Parses an amount, or returns `None` if `text` is empty. If the amount has an exponent, or a unit that is not in
+/// `units`, it is reformatted so that nodes running older versions can read it.
 fn amount<T>(text: &str, units: &[&str]) -> Result<Option<Written<T>>, QuantityError>
 where
     T: FromStr<Err = QuantityError>,
@@ -180,8 +181,8 @@ impl FunctionResources {
                 min: MIN_MEMORY,
             });
         }
-        // As in Docker, 0 means no limit. Drop it, because it would either lift the node's default limit or allow no
-        // resources at all.
+        // As in Docker, a limit of 0 means that no limit is set. Remove it, because a stored 0 would either disable the
+        // node's default limit or allow no resources at all.
         let resources = Resources {
             memory: memory.filter(|memory| !is_limit || memory.value > Memory::ZERO),
             cpu: cpu.filter(|cpu| !is_limit || cpu.value > Cpu::ZERO),
@@ -212,7 +213,7 @@ impl FunctionResources {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FunctionStatus {
-    /// The name within its namespace.
+    /// The function's name, without its namespace.
     pub name: String,
     /// The image exactly as it was deployed.
     pub image: String,
@@ -435,7 +436,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn official_client_deployment_is_parsed() {
+    fn deployment_from_the_official_client_is_parsed() {
         let text = r#"{"service":"env","image":"functions/alpine:latest","network":"","envProcess":"env",
             "envVars":{"a":"1"},"constraints":null,"secrets":[],"labels":{},"annotations":null,
             "limits":null,"requests":{"memory":"40Mi"},"readOnlyRootFilesystem":false,"namespace":"openfaas-fn"}"#;

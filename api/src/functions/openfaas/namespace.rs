@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn official_client_namespace_is_parsed_and_marked() {
+    fn namespace_from_the_official_client_gets_the_openfaas_label() {
         let text = r#"{"name":"lab","annotations":{"openfaas":"1"},"labels":null}"#;
         let sent: FunctionNamespace = serde_json::from_str(text).unwrap();
         assert_eq!(

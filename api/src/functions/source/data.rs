@@ -18,7 +18,7 @@ pub const MAX_DATA_FILES: usize = 100;
 /// The maximum length of a data file's path, in bytes.
 const MAX_NAME: usize = 200;
 
-/// The path on a controller's node-to-node port that serves a data file. `FUNCTION/SHA-256` follows it.
+/// The path prefix for downloading a data file from a controller's node-to-node port. Append `FUNCTION/SHA-256`.
 pub const DATA_PREFIX: &str = "/v1/data/";
 
 /// The path on the leader's node-to-node port that accepts [`RunFiles`]. Status 503 means that a retry may succeed.
@@ -46,11 +46,10 @@ impl DataFile {
 /// Data files by path.
 pub type DataFiles = BTreeMap<String, DataFile>;
 
-/// Checks the path of a data file, which may contain spaces and non-ASCII letters. Hidden files are reserved for the
-/// platform.
+/// Checks a data file's path. Spaces and non-ASCII letters are allowed, but hidden files are reserved for Bramble.
 ///
 /// # Errors
-/// A message with the rules.
+/// Returns a message that explains the naming rules.
 pub fn check_data_name(name: &str) -> Result<(), Message> {
     if name.len() <= MAX_NAME
         && !name.contains(|c: char| c.is_control() || c == '\\')
@@ -92,14 +91,14 @@ pub fn too_much_data() -> Message {
 
 type Changes = BTreeMap<String, Option<Vec<u8>>>;
 
-/// The changes that a console run made to its working folder.
+/// The changes that a program made to its working folder while running in the console.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunFiles {
     /// The function.
     pub function: FunctionName,
     /// The user who started the run.
     pub user: String,
-    /// The version that the run started with.
+    /// The function's source code version when the run started.
     pub base: u64,
     /// The new contents of each file, or `None` if it was deleted. The names have not been checked.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
@@ -129,11 +128,11 @@ impl Versioned for RunFiles {
     const EXACT: bool = true;
 }
 
-/// The response to [`RunFiles`]. Both fields are set if only some files were kept.
+/// The response to [`RunFiles`]. If some files were saved and others were not, both `version` and `problem` are set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeptFiles {
-    /// The version that contains the kept files.
+    /// The source code version that contains the saved files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
     /// The reason why files were not kept.
@@ -142,7 +141,7 @@ pub struct KeptFiles {
 }
 
 impl KeptFiles {
-    /// Reports that nothing was kept.
+    /// Creates a response which reports that no files were saved.
     pub fn failed(reason: Message) -> Self {
         let problem = message!(
             "files.not-kept",

@@ -1,7 +1,7 @@
-//! Source code that users deploy in place of an image: text files that one of the built-in runtimes runs.
+//! Source code that users deploy in place of an image. It consists of text files for one of the built-in runtimes.
 //!
-//! The replicated state stores them by function and version. Nodes fetch what their replicas need ([`SourceRequest`]),
-//! and a running replica picks up a new version without being replaced.
+//! The replicated state stores the files by function and version. Nodes fetch the code that their replicas need
+//! ([`SourceRequest`]), and a running replica picks up a new version without being replaced.
 
 mod data;
 
@@ -160,7 +160,7 @@ impl ToMessage for SourceError {
 }
 
 impl Source {
-    /// Returns the text of `requirements.txt`, if this is Python and has that file.
+    /// Returns the text of `requirements.txt`, or `None` if the file is missing or the language is not Python.
     pub fn requirements(&self) -> Option<&str> {
         let text = self.files.get(crate::packages::REQUIREMENTS_FILE)?;
         (self.runtime == Runtime::Python).then_some(text.as_str())
@@ -243,7 +243,7 @@ pub struct SourceResponse {
     pub version: u64,
     /// The source code.
     pub source: Source,
-    /// The wheels for its `requirements.txt`, if that is locked.
+    /// The Python wheels for the function's `requirements.txt`, if the package versions have been locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packages: Option<crate::packages::WheelsByTarget>,
     /// The data files, which the node fetches from [`DATA_PREFIX`].

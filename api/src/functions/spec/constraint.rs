@@ -27,7 +27,7 @@ pub enum ConstraintKey {
     Os,
     /// The node's name.
     Node,
-    /// The board, in the short form of node names (`pi-3b-plus`).
+    /// The board model, abbreviated as in node names (`pi-3b-plus`).
     Board,
 }
 
@@ -41,7 +41,7 @@ impl Constraint {
     /// Parses `key=value` or `key == value`.
     ///
     /// # Errors
-    /// [`SpecError::Constraint`] if it has another form or names an unknown fact.
+    /// [`SpecError::Constraint`] if `text` has another form or an unknown key.
     pub fn parse(text: &str) -> Result<Self, SpecError> {
         let invalid = || SpecError::Constraint(text.to_owned());
         let (key, value) = text

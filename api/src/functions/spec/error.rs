@@ -19,28 +19,28 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum SpecError {
-    /// No name.
+    /// The function's name is missing.
     NoName,
     /// An invalid secret name.
     Secret(SecretError),
-    /// No image.
+    /// The image is missing.
     NoImage,
     /// Invalid source code.
     Source(#[from] SourceError),
-    /// Both an image and source code.
+    /// The deployment specifies both an image and source code.
     ImageAndSource,
     /// An invalid function name.
     Name(#[source] IdError),
     /// An invalid image reference.
     Image(String),
-    /// An invalid amount.
+    /// An invalid amount of memory or CPU.
     Quantity {
         /// The field, such as `limits.memory`.
         field: &'static str,
         /// The error.
         source: QuantityError,
     },
-    /// A request above the limit.
+    /// A memory or CPU request exceeds the corresponding limit.
     RequestAboveLimit(&'static str),
     /// A memory amount that is too small for any replica.
     TooLittleMemory {
@@ -87,7 +87,7 @@ pub enum SpecError {
     Device(#[source] UnknownDevice),
     /// An invalid egress annotation.
     Egress(#[source] EgressError),
-    /// A topic that no broker accepts.
+    /// A topic that no MQTT broker would accept.
     Topic(#[source] TopicError),
     /// An event that does not exist.
     Event(#[source] UnknownEvent),

@@ -39,7 +39,7 @@ pub use error::SpecError;
 pub use patch::FunctionPatch;
 pub use probe::Probe;
 
-/// The annotation that makes a function a task, if its value is `true`.
+/// The annotation that marks a function as a task for pupils, if set to `true`.
 pub const TASK: &str = "bramble.task";
 
 /// The label that allows a function to sleep.
@@ -48,7 +48,7 @@ const ZERO: &str = "com.openfaas.scale.zero";
 /// The label that sets how long a function must be idle before it sleeps.
 const ZERO_DURATION: &str = "com.openfaas.scale.zero-duration";
 
-/// The default idle time after which a function that may sleep is scaled to zero.
+/// How long a function must be idle, by default, before it is scaled to zero. Applies only if sleep is enabled.
 pub const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// The annotation that sets the numeric user id that the program runs as.
@@ -59,8 +59,8 @@ const MAX_INFLIGHT: &str = "bramble.max-inflight";
 
 /// The memory request of a replica whose function sets neither `requests` nor `limits`.
 ///
-/// A small compiled function uses 15 to 25 MiB, including its watchdog and engine overhead, and an interpreted one 40
-/// to 60 MiB. At 64 MiB, eleven replicas fit on a 1 GB Pi without any tuning.
+/// A small compiled function uses 15 to 25 MiB, including the overhead of the watchdog and the container engine. An
+/// interpreted function uses 40 to 60 MiB. At 64 MiB, eleven replicas fit on a 1 GB Pi without any tuning.
 pub const DEFAULT_MEMORY_REQUEST: Memory = Memory::from_mib(64);
 
 /// The smallest memory limit that Docker accepts.
@@ -78,12 +78,12 @@ pub const MAX_REPLICAS: u32 = 10_000;
 /// The default for each of the watchdog's timeouts.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by
-/// `TIMEOUT_MARGIN`.
+/// The minimum read and write timeout when `exec_timeout` is above its default. Both timeouts also exceed
+/// `exec_timeout` by at least `TIMEOUT_MARGIN`.
 const MIN_IO_TIMEOUT: Duration = Duration::from_secs(600);
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 
-/// The variables that set durations in watchdogs.
+/// The watchdog's environment variables whose values are durations.
 const WATCHDOG_DURATIONS: [&str; 4] = [
     "exec_timeout",
     "healthcheck_interval",
@@ -91,7 +91,7 @@ const WATCHDOG_DURATIONS: [&str; 4] = [
     "write_timeout",
 ];
 
-/// Amounts of memory and CPU; `None` if the user set none.
+/// Amounts of memory and CPU. A field is `None` if the user did not set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resources {
     /// Memory, as written (`128Mi`) and as parsed.
@@ -102,7 +102,7 @@ pub struct Resources {
     pub cpu: Option<Written<Cpu>>,
 }
 
-/// The checked specification of a function.
+/// The validated specification of a function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionSpec {
     /// Name and namespace.
@@ -112,13 +112,13 @@ pub struct FunctionSpec {
     /// The command that the watchdog runs; replaces the image's own `fprocess`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// Environment of the replicas.
+    /// The replicas' environment variables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// Labels; some control scaling.
+    /// Labels, including those that configure scaling.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations; some control probes.
+    /// Annotations, including those that configure probes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// Placement constraints.
@@ -136,20 +136,22 @@ pub struct FunctionSpec {
     /// Whether the replica may write only to `/tmp`.
     #[serde(default)]
     pub read_only_root: bool,
-    /// Whether its schedule runs without the topic `cron-function`. Specs from before version 0.7 lack this, so that an update does
-    /// not start schedules that never ran.
+    /// Whether the function's schedule runs even without the topic `cron-function`. This is false for functions
+    /// deployed before version 0.7, so that updating Bramble does not start schedules that never ran.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standalone_schedule: bool,
-    /// The protection annotations that a deployment keeps unless it sets them.
+    /// The keys of the access-control annotations that survive a redeployment, unless it gives them new values.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pinned: BTreeSet<String>,
-    /// The events that trigger the function. Specs from before version 0.8 have none, regardless of their annotations.
+    /// The events that trigger the function. Empty for functions deployed before version 0.8, even if their annotations
+    /// list events.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub events: BTreeSet<EventKind>,
 }
 
 impl FunctionSpec {
-    /// Checks a client's deployment. The namespace is taken from `namespace`, since clients send it in two places.
+    /// Validates a client's deployment. The caller passes `namespace` separately, because a request can specify the
+    /// namespace in two places.
     ///
     /// # Errors
     /// [`SpecError`] names the first invalid field.
@@ -216,7 +218,7 @@ impl FunctionSpec {
             .map(|r| r.check("requests"))
             .transpose()?
             .flatten();
-        // An update need not send the source code again.
+        // Identify the runtime by its image, because an update may omit the source code.
         if let Some(runtime) = Runtime::from_image(image) {
             set_memory(runtime, &mut limits, &mut requests);
             if let Some(value) = env.get(HANDLER_TEMPLATE) {
@@ -295,7 +297,8 @@ impl FunctionSpec {
         (self.memory_limit()? > limit).then_some(limit)
     }
 
-    /// Replaces a memory limit that is too small with the enforced one. Agents before 0.7 pass it to Docker unchanged.
+    /// Raises the memory limit to Docker's minimum if necessary. Agents before version 0.7 would pass a smaller limit
+    /// to Docker unchanged.
     pub fn raise_memory_limit(&mut self) {
         if self.too_small_memory_limit().is_some() {
             self.limits.get_or_insert_default().memory = Some(MIN_MEMORY_LIMIT.into());
@@ -322,7 +325,7 @@ impl FunctionSpec {
         self.annotations.get(namespaces::ANNOTATION).map(String::as_str)
     }
 
-    /// Returns the requested egress, or `None` to use the namespace's default.
+    /// Returns the outgoing network access that the function requests, or `None` to use the namespace's default.
     pub fn egress(&self) -> Option<Egress> {
         self.egress_annotation()?.parse().ok()
     }
@@ -343,8 +346,8 @@ impl FunctionSpec {
         self.scale_label("max").filter(|max| *max > 0)
     }
 
-    /// Returns how long the function must be idle before it sleeps, or `None` if it never sleeps. `unlabelled` applies
-    /// if its labels do not specify whether it may sleep.
+    /// Returns how long the function must be idle before it sleeps, or `None` if it never sleeps. `unlabelled` is the
+    /// default for functions whose labels neither allow nor forbid sleep.
     pub fn idle_limit(&self, unlabelled: Option<Duration>) -> Option<Duration> {
         let label = |key: &str| self.labels.get(key).map(|text| text.trim());
         let fallback = match label(ZERO) {
@@ -375,8 +378,8 @@ impl FunctionSpec {
         }
     }
 
-    /// Returns the limit on concurrent calls per replica, from the label or else the watchdog's `max_inflight`
-    /// variable.
+    /// Returns the limit on concurrent calls per replica. The `bramble.max-inflight` label takes precedence over the
+    /// watchdog's `max_inflight` variable.
     pub fn max_inflight(&self) -> Option<u32> {
         let limit = self.labels.get(MAX_INFLIGHT);
         let limit = limit.or_else(|| self.env.get("max_inflight"));
@@ -394,7 +397,7 @@ impl FunctionSpec {
         settings::ignored(&self.labels, &self.annotations)
     }
 
-    /// Whether the function is served on the public port, if one is configured.
+    /// Whether the function may be served on the gateway's optional public port.
     pub fn is_public(&self) -> bool {
         let label = self.labels.get(PUBLIC);
         label.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
@@ -404,7 +407,7 @@ impl FunctionSpec {
         self.env.get(name).and_then(|text| duration::parse(text))
     }
 
-    /// Returns the watchdog's `exec_timeout`, if set. It is capped at one day, which also represents no limit.
+    /// Returns the watchdog's `exec_timeout`, if set, capped at one day. A value of 0 (no limit) also returns one day.
     pub fn exec_timeout(&self) -> Option<Duration> {
         let limit = self.duration_variable("exec_timeout")?;
         Some(if limit.is_zero() {
@@ -429,10 +432,12 @@ impl FunctionSpec {
     }
 
     /// Returns the grace period for stopping a replica. This is the watchdog's `healthcheck_interval` plus
-    /// `write_timeout` (30 s each by default upstream), capped at ten minutes or the call timeout, whichever is longer.
+    /// `write_timeout`, which both default to 30 s in OpenFaaS. The sum is capped at ten minutes or the call timeout,
+    /// whichever is longer.
     pub fn stop_grace(&self) -> Duration {
         let max = Duration::from_secs(600);
-        // A call without a timeout may never end, and its replica would hold memory that the next version needs.
+        // Limit the wait for a call without a timeout. The call may never end, and its replica would hold memory that
+        // the function's next version needs.
         let call = self.exec_timeout().unwrap_or_default();
         let call = if call < MAX_TIMEOUT { call } else { max };
         let write = self
@@ -443,8 +448,8 @@ impl FunctionSpec {
     }
 }
 
-/// Fills in the default memory limit and request for a source code function, keeping them consistent with explicit
-/// values.
+/// Fills in the default memory limit and request for a source code function. The defaults are adjusted so that they do
+/// not conflict with values that the user set.
 fn set_memory(runtime: Runtime, limits: &mut Option<Resources>, requests: &mut Option<Resources>) {
     let memory_of = |amounts: &Option<Resources>| amounts.as_ref().and_then(|amounts| amounts.memory.clone());
     let (limit, request) = (memory_of(limits), memory_of(requests));
@@ -469,7 +474,7 @@ fn secrets(deployment: &FunctionDeployment) -> Result<BTreeSet<String>, SpecErro
         .collect()
 }
 
-/// Whether `text` is a valid image name for an engine.
+/// Whether `text` is a valid container image name.
 fn is_image_reference(text: &str) -> bool {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._-/:@+".contains(&b);
     text.len() <= 512

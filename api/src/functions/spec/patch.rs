@@ -15,13 +15,13 @@ use crate::{
 /// New values by key. `None` removes the key.
 type Entries = BTreeMap<String, Option<String>>;
 
-/// The settings to change. Anything that is omitted keeps its value, as does the source code.
+/// The settings to change. Omitted settings and the source code stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct FunctionPatch {
     /// The container image.
     image: Option<String>,
-    /// The command that the watchdog runs. An empty string restores the image's own.
+    /// The command that the watchdog runs. An empty string restores the image's default command.
     env_process: Option<String>,
     /// Environment variables to set. A value of `null` removes the variable.
     env_vars: Entries,
@@ -41,7 +41,7 @@ pub struct FunctionPatch {
     read_only_root_filesystem: Option<bool>,
 }
 
-/// The amounts to change. An empty string restores the default.
+/// New amounts of memory and CPU. An empty string restores the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct ResourcesPatch {
@@ -52,7 +52,7 @@ struct ResourcesPatch {
 }
 
 impl FunctionPatch {
-    /// Returns the deployment that results from applying this patch to `spec`. It has not been validated.
+    /// Applies this patch to `spec`, and returns the resulting deployment without validating it.
     pub fn apply(&self, spec: &FunctionSpec) -> FunctionDeployment {
         let old = FunctionStatus::new(spec, Timestamp::default(), FunctionNumbers::default());
         let new = self.clone();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_patch_keeps_every_setting_as_it_was_written() {
+    fn empty_patch_changes_nothing() {
         assert_eq!(patched(&json!({})), spec(deployment()));
     }
 

@@ -11,10 +11,11 @@ use crate::{Message, message};
 /// The settings of a readiness or liveness probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// Path of the HTTP request; `None` means that `/_/health` is tried first, then the lock file and the port.
+    /// The path of the HTTP request. If `None`, the probe tries `/_/health` first, then checks the watchdog's lock file
+    /// and the replica's port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
-    /// Delay after the start before the first probe, in milliseconds.
+    /// The delay between a replica's start and its first probe, in milliseconds.
     pub initial_delay_ms: u64,
     /// Time between probes, in milliseconds.
     pub period_ms: u64,
@@ -30,7 +31,8 @@ pub struct Probe {
 }
 
 impl Default for Probe {
-    /// Returns the OpenFaaS chart's defaults: no delay, a 2 s period, a 1 s timeout and three failures.
+    /// Returns the defaults of the OpenFaaS Helm chart: no delay, a 2 s period, a 1 s timeout and a threshold of three
+    /// failures.
     fn default() -> Self {
         Self {
             path: None,
@@ -119,7 +121,7 @@ mod tests {
     use super::{super::tests::check, *};
 
     #[test]
-    fn probes_follow_the_annotations() {
+    fn annotations_configure_the_probes() {
         let spec = check(
             r#","annotations":{"com.openfaas.ready.http.path":"/ok","com.openfaas.ready.http.periodSeconds":"5","com.openfaas.ready.http.initialDelay":"1m30s",
                "com.openfaas.ready.http.successThreshold":"2"}"#,

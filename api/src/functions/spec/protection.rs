@@ -1,7 +1,7 @@
-//! Edits the annotations that protect a function.
+//! Edits the annotations that restrict who may call a function.
 //!
-//! A deployment replaces all annotations. Annotations set in any other way are *pinned*, so that deploying an unchanged
-//! stack file does not remove the protection.
+//! A deployment normally replaces all annotations. Access annotations that were set in another way, such as by a patch,
+//! are *pinned*: they survive deployments. Otherwise, deploying an unchanged stack file would remove the protection.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,15 @@ use super::{FunctionPatch, FunctionSpec};
 use crate::protection::{ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, grant, items};
 
 impl FunctionSpec {
-    /// Whether the function's own annotations restrict its callers. Its namespace may do so too.
+    /// Whether the function's own annotations restrict who may call it. Restrictions set by the namespace are not
+    /// considered.
     pub fn is_protected(&self) -> bool {
         ANNOTATIONS.iter().any(|key| self.annotations.contains_key(*key))
     }
 
-    /// Returns the function's access policy, or `None` if anyone may call it. Earlier releases stored annotations
-    /// without validating them, so an invalid value protects the function and admits nobody.
+    /// Returns the function's access policy, or `None` if anyone may call it. An annotation may be invalid, because
+    /// earlier releases stored annotations without validating them. An invalid value keeps the function protected and
+    /// grants nobody access.
     pub fn call_policy(&self, namespace_requires_auth: bool) -> Option<Policy> {
         if !namespace_requires_auth && !self.is_protected() {
             return None;
@@ -43,7 +45,8 @@ impl FunctionSpec {
         }
     }
 
-    /// Pins the annotations that `patch` sets, even to their current values, and those that were pinned `before`.
+    /// Pins the access annotations that `patch` sets, even if their values do not change, so that they survive
+    /// redeployment. Annotations that were pinned in `before` stay pinned.
     pub fn pin_changes(&mut self, before: &Self, patch: &FunctionPatch) {
         let mut bare = before.clone();
         bare.annotations.clear();
@@ -57,7 +60,7 @@ impl FunctionSpec {
         }
     }
 
-    /// Keeps the annotations that were pinned `before`, unless this deployment gives them other values.
+    /// Copies the pinned annotations from the previous spec, `before`, unless this deployment gives them other values.
     pub fn keep_pinned(&mut self, before: &Self) {
         for (key, value) in before
             .annotations
@@ -85,7 +88,7 @@ impl FunctionSpec {
         entries.filter_map(|item| grant(item, self.name.namespace()))
     }
 
-    /// Removes `callers` from [`ALLOW`]. The function stays protected even if no grant is left.
+    /// Removes `callers` from the [`ALLOW`] annotation. The function stays protected even if the list becomes empty.
     pub fn revoke(&mut self, callers: &BTreeSet<String>) {
         let annotation = self.annotations.remove(ALLOW).unwrap_or_default();
         let remaining: Vec<_> = items(&annotation)

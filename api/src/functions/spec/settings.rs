@@ -162,8 +162,8 @@ fn first_invalid(
     })
 }
 
-/// Returns a warning for each unknown `bramble.*` key, and for each setting that is a label instead of an annotation or
-/// the reverse. They are not errors, because releases accepted them.
+/// Returns a warning for each unknown `bramble.*` key, and for each label that should be an annotation or vice versa.
+/// These mistakes are only warnings, because earlier releases accepted them.
 pub(super) fn ignored(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
@@ -198,7 +198,7 @@ pub(super) fn ignored(
 }
 
 fn unknown(key: &str, known: &[&str]) -> Message {
-    // The shared prefix would make all short keys look alike.
+    // Compare the keys without their `bramble.` prefix, which would make all short keys look similar.
     let names = known.iter().filter_map(|key| key.strip_prefix(OWN_PREFIX));
     let names: Vec<_> = names.map(str::to_owned).collect();
     match nearest(&key[OWN_PREFIX.len()..].to_lowercase(), &names) {
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_settings_are_rejected_with_the_expected_format() {
+    fn error_for_an_invalid_setting_describes_the_expected_format() {
         for (key, text, expected) in [
             ("com.openfaas.scale.min", "many", "0 to 10000"),
             ("com.openfaas.scale.target", "5,5", "50 or 0.9"),

@@ -20,7 +20,7 @@ fn deployment_needs_only_a_name_and_an_image() {
 }
 
 #[test]
-fn request_defaults_to_the_limit() {
+fn resource_requests_default_to_the_resource_limits() {
     let spec = check(r#","limits":{"memory":"128Mi","cpu":"100m"}"#).unwrap();
     assert_eq!(spec.memory_request(), Memory::from_mib(128));
     assert_eq!(spec.cpu_request(), Cpu::from_millis(100));
@@ -29,7 +29,7 @@ fn request_defaults_to_the_limit() {
 }
 
 #[test]
-fn tiny_memory_limit_is_stored_but_dockers_minimum_is_enforced() {
+fn effective_memory_limit_is_at_least_the_docker_minimum() {
     for (typed, is_raised) in [("1Mi", true), ("5Mi", true), ("6M", true), ("6Mi", false)] {
         let spec = check(&format!(r#","limits":{{"memory":"{typed}"}}"#)).unwrap();
         assert_eq!(spec.memory_limit(), Some(Memory::from_mib(6)));
@@ -39,7 +39,7 @@ fn tiny_memory_limit_is_stored_but_dockers_minimum_is_enforced() {
 }
 
 #[test]
-fn a_limit_of_zero_is_no_limit() {
+fn resource_limit_of_zero_is_treated_as_unset() {
     let zero = r#","limits":{"memory":"0","cpu":"0"}"#;
     assert_eq!(check(zero), check(""));
     let request = r#","requests":{"memory":"0"}"#;
@@ -150,7 +150,7 @@ fn watchdog_durations_are_normalised_to_go_syntax() {
 }
 
 #[test]
-fn unlabelled_function_uses_the_cluster_idle_limit() {
+fn function_without_sleep_labels_uses_the_cluster_idle_limit() {
     let minutes = |minutes: u64| Some(Duration::from_secs(60 * minutes));
     let limits = |labels: &str| {
         let spec = check(&format!(r#","labels":{{{labels}}}"#)).unwrap();
@@ -182,14 +182,14 @@ fn max_inflight_comes_from_the_label_or_watchdog_variable() {
 }
 
 #[test]
-fn stop_grace_follows_the_watchdog_timeouts() {
+fn watchdog_timeouts_determine_the_shutdown_grace_period() {
     assert_eq!(check("").unwrap().stop_grace(), Duration::from_secs(60));
     let spec = check(r#","envVars":{"write_timeout":"5s","healthcheck_interval":"1"}"#).unwrap();
     assert_eq!(spec.stop_grace(), Duration::from_secs(6));
 }
 
 #[test]
-fn long_exec_timeout_raises_io_timeouts_and_stop_grace() {
+fn long_exec_timeout_extends_io_timeouts_and_the_grace_period() {
     let watchdog = |env: &str| {
         let spec = check(&format!(r#","envVars":{{{env}}}"#)).unwrap();
         let env: Vec<_> = spec

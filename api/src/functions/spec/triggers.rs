@@ -8,7 +8,7 @@ use crate::queue::{
     topic::{self, TopicError},
 };
 
-/// A common mistake for [`schedule::CRON`]. It is never an MQTT topic.
+/// A topic that users often write by mistake instead of [`schedule::CRON`]. It is never treated as an MQTT topic.
 const CRON_ALIAS: &str = "com.openfaas.cron";
 
 impl FunctionSpec {
@@ -34,8 +34,8 @@ impl FunctionSpec {
         (!text.is_empty()).then_some(text)
     }
 
-    /// Whether the function has a schedule that was ignored at deployment. Such a schedule stays off until the next
-    /// deployment.
+    /// Whether the function has a schedule, but was deployed by an older version that ignored it. Such a schedule stays
+    /// off until the next deployment.
     pub fn has_dormant_schedule(&self) -> bool {
         self.schedule_annotation().is_some() && !self.standalone_schedule && !self.has_cron_topic()
     }
@@ -76,7 +76,8 @@ impl FunctionSpec {
         self.check_schedule().map_err(SpecError::Schedule)?;
         for topic in self.topics() {
             match topic::check(topic) {
-                // `orders.#` is valid for other connectors. With an MQTT broker, the function's status reports it.
+                // A wildcard such as `orders.#` is invalid in MQTT, but valid for other connectors. If an MQTT broker
+                // is configured, the function's status reports the invalid topic.
                 Ok(()) | Err(TopicError::Wildcard(_)) => {}
                 Err(error) => return Err(SpecError::Topic(error)),
             }
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trigger_that_can_never_fire_is_refused() {
+    fn triggers_that_can_never_fire_are_rejected() {
         for (key, text, cause) in [
             ("topic", "cron-function", "requires a `schedule` annotation"),
             (
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_topics_of_other_connectors_are_accepted() {
+    fn topics_for_non_mqtt_connectors_are_accepted() {
         let topics = "orders.#, nats.*.>, users:insert, arn:aws:sns:eu-west-1:1:c++, $share/g/door";
         assert_eq!(deploy(&json!({"topic": topics})).unwrap().topics().count(), 5);
     }

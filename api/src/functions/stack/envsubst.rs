@@ -215,7 +215,7 @@ impl Reader<'_> {
         (!text.is_empty()).then_some(text)
     }
 
-    /// Reads `p}` or `p:n}`, and returns that substring of `value`.
+    /// Reads the rest of `${V:position}` or `${V:position:length}`, and returns that substring of `value`.
     fn expand_substring(&mut self, value: &str) -> Option<String> {
         let from = self.argument(|c| c != ':' && c != '}', false)?;
         let length = if self.take(":") {
@@ -227,7 +227,7 @@ impl Reader<'_> {
     }
 }
 
-/// As in shells, an invalid number selects the whole value.
+/// Returns a substring of `value`. As in shells, an invalid number selects the whole value.
 fn substring(value: &str, from: &str, length: Option<&str>) -> String {
     let characters: Vec<char> = value.chars().collect();
     let Ok(from) = from.parse::<i64>() else {
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_expands_as_in_faas_cli() {
+    fn all_substitution_forms_expand_as_in_faas_cli() {
         let rows = [
             ("plain text", "plain text"),
             ("${V}", "abcABC123ABCabc"),
@@ -342,7 +342,7 @@ mod tests {
             ("${none:-a ${tag}-b ${none:-c}}", "a 1.2-b c"),
             ("${none:-http://x:80/y}", "http://x:80/y"),
             ("something ${none=${LOUD,,}}", "something loud"),
-            // Case.
+            // Upper and lower case.
             ("${dir^}", "Path/to/file"),
             ("${dir^^}", "PATH/TO/FILE"),
             ("${LOUD,}", "lOUD"),
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_substitutions_report_their_line() {
+    fn substitution_errors_include_the_line_number() {
         let bad = [
             "${", "${}", "${V", "${V:-x", "${ V}", "${V!}", "${V:}", "${V^x}", "${#}", "${V/a}", "${V///b}",
             "${V#}", "${V:1:}",

@@ -29,7 +29,7 @@ pub struct StackListing {
     #[serde(flatten, with = "i18n::notes")]
     #[schemars(!flatten, with = "Vec<Message>")]
     pub notes: Vec<Message>,
-    /// The variables used in `${…}` substitutions. They are all unset, so their defaults apply.
+    /// The variables used in `${…}` substitutions. The parser treats them all as unset, so their defaults apply.
     pub variables: BTreeSet<String>,
     /// The functions, sorted by name.
     pub functions: Vec<ListedFunction>,
@@ -43,7 +43,7 @@ pub struct ListedFunction {
     /// The folder that the image must be built from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handler: Option<String>,
-    /// Files with further environment variables, which are not included in `deployment`.
+    /// Files with further environment variables. `deployment` does not include those variables.
     pub environment_files: Vec<String>,
 }
 

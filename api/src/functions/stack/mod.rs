@@ -3,7 +3,8 @@
 //! After `${…}` substitution, the text is parsed into a [`Stack`], which yields a deployment for each function. Unknown
 //! keys are skipped, and [`unused_keys`] reports them.
 //!
-//! The commands handle flags, and read the files and environment that a stack file refers to.
+//! This module does not handle flags, or read the files and environment variables that a stack file refers to. The CLI
+//! commands do that.
 
 mod envsubst;
 mod listing;
@@ -28,7 +29,7 @@ pub use unused::unused_keys;
 /// The error for a stack file without functions.
 pub const NO_FUNCTIONS: &str = "the stack file has no functions";
 
-/// A stack file as written.
+/// The parsed contents of a stack file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Stack {
     #[serde(default, alias = "Version")]
@@ -44,7 +45,7 @@ pub struct Stack {
 /// The settings for building all functions of a stack file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Configuration {
-    /// Files and folders of the project that are added to each function's folder.
+    /// Project files and folders to copy into each function's folder.
     #[serde(default, alias = "Copy")]
     pub copy: Option<Vec<String>>,
     /// Templates that `faas-cli` fetches before a build.
@@ -74,7 +75,7 @@ struct Provider {
 /// A map of strings, in which a missing value means the empty string.
 pub type StringMap = BTreeMap<String, Option<String>>;
 
-/// One function of a stack file as written.
+/// One function's entry in a stack file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct StackFunction {
     /// The name of the function's template.
@@ -149,7 +150,7 @@ impl StackFunction {
             env_vars: (!environment.is_empty()).then_some(environment),
             constraints: self.constraints.filter(|list| !list.is_empty()),
             secrets: self.secrets.filter(|list| !list.is_empty()),
-            // Sent even when empty, as other clients do.
+            // Send labels and annotations even when they are empty, as other OpenFaaS clients do.
             labels: Some(string_map(self.labels)),
             annotations: Some(string_map(self.annotations)),
             limits: self.limits.and_then(resources),
@@ -190,7 +191,7 @@ pub struct StackResources {
     pub cpu: Option<String>,
 }
 
-/// A file that `environment_file` names.
+/// The contents of a file listed under `environment_file`.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct EnvironmentFile {
     /// The environment.
@@ -201,10 +202,10 @@ pub struct EnvironmentFile {
 /// A template's settings, stored alongside its files.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Template {
-    /// The watchdog's command in images of this template.
+    /// The command that the watchdog runs in images built from this template.
     #[serde(default)]
     pub fprocess: Option<String>,
-    /// The folder within the template that receives the function's files.
+    /// The template's subfolder into which the function's files are copied.
     #[serde(default)]
     pub handler_folder: Option<String>,
     /// Packages that functions can add.

@@ -93,7 +93,7 @@ fn capitalised_keys_are_accepted_and_typos_are_reported() {
 }
 
 #[test]
-fn every_key_without_an_effect_is_reported() {
+fn every_ignored_key_causes_a_warning() {
     let text = "provider: {name: openfaas, network: n}\n\
                 defaults: &defaults {image: x, Labels: {}}\n\
                 configuraton: {}\n\
@@ -191,7 +191,7 @@ functions:
 const HEAD: &str = "provider:\n  name: openfaas\nfunctions:\n";
 
 #[test]
-fn listing_reports_variables_and_files_without_reading_them() {
+fn referenced_variables_and_files_are_listed_but_not_read() {
     let listing = StackListing::parse(
         format!("{STACK}    lang: node\n    handler: ./fn1\n    environment_file: [Cargo.toml]\n    lables: {{a: “${{PATH}}”}}\n").as_bytes(),
     );
@@ -219,7 +219,7 @@ fn listing_reports_variables_and_files_without_reading_them() {
 }
 
 #[test]
-fn files_that_would_exhaust_memory_or_stack_are_rejected() {
+fn oversized_or_deeply_nested_files_are_rejected() {
     let long = "x".repeat(50_000);
     let aliases = vec!["*x"; 99].join(",");
     let many: String = (0..=100).map(|at| format!("  f{at}: {{image: x}}\n")).collect();

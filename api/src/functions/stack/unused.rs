@@ -55,7 +55,7 @@ struct Resources {
 /// Returns a warning for each key in a stack file that has no effect.
 pub fn unused_keys(text: &str) -> Vec<Message> {
     let mut notes = Vec::new();
-    // Other keys at the top may hold YAML anchors, so only likely typos are reported.
+    // Unknown top-level keys may hold YAML anchors, so report only those that look like typos.
     let top: Keys = yaml::read(text).unwrap_or_default();
     notes.extend(unknown(&top, &TOP_KEYS).filter_map(|key| typo(key, &TOP_KEYS)));
     let mut check = |place: &str, keys: Option<Keys>, known: &[&str]| {
@@ -101,7 +101,7 @@ fn note(key: &str, known: &[&str]) -> Message {
             "stack.misplaced-copy",
             "`copy` has no effect here: move it to `configuration`"
         ),
-        // Not a typo for `namespace`.
+        // Do not report `name` as a typo for `namespace`.
         "name" => unsupported(key),
         _ => typo(key, known).unwrap_or_else(|| unsupported(key)),
     }

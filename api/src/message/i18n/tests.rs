@@ -44,7 +44,7 @@ fn read_back<T: Serialize + DeserializeOwned>(json: &str) -> Option<String> {
 }
 
 #[test]
-fn fields_are_written_as_they_were_read() {
+fn message_fields_round_trip_through_json() {
     for json in [
         r#"{"text":"","count":1,"notes":[]}"#,
         r#"{"text":"a","count":1,"fix":"b","error":"","notes":["c"]}"#,
@@ -56,7 +56,7 @@ fn fields_are_written_as_they_were_read() {
 }
 
 #[test]
-fn a_missing_or_malformed_text_is_an_error() {
+fn missing_or_malformed_message_text_is_rejected() {
     for json in [
         r#"{"count":1,"notes":[]}"#,
         r#"{"text":"","count":1}"#,
@@ -67,7 +67,7 @@ fn a_missing_or_malformed_text_is_an_error() {
 }
 
 #[test]
-fn a_map_can_have_integer_keys() {
+fn map_of_messages_can_have_integer_keys() {
     for json in [
         r#"{"Settle":{}}"#,
         r#"{"Settle":{"failed":{"1":"a","2":"b","10":"c"},"failed_i18n":{"2":{"id":"b"},"10":{"id":"c"}}}}"#,
@@ -87,7 +87,7 @@ fn unknown_ids_and_items_are_skipped() {
 }
 
 #[test]
-fn a_sibling_field_may_be_unknown_but_not_malformed() {
+fn non_message_fields_accept_unknown_but_not_malformed_values() {
     assert_eq!(
         read_back::<Action>(r#"{"Warn":{"warnings":["a"],"then":"Dance","name":"Dance"}}"#).unwrap(),
         r#"{"Warn":{"warnings":["a"],"then":null,"name":"Dance","from":null}}"#
@@ -99,7 +99,7 @@ fn a_sibling_field_may_be_unknown_but_not_malformed() {
 }
 
 #[test]
-fn the_schema_describes_both_fields() {
+fn schema_describes_the_text_field_and_the_i18n_field() {
     let settings = SchemaSettings::default().with_transform(RecursiveTransform(describe_ids));
     let schema = settings.into_generator().root_schema_for::<Report>().to_value();
     let properties = &schema["properties"];

@@ -1,8 +1,8 @@
-//! Parses the one line that configures a node's light.
+//! Parses the setting that selects a node's status light hardware.
 
 use std::{fmt, str::FromStr};
 
-/// The data and clock pins of a Blinkt!.
+/// The data and clock pins of a Blinkt! LED strip.
 pub const BLINKT_PINS: [u8; 2] = [23, 24];
 
 /// The hardware that a node uses as its status light.
@@ -13,7 +13,7 @@ pub enum LightConfig {
     /// The board's own LED: `onboard`.
     #[default]
     Onboard,
-    /// The board's own LED, where a brightness of 0 turns it on: `onboard,inverted`.
+    /// The board's own LED, on boards where a brightness of 0 turns the LED on: `onboard,inverted`.
     OnboardInverted,
     /// Any LED that the kernel lists: `led:NAME`.
     Led {
@@ -36,7 +36,7 @@ pub enum LightConfig {
         /// Whether the LEDs are lit when the pins are low (common anode).
         inverted: bool,
     },
-    /// A Blinkt! on the header: `blinkt`.
+    /// A Blinkt! LED strip on the GPIO header: `blinkt`.
     Blinkt,
     /// Colours in the terminal: `terminal`.
     Terminal,
@@ -65,7 +65,7 @@ pub enum ParseLightConfigError {
     /// The LED name is invalid.
     #[error("invalid LED name `{0}`: use one listed by `ls /sys/class/leds`, such as `led:ACT`")]
     BadName(String),
-    /// Not a number, or the wrong number of pins.
+    /// A pin is not a number, or there are too many or too few pins.
     #[error("`{text}` must specify {expected} by GPIO number, such as `{example}`")]
     BadPins {
         /// The invalid setting.

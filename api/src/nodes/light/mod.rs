@@ -1,5 +1,5 @@
-//! The state that a node's status light displays. The leader sends it, and the agent overrides the signal for local
-//! conditions.
+//! The state that a node's status light displays. The leader sends the state, and the agent overrides the signal for
+//! conditions that only the node knows about.
 //!
 //! To add a signal, start with the table in `signal`. The `cluster` and `agent` crates choose the signal, and
 //! `hardware` renders it.

@@ -27,7 +27,7 @@ pub enum Strength {
     Full,
     /// Dimmed, because the node is idle.
     Rest,
-    /// Rises from the idle level with the number of invocations.
+    /// Starts at the idle brightness, and gets brighter as the node handles more invocations.
     Work,
 }
 
@@ -60,8 +60,8 @@ macro_rules! signals {
     ($($(#[$attribute:meta])* $signal:ident $name:literal { $($look:tt)* })*) => {
         /// The signal that a node's status light shows. Signals are listed in increasing priority.
         ///
-        /// The leader chooses most of them. Only the node itself knows when it is booting, looking, waiting, cut off or
-        /// shutting down.
+        /// The leader chooses most signals. The node itself chooses `booting`, `looking`, `waiting`, `cut-off` and
+        /// `shutting-down`, because only the node knows about these states.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
         pub enum LightSignal {
             $($(#[$attribute])* #[serde(rename = $name)] $signal,)*
@@ -71,7 +71,7 @@ macro_rules! signals {
             /// All signals.
             pub const ALL: &[Self] = &[$(Self::$signal),*];
 
-            /// A short name that never changes, for messages, files and programs.
+            /// Returns the signal's short, stable name, for use in messages, files and programs.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$signal => $name),* }
             }
@@ -194,7 +194,7 @@ signals! {
         strength: Strength::Full,
         strip: Strip::Whole,
     }
-    /// The node is shutting down or writing to a USB stick. Do not unplug either.
+    /// The node is shutting down or writing to a USB stick. Do not unplug the node or the stick.
     ShuttingDown "shutting-down" {
         meaning: "Shutting down or saving a backup to a USB stick. Do not unplug anything.",
         rhythm: "on, with a half-second gap every two seconds",

@@ -68,7 +68,7 @@ impl Field {
                 (first, step.map_or(first, |_| self.open_end.max(first)))
             }
         };
-        // `*/90` does not mean every 90 minutes, so accepting it would mislead.
+        // Reject steps above the field's maximum. Users would expect `*/90` to run every 90 minutes, but it would not.
         let step: usize = step.unwrap_or(1);
         let is_valid = first <= last && step <= usize::from(self.max.unsigned_abs());
         let values = (first..=last).step_by(step);
@@ -91,13 +91,13 @@ impl Set {
     }
 }
 
-/// One item of either day field.
+/// One item of the day-of-month or day-of-week field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Days {
     OfMonth(Set),
     /// `L`: the last day of the month.
     LastOfMonth,
-    /// `15W`: the day from Monday to Friday that is closest to this one, within the month.
+    /// `15W`: the weekday (Monday to Friday) closest to the 15th, within the same month.
     NearestWorkday(i8),
     OfWeek(Set),
     /// `5L`: the last Friday of the month.
@@ -151,7 +151,8 @@ pub(super) struct Crontab {
     minutes: Set,
     hours: Set,
     months: Set,
-    /// The items of both day fields; a date needs to match only one. Empty if neither field restricts the day.
+    /// The items of the day-of-month and day-of-week fields. A date needs to match only one item. Empty if neither
+    /// field restricts the day.
     days: Vec<Days>,
 }
 
@@ -179,7 +180,8 @@ impl Crontab {
     pub(super) fn next_after(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let last_year = zone.to_datetime(after).year() + HORIZON_YEARS;
         let mut from = Timestamp::from_second(after.as_second() + 1).ok()?;
-        // Each round searches with one UTC offset, whose result is valid until the zone's next transition.
+        // Each iteration searches with a fixed UTC offset. A match counts only if it comes before the time zone's next
+        // change of offset.
         loop {
             let offset = zone.to_offset(from);
             let local = self.first_from(offset.to_datetime(from), last_year)?;

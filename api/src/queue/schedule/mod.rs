@@ -18,7 +18,7 @@ pub use preview::TriggerPreview;
 /// The annotation with the schedule.
 pub const ANNOTATION: &str = "schedule";
 
-/// The annotation that controls whether missed runs are made up: `once` or `skip`.
+/// The annotation that controls whether a function catches up on missed scheduled runs: `once` or `skip`.
 pub const MISSED_RUNS: &str = "bramble.missed-runs";
 
 /// The annotation that lists the topics that trigger a function.
@@ -49,9 +49,9 @@ pub enum ScheduleError {
     Invalid(String),
     /// A rule that never matches, such as 30 February.
     Never(String),
-    /// More rules than the leader evaluates.
+    /// The schedule has too many rules.
     TooMany,
-    /// The cron connector's topic without a schedule.
+    /// The function has the cron connector's topic but no `schedule` annotation.
     Missing,
 }
 
@@ -83,7 +83,7 @@ impl ToMessage for ScheduleError {
     }
 }
 
-/// A checked schedule.
+/// A validated schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule(Vec<Rule>);
 
@@ -108,7 +108,7 @@ impl Schedule {
         }
     }
 
-    /// Checks that `text` is a schedule, and that each of its rules runs at some time.
+    /// Checks that `text` is a valid schedule, and that each rule matches at least one date.
     pub(crate) fn check(text: &str) -> Result<(), ScheduleError> {
         if rules(text).count() > MAX_RULES {
             return Err(ScheduleError::TooMany);
@@ -122,9 +122,9 @@ impl Schedule {
         Ok(())
     }
 
-    /// Returns the next run: after `after` for crontab rules, and one interval after `last` for `@every` rules. If
-    /// `after` is `None`, the time of day is unknown and only `@every` rules apply. `zone`, such as `Europe/Berlin`,
-    /// applies to rules without a time zone.
+    /// Returns the time of the next run. A crontab rule gives its first match later than `after`, and an `@every` rule
+    /// gives `last` plus its interval. If `after` is `None`, the time of day is unknown and only `@every` rules apply.
+    /// `zone`, such as `Europe/Berlin`, applies to rules without a time zone.
     pub fn next_after(&self, last: Timestamp, after: Option<Timestamp>, zone: &str) -> Option<Timestamp> {
         let times = self.0.iter().filter_map(|rule| match rule {
             Rule::Every(every) => Some(last.after(*every)),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn next_run_comes_from_the_earliest_rule() {
+    fn next_run_is_the_earliest_time_that_any_rule_matches() {
         let at = "2026-12-18T07:58:30Z";
         assert_eq!(next("*/5 * * * *", at, "UTC"), "2026-12-18T08:00:00Z");
         assert_eq!(next("@hourly; 59 * * * *", at, "UTC"), "2026-12-18T07:59:00Z");
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn day_fields_follow_robfig_cron_and_support_extensions() {
+    fn day_fields_support_standard_and_extended_cron_syntax() {
         for (schedule, day) in [
             ("0 0 L * *", "2026-12-31"),
             ("0 0 * * 4L", "2026-12-31"),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_skipped_hour_does_not_run_and_a_repeated_one_runs_twice() {
+    fn daylight_saving_changes_skip_or_repeat_scheduled_runs() {
         let next = |schedule, after| next(schedule, after, "Europe/Berlin");
         assert_eq!(
             next("30 2 28 3 *", "2026-12-26T12:00:00Z"),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_schedules_are_rejected_with_an_example() {
+    fn error_for_an_invalid_schedule_includes_an_example() {
         for invalid in [
             "",
             "soon",

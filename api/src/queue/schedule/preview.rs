@@ -12,7 +12,8 @@ pub struct TriggerPreview {
     pub time_zone: String,
     /// The time on the leader's clock, in RFC 3339 format with the offset of `time_zone`.
     pub now: String,
-    /// The next three scheduled runs, in the same format. Empty if there is no schedule or the times are unknown.
+    /// The next three scheduled runs, in the same format as `now`. Empty if there is no schedule or the times are
+    /// unknown.
     pub runs: Vec<String>,
     /// The reason why the schedule is invalid.
     #[serde(flatten, with = "i18n::error")]
@@ -22,7 +23,8 @@ pub struct TriggerPreview {
     #[serde(flatten, with = "i18n::warning")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub warning: Option<Message>,
-    /// Whether the schedule is off until it is saved again, because it was deployed before Bramble 0.7.
+    /// Whether the schedule is inactive because it was deployed before Bramble 0.7. Saving the schedule again activates
+    /// it.
     pub is_dormant: bool,
     /// Whether an MQTT broker is configured.
     pub has_broker: bool,

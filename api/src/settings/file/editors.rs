@@ -1,4 +1,4 @@
-//! Undoes what text editors and word processors do to a `bramble.toml`.
+//! Repairs the encoding and curly quotes that text editors and word processors introduce into `bramble.toml`.
 
 use toml::de::DeTable;
 
@@ -16,7 +16,7 @@ pub struct Decoded {
     pub text: String,
     /// The problem with the file's format or encoding, and its fix.
     pub problem: Option<String>,
-    /// Whether any quotes had to be straightened.
+    /// Whether any curly quotes were replaced with straight ones.
     pub had_curly_quotes: bool,
 }
 
@@ -53,7 +53,7 @@ fn is_quote(letter: char) -> bool {
 
 /// A string whose closing quote has not been found yet.
 struct OpenString {
-    /// The straight form of its opening quote.
+    /// The string's opening quote, converted to a straight quote.
     quote: char,
     is_curly: bool,
     /// Whether the string is a list item, as opposed to the value of a key.
@@ -62,8 +62,8 @@ struct OpenString {
 }
 
 impl OpenString {
-    /// Returns whether a curly quote that is followed by `rest` closes the string. Other curly quotes are part of the value, as in
-    /// `Anna’s iPhone`.
+    /// Returns whether a curly quote closes this string, given the text `rest` after the quote. If not, the quote is
+    /// part of the value, as in `Anna’s iPhone`.
     fn ends_before(&self, rest: &str) -> bool {
         let next = rest.trim_start();
         let is_end_of_value =
@@ -72,7 +72,8 @@ impl OpenString {
         if self.is_curly || later_quotes == 0 {
             return is_end_of_value;
         }
-        // TextEdit curls only the quotes beside edited text, so a later straight quote may belong to another value.
+        // TextEdit makes quotes curly only next to edited text, so a string can open with a straight quote and close
+        // with a curly one. A later straight quote may then belong to another value.
         let following = next.trim_start_matches([' ', '\t', ',', '{', '}', ']']);
         let has_comma = next[..next.len() - following.len()].contains(',');
         let is_comment = following.starts_with('#') && later_quotes.is_multiple_of(2);
@@ -94,8 +95,8 @@ fn is_assignment(text: &str) -> bool {
     })
 }
 
-/// Returns whether `line` is valid as it stands and sets one string. A network's lines are excluded, because a valid
-/// `ssid` may have swallowed the password.
+/// Returns whether `line` is already valid TOML that sets one string. Always false for Wi-Fi network keys, because an
+/// `ssid` with a curly closing quote can parse as one string that includes the password.
 fn is_valid_string_setting(line: &str) -> bool {
     let has_strings = |table: &DeTable<'_>| table.values().all(|value| value.get_ref().is_str());
     matches!(line_kind(line), LineKind::OtherKey | LineKind::CardKey)
@@ -145,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_mixture_of_straight_and_curly_quotes_is_understood() {
+    fn any_mix_of_straight_and_curly_quotes_is_straightened() {
         for plain in [
             r#"wifi = [{ ssid = "Lab", password = "maple123" }]"#,
             r#"wifi = [{ssid="A"},{ssid="B",hidden=true}, { password = "maple123", ssid = "C" }]"#,
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn quotes_of_other_languages_are_straightened() {
+    fn non_english_quotation_marks_are_straightened() {
         for (written, expected) in [
             ("a = ‘DE’", "a = 'DE'"),
             ("a = ‚DE‘", "a = 'DE'"),

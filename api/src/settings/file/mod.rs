@@ -1,12 +1,13 @@
-//! Parses `bramble.toml`, the settings file that users can put on a card before its first boot.
+//! Parses `bramble.toml`, the settings file that users can put on an SD card before its first boot.
 //!
-//! A mistake never stops the node. Each is reported with its line number and a fix, and the remaining settings apply.
-//! All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
+//! A mistake never stops the node. Each mistake is reported with its line number and a fix, and the remaining settings
+//! apply. All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
 //!
-//! [`editors`] decodes the file, [`parts`] separates the node's settings from the card's, and [`sections`] parses both.
+//! [`editors`] decodes the file, [`parts`] separates the node's settings from the operating system's settings under
+//! `[card]`, and [`sections`] parses both.
 //!
-//! The `appliance` crate interprets the card's settings, `node` finds and reads the file, and `image-builder` writes it
-//! to cards.
+//! The `appliance` crate interprets the `[card]` settings, `node` finds and reads the file, and `image-builder` writes
+//! it to cards.
 
 pub mod editors;
 pub mod parts;
@@ -32,7 +33,7 @@ pub const FILE_NAME: &str = "bramble.toml";
 /// The default node-to-node port of a peer.
 pub const NODE_PORT: u16 = 7443;
 
-/// The default name of a bramble, if its founder's card has none.
+/// The name of a new bramble if the first node's settings do not specify one.
 pub const DEFAULT_NAME: &str = "bramble";
 
 /// All known keys. They also serve as suggestions for misspelt ones.
@@ -52,7 +53,7 @@ const KEYS: [&str; 13] = [
     "https_port",
 ];
 
-/// The minimum length of a join key, in characters. It admits five words, but not a single word or a date.
+/// The minimum length of a join key, in characters. Five words are long enough, but a single word or a date is not.
 pub const MIN_JOIN_KEY_CHARS: usize = 16;
 
 /// The maximum length of a join key, in characters. Anything longer is probably a file pasted by mistake.
@@ -70,7 +71,7 @@ pub struct LocatedString {
 /// The settings on a card. `None` and empty mean "not set".
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Name of the bramble, used when founding it.
+    /// The name to use if this node creates a new bramble.
     pub bramble: Option<String>,
     /// The `.local` name of the portal, if it differs from the bramble's name.
     pub portal: Option<String>,
@@ -78,11 +79,11 @@ pub struct Settings {
     pub join_key: Option<String>,
     /// The node's name.
     pub node_name: Option<String>,
-    /// The code with which the first visitor chooses the admin password.
+    /// The code that is needed to set the first admin password.
     pub first_visit_code: Option<String>,
     /// Hash of the admin password, if it was chosen beforehand.
     pub admin_password_hash: Option<String>,
-    /// A new admin password, for users who have forgotten theirs. Each one works only once.
+    /// A replacement for a forgotten admin password. Each value resets the password only once.
     pub admin_password: Option<String>,
     /// Network interfaces on which nodes look for each other; if empty, all physical ones.
     pub interfaces: Vec<LocatedString>,
@@ -108,7 +109,7 @@ impl fmt::Debug for Settings {
     }
 }
 
-/// The possible address of another node.
+/// An address at which another node may be reachable.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     /// An IP address or host name.
@@ -220,7 +221,7 @@ impl fmt::Display for SettingsProblem {
     }
 }
 
-/// Returns the sentence and the fix with which the portal and the self-test report a mistake in the file.
+/// Returns a description of a mistake in the settings file, and how to fix it. The portal and the self-test show both.
 pub fn explain(problem: String) -> (Message, Message) {
     (
         message!(
@@ -237,7 +238,7 @@ pub fn explain(problem: String) -> (Message, Message) {
 
 /// Returns the valid settings in `text`, and the problems.
 pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
-    // The byte order mark that Notepad writes.
+    // Skip the byte order mark that Notepad writes.
     let text = text.trim_start_matches('\u{feff}');
     let mut reader = Reader::default();
     for section in sections::sections(text, |kind| kind != LineKind::Continuation) {
@@ -246,7 +247,7 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
             let line = section.line(key.span().start);
             let key = key.get_ref().as_ref();
             let is_known = KEYS.contains(&key);
-            // An invalid line may be part of a password, so it must not be quoted as an unknown key.
+            // An invalid line may be part of a password, so do not quote it in an "unknown key" message.
             if !is_known && !section.is_complete(value) {
                 continue;
             }
@@ -254,7 +255,8 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
                 Some(first) => Err(sections::set_twice(key, *first)),
                 None => reader.apply(&section, key, value),
             };
-            // `[bramble]` is a header, which must not hide the key.
+            // Do not record a table header such as `[bramble]`, or a later `bramble = …` would be rejected as a
+            // duplicate.
             if is_known && !value.get_ref().is_table() {
                 reader.lines.entry(key.to_owned()).or_insert(line);
             }
@@ -385,7 +387,8 @@ impl Reader {
         }
     }
 
-    /// Reports a node with the name of the bramble or its portal, which must not be tied to one node.
+    /// Reports a problem if the node has the same name as the bramble or the portal. Those names must not be tied to
+    /// one node.
     fn check_node_name(&mut self) {
         let bramble = self.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME);
         let shared_names = [Some(bramble), self.settings.portal.as_deref()];
@@ -401,7 +404,7 @@ impl Reader {
         );
     }
 
-    /// Returns the strings in a list, and reports any other items.
+    /// Returns the strings in a list, and reports a problem for each item that is not a string.
     fn list(
         &mut self,
         section: &Section<'_>,
@@ -433,8 +436,8 @@ impl Reader {
     }
 }
 
-/// Returns a warning if `join_key` is obviously weak. Such a key stays valid, because existing cards may use it.
-/// Passing this check does not make a key strong; only a random key is.
+/// Returns a warning if `join_key` is obviously weak. Such a key stays valid, because existing cards may use it. A key
+/// that passes this check can still be weak unless it was chosen randomly.
 pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
     let key = join_key.trim().to_lowercase();
     let words = key.split(|c: char| !c.is_alphanumeric());
@@ -459,8 +462,8 @@ fn join_key(text: String) -> Result<String, String> {
     }
 }
 
-/// Whether `text` has the form of a hash made by `bramble-image customise`. Others could take more memory or time
-/// than a Pi has.
+/// Whether `text` has the form of a hash made by `bramble-image customise`. Verifying a hash with other parameters
+/// could take too much memory or time on a Pi.
 fn is_password_hash(text: &str) -> bool {
     let is_base64 = |part: &str, length: usize| {
         part.len() == length

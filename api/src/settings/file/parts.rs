@@ -1,7 +1,7 @@
-//! Splits a `bramble.toml` into the node's lines and the card's. Only the start of each line is examined, so that an
-//! invalid line does not affect the others.
+//! Splits a `bramble.toml` into the node's settings and the `[card]` settings. Only the start of each line is examined,
+//! so that an invalid line does not affect other lines.
 
-/// The keys below `[card]`.
+/// The keys of the `[card]` table.
 pub const CARD_KEYS: [&str; 14] = [
     "wifi",
     "access_point",
@@ -36,13 +36,13 @@ pub const NETWORK_KEYS: [&str; 8] = [
 pub enum LineKind {
     /// `[card]`, `[[card.wifi]]` and the like.
     CardHeader,
-    /// The header of another table.
+    /// The header of a table other than `[card]` and its subtables.
     OtherHeader,
-    /// `country =` and the like, `card.country =`, or `[wifi]`.
+    /// A key of the `[card]` table, written like `country =`, `card.country =` or `[wifi]`.
     CardKey,
-    /// `ssid =` and the like, either alone or within a multi-line value.
+    /// A Wi-Fi network's key, such as `ssid =`, either alone or within a multi-line value.
     NetworkKey,
-    /// A key that does not belong to the card.
+    /// A key that does not belong to the `[card]` table.
     OtherKey,
     /// The continuation of a value, or any other line without a key.
     Continuation,
@@ -53,7 +53,7 @@ pub(super) fn line_kind(line: &str) -> LineKind {
     let line = line.trim_start_matches('\u{feff}').trim_start();
     if let Some(rest) = line.strip_prefix('[') {
         return match first_word(rest.trim_start_matches('[')) {
-            // A list within a list.
+            // This bracket opens a nested list, not a table header.
             None => LineKind::Continuation,
             Some((word, _)) if is_card(word) => LineKind::CardHeader,
             // `[wifi]` written instead of `[card.wifi]`.
@@ -92,7 +92,8 @@ fn first_word(text: &str) -> Option<(&str, &str)> {
     (!word.is_empty()).then_some((word, rest.trim_start()))
 }
 
-/// Splits a `bramble.toml` into the node's part and the card's part. Both keep the original line numbers.
+/// Splits a `bramble.toml` into the node's settings and the `[card]` settings. Both parts keep the original line
+/// numbers.
 pub fn split(text: &str) -> (String, String) {
     let (mut node, mut card) = (String::new(), String::new());
     let (mut in_card_table, mut is_card_line) = (false, false);
@@ -104,7 +105,8 @@ pub fn split(text: &str) -> (String, String) {
         }
         is_card_line = match line_kind(line) {
             _ if in_card_table => true,
-            // A card key misplaced outside `[card]`. This is unambiguous, because the node has no such key.
+            // Accept a `[card]` key even outside that table. This is unambiguous, because no node setting has the same
+            // name.
             LineKind::CardKey | LineKind::NetworkKey => true,
             LineKind::OtherKey | LineKind::OtherHeader => false,
             _ => is_card_line,

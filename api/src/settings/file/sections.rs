@@ -1,5 +1,5 @@
-//! Parses each setting of a `bramble.toml` separately, so that an unclosed bracket or quote affects only its own value.
-//! Used for both the node's settings and the card's.
+//! Parses each setting of a `bramble.toml` separately, so that an unclosed bracket or quote affects only one value.
+//! Used for both the node's settings and the `[card]` settings.
 
 use toml::{
     Spanned,
@@ -21,7 +21,7 @@ pub struct Section<'a> {
     pub kind: LineKind,
     /// The keys and values, as far as they could be parsed.
     pub table: DeTable<'a>,
-    /// The first syntax error. Any others usually follow from it.
+    /// The first syntax error. Later errors are usually caused by the first.
     pub problem: Option<SettingsProblem>,
     text: &'a str,
     lines_before: usize,
@@ -50,7 +50,8 @@ fn is_inside_string(before: &str, after: &str) -> bool {
         let is_open = before.contains(quotes) && DeTable::parse(before).is_err();
         let end = after.find(quotes).filter(|_| is_open);
         let is_odd = |text: &str| text.matches(quotes).count() % 2 == 1;
-        // After `=`, the quotes may open another value, or close one that ends with Base64 padding.
+        // Triple quotes after `=` are ambiguous: they may open another value, or close a value that ends with Base64
+        // padding.
         end.is_some_and(|end| is_odd(before) && (is_odd(after) || !after[..end].trim_end().ends_with('=')))
     })
 }
@@ -74,7 +75,8 @@ impl<'a> Section<'a> {
 
     /// Describes a syntax error without quoting the line, which may contain a password.
     fn explain(&self, error: &Error) -> SettingsProblem {
-        // An unclosed bracket is noticed only after any blank lines and comments.
+        // The parser reports an unclosed bracket only after any blank lines and comments, so go back to the last line
+        // with a setting.
         let before = self
             .text
             .split('\n')
@@ -109,17 +111,19 @@ impl<'a> Section<'a> {
         self.lines_before + before.matches('\n').count() + 1
     }
 
-    /// Returns whether `value` was read completely. A Wi-Fi network that lost its password would otherwise be treated
-    /// as open.
+    /// Returns whether `value` was parsed completely. Without this check, a syntax error before a Wi-Fi password would
+    /// make the network look like an open one.
     pub fn is_complete(&self, value: &Spanned<DeValue<'_>>) -> bool {
         let end = value.span().end;
         let raw = self.text.get(value.span()).unwrap_or_default();
         let is_table = value.get_ref().is_table();
         if is_table && raw.starts_with('[') {
-            // The span of a table with a header covers only the header.
+            // For a table with a `[header]`, the parser's span covers only the header. So require the whole section to
+            // be valid.
             self.problem.is_none()
         } else if is_table && raw.ends_with('}') {
-            // The error of an unclosed list is at the end of its last item.
+            // The parser reports an unclosed list at the end of the last item, so an item that ends exactly there is
+            // complete.
             end <= self.error_at
         } else {
             end < self.error_at

@@ -9,7 +9,7 @@ fn problem_messages(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn example_file_sets_nothing_until_uncommented_and_covers_all_keys() {
+fn example_file_has_a_valid_commented_out_entry_for_every_key() {
     assert_eq!(read(EXAMPLE), (Settings::default(), Vec::new()));
     let uncommented: String = EXAMPLE
         .lines()
@@ -132,7 +132,7 @@ fn each_invalid_value_is_reported_and_other_settings_apply() {
     }
     for (key, value, fragments) in INVALID_VALUES {
         let value = value.replace("LONG", &format!("\"{}\"", "x".repeat(300)));
-        // Valid values for all other keys, before and after.
+        // Surround the invalid line with valid settings for other keys.
         let is_tested_key =
             |other: &str| other == key || other.replace('_', "") == key.replace(['_', '-'], "");
         let name = if key == "node_name" {
@@ -166,7 +166,7 @@ fn each_invalid_value_is_reported_and_other_settings_apply() {
             "{text}"
         );
         assert_eq!(settings.engine.is_some(), !is_tested_key("engine"), "{text}");
-        // In a list with an invalid value, the others take effect.
+        // If one list item is invalid, the valid items still take effect.
         assert_eq!(
             settings.peers.len(),
             usize::from(!is_tested_key("peers") || value.contains("10.0.0.9")),
@@ -192,7 +192,7 @@ fn empty_file_is_valid() {
 }
 
 #[test]
-fn multiple_problems_are_reported_with_lines_and_fixes() {
+fn each_problem_is_reported_with_a_line_number_and_a_fix() {
     let text = "bramble = \"Class-4B\"\njoin-key = \"five random words are good\"\nengine = \"podman\"\n\nnode_name = \"no spaces please\"\npeers = [\"192.168.1.20\", \"not an address\"]\nlight = 3\n";
     let (settings, _) = read(text);
     assert_eq!(settings.bramble.as_deref(), Some("class-4b"));
@@ -243,7 +243,7 @@ fn duplicate_key_is_reported_and_the_first_value_wins() {
 }
 
 #[test]
-fn syntax_error_affects_one_setting_and_reports_its_line() {
+fn syntax_error_affects_only_one_setting() {
     for broken in [
         "light = [\"onboard\", \"blinkt\"",
         "light = [\"onboard\", \"blinkt\",",
@@ -297,7 +297,7 @@ fn stray_backslash_is_reported() {
 }
 
 #[test]
-fn valid_toml_keeps_its_values() {
+fn multi_line_values_and_escapes_are_parsed_correctly() {
     let text = "join_key = '''\nfive random words\nportal = x\n[are]\ngood'''\nadmin_password = \"tab\\there\"\n\
                 peers = [\n  \"10.0.0.1\", # bramble = \"x\"\n  \"[fe80::1]\",\n]\n\"bramble\" = 'garden'\n";
     let (settings, problems) = read(text);
@@ -312,7 +312,7 @@ fn valid_toml_keeps_its_values() {
 }
 
 #[test]
-fn a_multi_line_string_may_end_with_base64_padding() {
+fn multi_line_string_may_end_with_base64_padding() {
     let (settings, problems) =
         read("join_key = \"\"\"\nb3R0ZXIgcGFwZXIgdmlvbGV0IQ==\n\"\"\"\nportal = \"lab\"\n");
     assert_eq!(problems, []);
@@ -320,7 +320,7 @@ fn a_multi_line_string_may_end_with_base64_padding() {
 }
 
 #[test]
-fn the_onboard_led_replaces_an_invalid_light() {
+fn invalid_light_setting_falls_back_to_the_onboard_led() {
     for (value, expected, problems) in [
         ("'Blinkt'", "blinkt", 0),
         ("'disco'", "onboard", 1),
@@ -373,14 +373,14 @@ fn peers_are_addresses_or_names_with_or_without_port() {
 }
 
 #[test]
-fn neither_join_key_nor_code_is_printed() {
+fn debug_output_omits_the_join_key_and_first_visit_code() {
     let (settings, _) = read("join_key = \"five random words are good\"\nfirst_visit_code = \"12345678\"\n");
     let text = format!("{settings:?}");
     assert!(!text.contains("random") && !text.contains("1234"), "{text}");
 }
 
 #[test]
-fn an_obviously_weak_join_key_gets_a_warning() {
+fn weak_join_key_causes_a_warning() {
     let documented = include_str!("../../../../docs/reference/bramble.toml");
     let example = documented
         .lines()
