@@ -66,7 +66,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     User(access::users::UserCommand),
     /// List, admit, remove and manage nodes
-    Nodes(functions::list::NodesArgs),
+    Nodes(nodes::list::NodesArgs),
     /// List the problems that need attention, or mute one
     Problems(problems::ProblemsArgs),
     /// Set up and test notifications about problems
@@ -195,7 +195,7 @@ async fn dispatch(command: Command, parser: clap::Command, out: &Out) -> Result<
         Command::Password(args) => access::users::password(args, out).await,
         Command::Token(command) => access::tokens::run(command, out).await,
         Command::User(command) => access::users::run(command, out).await,
-        Command::Nodes(args) => functions::list::nodes(args, out).await,
+        Command::Nodes(args) => nodes::list::nodes(args, out).await,
         Command::Problems(args) => problems::run(args, out).await,
         Command::Notifications(args) => problems::notifications::run(args, out).await,
         Command::Shutdown(args) => nodes::power::power(args, PowerAction::Shutdown, out).await,

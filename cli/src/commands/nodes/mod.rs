@@ -2,6 +2,7 @@
 
 mod admit_all;
 pub(super) mod lights;
+pub(super) mod list;
 pub(super) mod manage;
 pub(super) mod power;
 pub(super) mod recover;
