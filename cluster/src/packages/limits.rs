@@ -127,25 +127,29 @@ pub fn admit(
             return Ok(action);
         }
     }
-    Err(match is_share_full {
-        true if before.0 == 0 && namespace != DEFAULT_NAMESPACE => message!(
-            "packages.larger-than-share",
-            "these packages are larger than the {limit} MiB that namespace {namespace} may store; ask an admin to upload their wheels, which then do not count",
-            namespace,
-            limit = share >> 20
-        ),
-        true => message!(
-            "packages.share-full",
-            "the packages of namespace {namespace} would exceed its share of {limit} MiB; remove packages that you no longer need, or ask an admin to upload the wheels",
-            namespace,
-            limit = share >> 20
-        ),
-        false => message!(
-            "packages.pool-full",
-            "the packages of all namespaces would exceed the limit of {limit} MiB; ask an admin to upload the wheels, or to remove unused functions",
-            limit = STORAGE_POOL >> 20
-        ),
-    })
+    Err(
+        if is_share_full && before.0 == 0 && namespace != DEFAULT_NAMESPACE {
+            message!(
+                "packages.larger-than-share",
+                "these packages are larger than the {limit} MiB that namespace {namespace} may store; ask an admin to upload their wheels, which then do not count",
+                namespace,
+                limit = share >> 20
+            )
+        } else if is_share_full {
+            message!(
+                "packages.share-full",
+                "the packages of namespace {namespace} would exceed its share of {limit} MiB; remove packages that you no longer need, or ask an admin to upload the wheels",
+                namespace,
+                limit = share >> 20
+            )
+        } else {
+            message!(
+                "packages.pool-full",
+                "the packages of all namespaces would exceed the limit of {limit} MiB; ask an admin to upload the wheels, or to remove unused functions",
+                limit = STORAGE_POOL >> 20
+            )
+        },
+    )
 }
 
 /// The time and downloads spent on installing packages.
