@@ -7,7 +7,8 @@
 //!
 //! Messages between nodes are read leniently: an unknown value becomes its field's default, and unreadable items of
 //! lists and maps are skipped (module `tolerant`). Replicated data must be identical on every controller, so it is read
-//! strictly: an unknown value causes an error that asks the user to update the node. Both modes ignore unknown fields.
+//! strictly: an unknown value causes an error that asks the user to update the node. Both modes ignore unknown fields
+//! and unreadable message ids, which affect only translation.
 //! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write new kinds of data.
 //!
 //! Everything is encoded as JSON, because people can read it, a parser can skip a field without a schema, and the

@@ -16,7 +16,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, FunctionSpec, Revision, v1};
+use api::{FunctionName, FunctionSpec, Revision, functions::spec::TASK, v1};
 use serde::{Deserialize, Serialize};
 
 pub use action::MergeAction;
@@ -179,7 +179,7 @@ fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&
 fn has_settings_of(state: &State, copy: &Function, model: &Function) -> bool {
     let mut spec = FunctionSpec::clone(&model.spec);
     if state.is_task(&spec) {
-        spec.annotations.remove(api::functions::spec::TASK);
+        spec.annotations.remove(TASK);
         spec.secrets.clear();
     }
     spec.name = copy.spec.name.clone();

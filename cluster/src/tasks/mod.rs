@@ -11,7 +11,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, Message, message, tasks};
+use api::{FunctionName, FunctionSpec, Message, functions::spec::TASK, message, tasks};
 
 pub use action::{Delivery, TaskAction};
 
@@ -107,7 +107,7 @@ impl State {
     /// Returns the spec for a pupil's copy of `task`.
     fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
         let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
-        spec.annotations.remove(api::functions::spec::TASK);
+        spec.annotations.remove(TASK);
         spec.secrets.clear();
         self.with_memory_bounds(Arc::new(spec))
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, message, tasks, v1};
+use api::{FunctionName, FunctionSpec, functions::spec::TASK, message, tasks, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -84,7 +84,7 @@ async fn copy(
             "lessons.copy-reveals-answer",
             "copying {name} would give every pupil its checks or model answer; add the annotation {annotation}=true to hand it out as a task",
             name,
-            annotation = api::functions::spec::TASK
+            annotation = TASK
         ))
         .into());
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use api::{SessionId, v1};
+use api::{SessionId, access::tokens, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -36,9 +36,7 @@ impl DeviceKey {
     /// Returns the device key from a request's cookies, or generates a new key.
     pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         let mut keys = cookies(headers).filter_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
-        let key = keys.find(|key| {
-            api::access::tokens::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic())
-        });
+        let key = keys.find(|key| tokens::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic()));
         Self(key.map_or_else(new_token, str::to_owned))
     }
 

@@ -13,6 +13,7 @@ use std::{
 use api::{
     Message, ToMessage,
     encoding::yaml,
+    functions::spec::TASK,
     functions::{
         openfaas::FunctionDeployment,
         source::{
@@ -94,7 +95,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
         },
     };
     let annotations = deployment.annotations.get_or_insert_default();
-    annotations.insert(api::functions::spec::TASK.to_owned(), "true".to_owned());
+    annotations.insert(TASK.to_owned(), "true".to_owned());
     let mut task_files = Files::new();
     for (path, contents) in files {
         let relative = path.strip_prefix(&folder).ok_or_else(|| {
