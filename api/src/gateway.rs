@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_settings_are_rejected() {
+    fn invalid_gateway_settings_are_rejected() {
         use GatewaySettingsError::{Path, Port, Timeout};
         assert_eq!(settings("{}").check(), Ok(()));
         let good = r#"{"upstream_timeout_s":600,"public_port":8090,"base_path":"/a/b-1","trusted_proxies":["10.0.0.0/8"]}"#;

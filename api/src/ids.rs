@@ -116,11 +116,10 @@ travels_as_string!(ReplicaId);
 pub struct Revision(pub u64);
 
 /// The version of a node's desired set (the replicas that it should run). Generations are compared by epoch first. The
-/// epoch increases when a bramble is recovered or restored, so that no node mistakes the previous state for a newer
-/// one.
+/// epoch increases when a bramble is recovered, so that no node mistakes the previous state for a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation {
-    /// The number of times that the bramble has been recovered or restored.
+    /// Increases whenever the bramble is recovered, possibly by more than one.
     pub epoch: u64,
     /// Increases whenever the node's desired set changes.
     pub number: u64,

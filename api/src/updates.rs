@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn original_manifest_format_is_parsed() {
+    fn program_update_manifest_is_parsed() {
         let text = "bramble-update 1 0.6.0\n00ff  arm64/bramble\n11ee  arm64/builtin/functions\n";
         let manifest = Manifest::parse(text).unwrap();
         assert_eq!(manifest.id.to_string(), "0.6.0");

@@ -224,8 +224,8 @@ pub fn read(input: &CardInput) -> ParsedCard {
     }
 }
 
-/// Replaces each certificate file name in `card` with that file's content. A Wi-Fi network is not joined if its
-/// authentication server cannot be verified.
+/// Replaces each certificate file name in `card` with that file's content. Removes any Wi-Fi network whose certificate
+/// cannot be loaded, because its authentication server could not be verified.
 fn load_certificates(card: &mut Card, input: &CardInput, complaints: &mut Vec<String>) {
     let mut load = |setting: &str, certificate: &mut Certificate| {
         let loaded = certificate.load(&input.files);

@@ -221,7 +221,7 @@ impl World {
         self.does(NodeAction::DrainNode { id: pi(number) })
     }
 
-    /// Orders these Pis to shut down. The order applies to the same process incarnation that [`report`] sends.
+    /// Orders these Pis to shut down, using the incarnation number that [`report`] sends.
     pub(crate) fn ordered_off(self, numbers: &[u128]) -> Self {
         self.does(NodeAction::Power {
             action: PowerAction::Shutdown,

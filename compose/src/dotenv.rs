@@ -47,8 +47,8 @@ impl Reader<'_> {
         Ok(variables)
     }
 
-    /// Expands the variables in `template` without naming them in any finding, because text after a `$` may be part of
-    /// a password.
+    /// Expands the variables in `template`. Unless the template uses `${…}`, an unknown variable is reported without
+    /// its name, because text after a `$` may be part of a password.
     fn expand_privately(&mut self, at: &Node, template: &str) -> Option<String> {
         let braced = template.contains("${");
         let is_unset = |rest: &str| {

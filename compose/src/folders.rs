@@ -347,8 +347,8 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
     Some(paths::normalise(reader.text(device)?))
 }
 
-/// Returns the service's user and group IDs. They come from a numeric `user` setting, or else from the `PUID` and
-/// `PGID` variables, which many images use to choose their user. The default group is 0.
+/// Returns the service's user and group IDs, or `None` if the user is root, unset or not numeric. Without a `user`
+/// setting, they come from the `PUID` and `PGID` variables, which many images use. The default group is 0.
 fn owner(service: &Service) -> Option<(u32, u32)> {
     let variable = |name| service.environment.get(name).map(String::as_str);
     let (user, group) = match service.user.as_deref() {

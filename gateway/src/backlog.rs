@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_not_refused_during_image_pulls_bursts_or_elections() {
+    fn calls_are_not_refused_during_a_small_or_brief_backlog() {
         let pulls = simulate(|second| usize::from(second < 30), |_| 0);
         let bursts = simulate(|second| if second % 100 == 0 { 200 } else { 0 }, |_| 5);
         let elections = simulate(|_| 20, |second| if second % 100 < 10 { 0 } else { 25 });

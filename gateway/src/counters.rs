@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn every_call_is_finished_in_flight_or_waiting() {
+    fn call_counts_add_up_to_the_number_of_started_calls() {
         let counts = Arc::new(FunctionCounts::default());
         let mut succeeded = Call::start(counts.clone());
         succeeded.set_status(StatusCode::OK);

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How long a call waits for a replica that is at its concurrency limit, before trying another replica. A gateway can
-/// pick such a replica because it cannot see the calls that other gateways send.
+/// pick such a replica because it cannot see other gateways' calls to a remote replica.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How long a call that cannot be resent waits for a replica that is at its concurrency limit.

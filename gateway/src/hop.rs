@@ -28,7 +28,7 @@ use crate::{
     tunnel,
 };
 
-/// The reason for refusing a forwarded call when this node has no replica of the function.
+/// The reason for refusing a forwarded call when this node has no reachable replica of the function.
 const REPLICA_GONE: &str = "replica-gone";
 
 /// The reason for refusing a forwarded call when the replica is at its concurrency limit.

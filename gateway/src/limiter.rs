@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_run_in_order_and_cancelled_calls_are_skipped() {
+    async fn waiting_calls_run_in_order_of_arrival() {
         let limiter = Arc::<Limiter>::default();
         limiter.resize(1);
         let mut calls: Vec<_> = (0..4).map(|_| spawn_call(&limiter)).collect();

@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn idle_connections_beyond_the_base_count_expire_sooner() {
+    async fn surplus_idle_connections_expire_early() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let limit = 5 * SURPLUS_IDLE_TIMEOUT;
         let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_moves_between_runtimes_only_if_still_open() {
+    fn only_open_connections_move_between_tokio_runtimes() {
         for is_closed in [false, true] {
             let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

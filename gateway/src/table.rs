@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn call_counts_survive_table_rebuilds_until_the_function_is_removed() {
+    fn call_counts_last_until_the_function_is_removed() {
         let created_at = |number, ms| {
             let mut routes = routes(number, &[(2, REMOTE_NODE)]);
             for route in routes.functions.values_mut() {
@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn incremental_table_matches_a_full_rebuild() {
+    fn incrementally_updated_route_table_matches_a_full_rebuild() {
         let names = ["env", "env.other", "cows.openfaas-fn"];
         let describe = |table: Arc<Table>| {
             names.map(|name| {

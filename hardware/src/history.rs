@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn voltage_dip_between_readings_is_detected_by_the_sticky_bit() {
+    fn voltage_dip_between_readings_is_detected() {
         let mut history = History::default();
         history.record(reading(None, Some(0)), MINUTE);
         history.record(reading(None, Some(0x10000)), 2 * MINUTE);

@@ -51,7 +51,7 @@ pub fn make(image: &Path, part: Partition, folder: &Path, label: &str, number: u
     tools::run(&mut make)?;
 
     // Give every inode the same timestamps, to keep the image reproducible. Older versions of mke2fs copy each source
-    // file's creation time, which cannot be set beforehand.
+    // file's ctime, which cannot be set beforehand.
     let mut script = String::new();
     for inode in used_inodes(&tools::run(tools::command("dumpe2fs").arg(&device))?) {
         for time in ["atime", "ctime", "mtime", "crtime"] {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_flag_is_ignored_outside_the_features_line() {
+    fn pending_journal_recovery_is_detected() {
         assert!(needs_recovery(
             "Last mounted on: /var\nFilesystem features:      has_journal needs_recovery extent\n"
         ));

@@ -13,7 +13,7 @@ struct Compression {
     unpack: &'static str,
 }
 
-/// The compression formats that are recognised by their file extension.
+/// The compression formats that are recognised by their file extension or first bytes.
 const COMPRESSIONS: &[Compression] = &[
     compression(
         "xz",

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stamp_round_trips() {
+    fn build_metadata_round_trips() {
         let stamp = Stamp {
             version: "1.2.3".to_owned(),
             system: "ab".repeat(32),

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn compression_reports_progress_and_round_trips() {
+    fn compression_reports_its_progress() {
         let folder = tempfile::tempdir().unwrap();
         let (file, packed) = (folder.path().join("a"), folder.path().join("a.xz"));
         fs::write(&file, vec![7; 3 << 20]).unwrap();

@@ -38,7 +38,7 @@ pub struct NodeConfig {
     pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
-    /// Whether to found a bramble without waiting for other nodes to appear. Used when all nodes start at once on one
+    /// Whether to shorten the waits for other nodes before founding a bramble. Used when all nodes start at once on one
     /// machine.
     pub fast_start: bool,
     /// The board that a virtual Pi imitates.
@@ -57,7 +57,7 @@ pub struct NodeConfig {
     pub builtin_dir: PathBuf,
     /// The ready-made functions in the function store.
     pub catalogue: Catalogue,
-    /// An admin password that this node applies whenever it is the leader.
+    /// An admin password that this node sets each time it becomes the leader.
     pub admin_password: Option<String>,
 }
 

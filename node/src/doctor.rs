@@ -97,8 +97,9 @@ impl LocalNode {
         }
     }
 
-    /// Connects to the controllers that the node knew when it joined, and to the peers in its settings. To keep
-    /// addresses out of the report, each is labelled with the end of its node id or its position in the peer list.
+    /// Connects to the other controllers that the node knew when it joined or, if there are none, to the peers in its
+    /// settings. To keep addresses out of the report, each is labelled with the end of its node id or its position in
+    /// the peer list.
     async fn contact_peers(&self, home: &NodeDirectory, own_id: Option<NodeId>) -> Vec<PeerTest> {
         let membership = Membership::read(&home.membership_file());
         let controllers = membership

@@ -136,7 +136,7 @@ pub struct Browser {
     runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
-    /// The time limit for any wait on a page.
+    /// The default time limit for waits on a page.
     pub timeout: Duration,
     /// The `steady_network` library that Chromium loads through `LD_PRELOAD`. `None` for other browsers.
     steady_network: Option<TempPath>,

@@ -184,8 +184,8 @@ fn number(response: &TestResponse) -> i64 {
     response.text().parse().expect("only numbers are written")
 }
 
-/// Removes writes that got no response and whose value was never read. They cannot affect the verdict, because they can
-/// always be ordered last.
+/// Removes each `Put` that got no response and whose value was never read. Such writes cannot affect the verdict,
+/// because they can always be ordered last.
 fn without_unseen(requests: &[Operation<Register>]) -> Vec<Operation<Register>> {
     let seen = requests.iter().filter_map(|request| match request.op {
         Request::Get(value) | Request::Add(Some(value)) => Some(value / VALUE_SPACING),

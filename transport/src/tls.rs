@@ -45,8 +45,8 @@ fn has_aes(cpuinfo: &str) -> bool {
 static CPU_HAS_AES: LazyLock<bool> =
     LazyLock::new(|| has_aes(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
 
-/// Returns whether this CPU lacks AES instructions. If so, this node's preferred cipher should be used, regardless of
-/// which side connects.
+/// Returns whether this CPU lacks AES instructions. If so, this node enforces its own cipher order when it acts as a
+/// server.
 pub(crate) fn lacks_aes() -> bool {
     !*CPU_HAS_AES
 }

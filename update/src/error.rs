@@ -29,7 +29,7 @@ pub enum UpdateError {
     },
     /// The card is too full.
     NoSpace {
-        /// The megabytes needed for the update file and the programs unpacked from it.
+        /// The megabytes needed for the update file, plus room to unpack it or a similar margin.
         needed_mb: u64,
         /// Free megabytes.
         free_mb: u64,

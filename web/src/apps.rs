@@ -18,7 +18,7 @@ struct AppPage {
     name: String,
 }
 
-/// The file browser for an app's volumes. `name` may also be a removed app whose volumes were kept.
+/// The file browser for an app's volumes. `name` may also be the id of volumes that were kept from a removed app.
 #[derive(Template)]
 #[template(path = "apps/files.html")]
 struct FilesPage {

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn translations_match_the_example_comments_exactly() {
+    fn every_example_comment_has_a_translation() {
         let english = comments(Language::default());
         for language in Language::all().filter(|language| language.code() != "en") {
             let keys = language.texts().iter();

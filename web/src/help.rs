@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn repository_links_in_guides_point_to_existing_contributor_files() {
+    fn source_files_mentioned_in_guides_exist() {
         let mention = Regex::new(r"\(<code>([^<]+)</code> in the source code\)").unwrap();
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for found in guides().flat_map(|guide| mention.captures_iter(guide.html)) {

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn joining_page_shows_each_step_and_escapes_board_names() {
+    async fn joining_page_shows_the_current_step() {
         let looking = |since| Step::Looking {
             since: Duration::from_secs(since),
             takes: Duration::from_secs(60),

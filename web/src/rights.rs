@@ -37,7 +37,7 @@ impl Rights {
         let home = home(user);
         let namespace = namespace.unwrap_or(home);
         let has = |permission: &Permission| match permission {
-            // The `View*` permissions apply to all namespaces.
+            // These three permissions depend only on the role, not on the namespace.
             Permission::ViewFunctions | Permission::ViewNodes | Permission::ViewInfo => {
                 user.role.may(*permission)
             }

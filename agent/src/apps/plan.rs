@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_volume_lost_lease_or_full_card_stops_the_app() {
+    fn app_is_stopped_when_it_cannot_run_safely() {
         let damaged = Facts {
             damage: Some("a volume is missing".into()),
             ..HEALTHY
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn existing_volume_copy_is_synced_instead_of_recreated() {
+    fn existing_volumes_are_flushed_to_disk_instead_of_recreated() {
         let (from, source) = (NodeId::from_number(1), Generation::default());
         for task in [Task::Create, Task::Await, Task::Receive { from, source }] {
             assert_eq!(

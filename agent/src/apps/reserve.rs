@@ -17,8 +17,8 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 /// far above their threshold.
 const QUARTER: u64 = CARD_RESERVE / 4;
 
-/// The most that is added to the reserve file's size to make up for the blocks that only root may use. Those blocks are
-/// 1 % of a card.
+/// The reserve file is enlarged by the size of the blocks that only root may use, up to this limit. Those blocks are 1
+/// % of a card.
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
 
 /// Whether an app must stop, given the card's [free space](Reserve::room). `was_reached` is the previous result, and

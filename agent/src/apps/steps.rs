@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn every_service_starts_again_after_a_power_cut() {
+    fn service_killed_by_a_power_cut_starts_again() {
         let actual = step(
             &Service::default(),
             &[("web", exited(137))],

@@ -86,7 +86,7 @@ impl<H: Host> Storage<H> {
         })
     }
 
-    /// Returns the volume copy's folder, or an error if the copy is incomplete.
+    /// Returns the volume copy's folder, or an error if its disk is not connected or the copy is missing or incomplete.
     pub(super) fn folder(&self) -> Result<PathBuf, Message> {
         let folder = self.disk()?.join(&self.relative);
         let is_complete = FOLDERS

@@ -92,7 +92,7 @@ fn destination_follows_docker_cp_rules() {
 }
 
 #[test]
-fn multi_batch_copy_preserves_modes_times_and_links() {
+fn copying_a_large_folder_preserves_metadata_and_links() {
     let root = tempfile::tempdir().unwrap();
     let (from, to) = (root.path().join("from"), root.path().join("to"));
     let names = Vec::from_iter((0..520).map(|number| format!("sub/{number}")));

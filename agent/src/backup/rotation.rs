@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-/// The first backup of each day is kept, for this many days with backups.
+/// The number of days whose first backup is kept. Days without a backup do not count.
 const RETAINED_DAYS: usize = 7;
 
 /// The number of recent backups that are kept in addition to the first backup of each day. One is not enough, because

@@ -41,7 +41,7 @@ const GOODBYE_DELAY: Duration = Duration::from_millis(300);
 /// The time that a stopping node waits for its goodbye packets to be sent.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The TXT key under which a node with several IPv4 addresses lists them, and the maximum length of that list.
+/// The TXT key under which a node with several IPv4 addresses lists them, and the maximum number of addresses listed.
 const ADDRESSES_KEY: &str = "ips";
 const MAX_LISTED_ADDRESSES: usize = 8;
 

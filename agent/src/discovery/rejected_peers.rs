@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn rejected_peer_is_reported_for_a_fixed_time_from_its_first_report() {
+    fn rejected_peer_is_reported_for_a_limited_time() {
         let (rejected_peers, recorded) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.record_at(peer(1), recorded));
         let reported = recorded + Duration::from_secs(3600);

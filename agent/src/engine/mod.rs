@@ -412,8 +412,8 @@ pub struct ObservedReplica {
 }
 
 impl ObservedReplica {
-    /// Returns whether this replica matches `desired`. Both the version and the egress rules must match, so an equal
-    /// replica id is not enough.
+    /// Returns whether this replica has the version and the egress rules of `desired`. An equal replica id is not
+    /// enough.
     pub fn matches(&self, desired: &DesiredReplica) -> bool {
         self.version == desired.version
             && (desired.egress.as_ref() == Some(&self.egress) || self.egress == egress(desired))
@@ -473,7 +473,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn host_name_is_function_and_replica_id_in_at_most_63_characters() {
+    fn replica_host_name_fits_in_63_characters() {
         assert_eq!(hostname(ReplicaId(7), "env"), "env-r7");
         assert_eq!(hostname(ReplicaId(12), &"a".repeat(63)).len(), 63);
     }

@@ -230,7 +230,7 @@ mod tests {
     use crate::files::{Kind as _, sources::SourceFiles};
 
     #[test]
-    fn eviction_skips_versions_in_use_or_recently_replaced() {
+    fn data_files_in_use_or_recently_replaced_are_not_evicted() {
         let memory = tempfile::tempdir().unwrap();
         let cache = Cache::beside(&memory.path().join("sources"));
         let quiz = cache.sources.join("quiz.ada");

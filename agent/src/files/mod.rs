@@ -336,8 +336,8 @@ impl<K: Kind> FunctionFiles<K> {
     }
 }
 
-/// Creates a function's directory. Only root can enter the parent directory, but a replica can read the mounted
-/// directory whichever user it runs as.
+/// Creates a function's directory. Only the node's user can enter the parent directory, but a replica can read the
+/// mounted directory whichever user it runs as.
 fn create_function_dir(directory: &Path) -> io::Result<()> {
     if let Some(home) = directory.parent() {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;

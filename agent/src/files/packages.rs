@@ -51,8 +51,8 @@ const UNPACK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The pause after a failed download.
 const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
 
-/// The delay before retrying after a failure other than a failed download. The delay is long because each attempt
-/// writes to the card.
+/// The delay before retrying a failed installation, unless the download failed or the card had too little space. The
+/// delay is long because each attempt writes to the card.
 const RETRY_UNPACK: Duration = Duration::from_secs(10 * 60);
 
 /// How long an unused wheel is kept after a function last requested it.

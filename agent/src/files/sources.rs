@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn new_version_becomes_current_and_the_old_one_remains() {
+    fn new_source_version_is_written_beside_the_old_one() {
         let directory = tempfile::tempdir().unwrap();
         let read = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap();
         write(
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_versions_are_retained() {
+    fn only_the_newest_source_versions_are_kept() {
         let directory = tempfile::tempdir().unwrap();
         for version in [8, 9, 10, 11, 100] {
             write(directory.path(), version, &[("handler.py", "")]).unwrap();
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn leftovers_from_a_previous_bramble_are_replaced() {
+    fn source_code_from_a_previous_bramble_is_replaced() {
         let directory = tempfile::tempdir().unwrap();
         for version in 10..14 {
             write(directory.path(), version, &[("handler.py", "theirs")]).unwrap();

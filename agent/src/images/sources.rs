@@ -155,7 +155,7 @@ pub(crate) struct Peers {
 }
 
 impl Holders for Peers {
-    /// Each requesting node tries a different source node first, to spread the load.
+    /// The starting point in the list depends on the requesting node, to spread the load.
     fn current(&self) -> Vec<NodeId> {
         let Some(inner) = &self.inner else {
             return Vec::new();

@@ -25,12 +25,12 @@ use crate::{
 pub(crate) struct Inputs {
     /// The version of each function's source code that this agent has written.
     pub(crate) sources: watch::Receiver<BTreeMap<FunctionName, u64>>,
-    /// The state of the replicas, written by the reconciler. A change triggers a new sync request.
+    /// The state of the replicas, written by the reconciler. An urgent change triggers a new sync request.
     pub(crate) report: watch::Receiver<Report>,
     /// Written by the usage meter.
     pub(crate) usage: watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>,
-    /// For each function whose latest code is waiting for packages, the reason to show. Written by the task that
-    /// fetches source code.
+    /// For each function whose latest code is waiting for packages or data files, the reason to show. Written by the
+    /// task that fetches source code.
     pub(crate) delayed: watch::Receiver<BTreeMap<FunctionName, Message>>,
     /// Written by the health monitor.
     pub(crate) vitals: watch::Receiver<NodeVitals>,

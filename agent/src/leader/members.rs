@@ -453,14 +453,14 @@ mod tests {
     }
 
     #[test]
-    fn controller_state_decides_membership_unless_routes_are_newer() {
+    fn up_to_date_local_controller_decides_membership() {
         assert!(!is_admitted(revision(9, false), revision(7, true), None));
         assert!(!is_admitted(revision(9, false), revision(9, true), None));
         assert!(is_admitted(revision(9, true), revision(7, false), None));
     }
 
     #[test]
-    fn saved_member_list_is_used_until_routes_or_state_arrive() {
+    fn saved_member_list_is_used_until_a_current_one_arrives() {
         assert!(is_admitted(None, None, Some(true)) && !is_admitted(None, None, Some(false)));
         assert!(
             is_admitted(None, revision(1, true), Some(false))

@@ -64,7 +64,7 @@ impl Machine {
             } else {
                 BoardDetails::default()
             },
-            // The sync loop fills in `system` and `python`, because they change during an update.
+            // The sync loop fills in `python`, and also `system`, which changes during an update.
             system: None,
             python: None,
         }

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn load_is_replica_cpu_usage_relative_to_the_cap() {
+    fn virtual_pi_load_follows_the_cpu_usage_of_its_replicas() {
         let load = |millis, cap: Option<u32>| vitals(millis, cap.map(Cpu::from_millis), 8000).load;
         let loads = [
             load(0, None),

@@ -46,9 +46,9 @@ pub(super) struct History {
     run: String,
     run_since: Now,
     ready_since: Option<Now>,
-    /// Whether the replica has been ready at any time since its last start.
+    /// Whether the replica has been ready since its last start. Updated only when a probe fails.
     was_ready: bool,
-    /// The number of consecutive readiness probes that have passed while the replica is not yet ready.
+    /// The number of consecutive readiness probes that have passed.
     successes: u32,
     /// Consecutive failures of each probe.
     readiness_failures: u32,

@@ -281,7 +281,7 @@ mod tests {
     use crate::engine::{ObservedReplica, State};
 
     #[test]
-    fn stuck_thaw_does_not_block_other_replicas_at_shutdown() {
+    fn shutdown_resumes_other_replicas_even_if_one_hangs() {
         let shared = SharedReplicas::new(Memory::from_mib(1024));
         let thawed = &RefCell::new(Vec::new());
         let thaw = |replica| async move {

@@ -187,7 +187,7 @@ fn a_replica_is_restarted_when_its_egress_changes() {
 }
 
 #[test]
-fn planning_needs_leader_orders_and_the_engine_replica_list() {
+fn nothing_is_planned_until_desired_and_existing_replicas_are_known() {
     let mut world = World::with_r1_ready();
     let mut restarted = Replicas::new(MEMORY);
     assert!(restarted.report(world.now).is_none());

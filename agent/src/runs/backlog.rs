@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounded_backlog_delivers_every_frame_to_a_slow_reader() {
+    fn slow_reader_loses_no_console_output() {
         let (mut random, mut backlog) = (fastrand::Rng::with_seed(1), Backlog::default());
         let (mut written, mut next) = (VecDeque::new(), 0);
         for _ in 0..5000 {

@@ -108,8 +108,8 @@ impl Lifecycle {
             .then(|| RunError::from_exit(*code, failure.as_ref()).into())
     }
 
-    /// Returns the result of a run that checks a pupil's program. The result includes an error only if the failure was
-    /// not the program's fault.
+    /// Returns the result of a run that checks a pupil's program. The result's error reports a forced stop, a failed
+    /// replica or an outage, but not an error that the program itself raised.
     async fn conclude_check(
         &self,
         ending: Result<Ending, Message>,

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn run_expires_after_a_long_disconnect_or_at_its_time_limit() {
+    fn console_run_expires_after_a_long_disconnect_or_at_its_time_limit() {
         let reason = |age, silence| {
             expiry(
                 RunLimits::default(),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn control_frames_and_partial_frames_are_rejected() {
+    fn invalid_console_input_is_rejected() {
         assert_eq!(parse_input(&frame(Kind::Control, "stop ")), None);
         assert_eq!(parse_input(&frame(Kind::Input, "hello")[..7]), None);
     }

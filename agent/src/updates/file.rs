@@ -94,7 +94,7 @@ mod tests {
         UpdateKey::read(&path)
     }
 
-    /// Returns the message with which the update in `bytes` is rejected by a Pi that trusts the standard signing key.
+    /// Returns the message with which the update in `bytes` is rejected by a Pi that trusts the test signing key.
     fn rejection_message(bytes: &[u8]) -> String {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("update");

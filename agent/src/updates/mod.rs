@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn status_omits_the_previous_version_after_a_successful_trial() {
+    fn previous_version_is_reported_only_while_an_update_is_on_trial() {
         let program = Program {
             version: Version::parse_or_zero("0.6.0"),
             fallback: Some(Version::parse_or_zero("0.5.0")),

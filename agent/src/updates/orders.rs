@@ -31,7 +31,7 @@ enum Progress {
 
 impl Updates {
     /// Executes the leader's update order. After installing a program update, the node restarts. After writing a system
-    /// update, it asks the leader to reboot it.
+    /// update, the node asks the leader to order a reboot.
     pub(super) async fn update(
         &self,
         order: &UpdateOrder,

@@ -91,7 +91,8 @@ pub struct Service {
     pub pids_limit: Option<u32>,
     /// The kinds of device that the service needs. An admin must allow them.
     pub devices: Devices,
-    /// The host path of each device that has a different path inside the container.
+    /// Host device paths, keyed by the path in the container. Lists only renamed devices and paths that start with
+    /// `/dev/serial`.
     pub device_paths: BTreeMap<String, String>,
 }
 

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_report_the_position_or_cause() {
+    fn json_errors_report_the_position_or_cause() {
         let error = from_slice::<FunctionDeployment>(b"{\"service\":\n7}").unwrap_err();
         assert!(error.to_string().contains("line 2"), "{error}");
         let error = from_slice::<FunctionDeployment>(b"{\"Service\":7}").unwrap_err();

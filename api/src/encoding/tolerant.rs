@@ -539,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn catch_all_variant_also_matches_variants_with_content() {
+    fn unknown_enum_variant_is_read_as_the_catch_all_variant() {
         let parsed = garden(r#"{"beds":{"1":["moss",{"tree":{"height":7}}]}}"#);
         assert_eq!(parsed.beds[&1], [Plant::Other, Plant::Other]);
     }

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failure_message_id_is_sent_without_breaking_older_versions() {
+    fn build_failure_keeps_its_translation_id() {
         let reason = crate::message!("example.full", "the card is full");
         let failed = BuildEvent::Failed(reason.clone());
         let line = failed.to_line();

@@ -1,4 +1,4 @@
-//! Pre-started sandboxes: containers that already run a language runtime but have no function yet
+//! Pre-started sandboxes: running containers that use a language runtime's image but have no function yet
 //! (docs/internals/decisions/0041-sandboxes.md).
 
 use serde::{Deserialize, Serialize};

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_unchanged_unless_they_have_a_byte_order_mark() {
+    fn secret_values_are_normalised_and_validated() {
         let utf16_with_bom = |text: &str| -> Vec<u8> {
             let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
             units.flat_map(u16::to_le_bytes).collect()
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn values_round_trip_and_are_hidden_in_debug_output() {
+    fn secret_values_round_trip_and_are_hidden_in_debug_output() {
         let secret = DecryptedSecret {
             version: 3,
             value: SecretBytes((0..=255).collect()),

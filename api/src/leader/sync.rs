@@ -77,8 +77,8 @@ pub const MAX_WAIT: Duration = Duration::from_secs(1);
 /// most this long, so full requests are still at most [`MAX_WAIT`] apart.
 pub const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
-/// Once a brief sync request has this many counters, it may omit further functions that have calls in flight. Functions
-/// with waiting calls are always included.
+/// The maximum number of functions with calls in flight that a brief sync request lists. Functions with waiting calls
+/// are always listed, and do not count towards this limit.
 pub const BRIEF_COUNTERS: usize = 32;
 
 /// The time without contact after which the leader considers a node down, and a node considers the leader unreachable.

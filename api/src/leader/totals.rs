@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_does_not_duplicate_the_summed_counts_of_old_processes() {
+    fn merged_totals_stay_correct_after_many_restarts() {
         let early: Vec<_> = (1..=4).map(|incarnation| (PI, incarnation, 10)).collect();
         let late: Vec<_> = (1..=9).map(|incarnation| (PI, incarnation, 10)).collect();
         let (early, late) = (totals_from(&early), totals_from(&late));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_does_not_duplicate_counts_summed_by_an_older_release() {
+    fn totals_from_an_older_release_are_not_counted_twice() {
         let old = totals_from(&[(PI, 1, 10), (PI, 2, 10)]);
         let new = FunctionTotals {
             base: 10,

@@ -357,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn message_id_records_text_arguments_and_nested_message_ids() {
+    fn message_id_includes_its_arguments() {
         let name = "{reason}";
         let reason = message!("example.full", "the card is full");
         let failed = message!("example.failed", "{name} failed: {reason}", name, reason);

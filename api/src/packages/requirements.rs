@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equivalent_requirements_files_have_the_same_key() {
+    fn equivalent_requirements_files_have_the_same_hash() {
         let text = "\u{feff}# Games\r\nDice_Cup [big] >= 1.0, <2  # see https://example.org\r\n\r\n\
                     zope.interface (==7.*) ; python_version >= '3.9'\n";
         let normal = [

@@ -63,7 +63,7 @@ fn only_owners_and_listed_callers_have_access() {
 }
 
 #[test]
-fn only_allowed_functions_and_owners_in_the_portal_bypass_ip_rules() {
+fn calls_can_be_restricted_by_ip_address() {
     let spec = door(&json!({ALLOW_FROM: "10.0.0.0/24, fd00::/8"})).unwrap();
     for (address, expected) in [
         ("10.0.0.9", 200),

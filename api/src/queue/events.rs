@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_patterns_are_expanded() {
+    fn event_names_and_patterns_are_expanded() {
         let expected = [EventKind::NodeLost, EventKind::AppDeployed, EventKind::AppRemoved];
         assert_eq!(parse(" node.lost,\napp.* node.lost,"), Ok(expected.into()));
         assert_eq!(parse("*").unwrap().len(), EventKind::ALL.len());

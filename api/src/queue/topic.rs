@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_must_be_valid_topics_without_wildcards() {
+    fn mqtt_topic_prefixes_are_validated() {
         let parsed = prefixes([" garden/ ", "class/ada", "garden"]).unwrap();
         assert_eq!(Vec::from_iter(parsed), ["class/ada", "garden"]);
         for invalid in ["", "/", "#", "a/#", "a/+", "a/#/b", "$SYS", "a\nb", "a,b"] {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn only_overlapping_filters_are_merged() {
+    fn only_overlapping_topic_filters_are_merged() {
         for (one, other, merged) in [
             ("home/+/power", "home/plug/+", Some("home/+/+")),
             ("garden/+/moisture", "garden/bed1/#", Some("garden/+/#")),

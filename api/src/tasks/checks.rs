@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_file_may_contain_a_bom_crlf_or_non_breaking_spaces() {
+    fn task_checks_file_tolerates_text_editor_quirks() {
         let expected = Check {
             name: "Greets".to_owned(),
             input: "Ada\nBen\n".to_owned(),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_reported_with_a_line_number_and_a_fix() {
+    fn mistakes_in_task_checks_are_reported_with_a_line_number() {
         for (rest, expected) in [
             (
                 "ouput = 'x'",

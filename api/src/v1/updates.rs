@@ -38,7 +38,7 @@ pub enum UpdatePhase {
     None,
     /// The nodes are being updated one at a time.
     Running,
-    /// All running nodes are up to date. Offline nodes are updated when they come back online.
+    /// No running node is left to update. Offline nodes are updated when they come back online.
     Done,
     /// The update was stopped, and no further nodes are updated.
     Stopped,

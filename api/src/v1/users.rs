@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn null_namespaces_differ_from_omitted_namespaces() {
+    fn user_update_distinguishes_null_from_omitted_namespaces() {
         let read = |text: &str| crate::encoding::any_case::from_slice::<UserChange>(text.as_bytes()).unwrap();
         assert_eq!(read("{}").namespaces, None);
         assert_eq!(read(r#"{"namespaces":null}"#).namespaces, Some(None));

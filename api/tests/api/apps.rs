@@ -239,7 +239,7 @@ fn app_sync_response_with_node_names_matches_its_golden_file() {
 }
 
 #[test]
-fn volume_copy_is_kept_if_the_leader_sends_an_unknown_task() {
+fn unknown_app_instruction_defaults_to_keeping_the_volumes() {
     let newer = String::from_utf8(encode(&sync_response()))
         .unwrap()
         .replace(r#""discard""#, r#""shrink""#);

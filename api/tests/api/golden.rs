@@ -1,4 +1,5 @@
-//! Golden file tests for the sync protocol. They check that older and newer nodes stay compatible.
+//! Golden file tests for the sync protocol and other messages between nodes. They check that older and newer nodes stay
+//! compatible.
 //!
 //! A golden file may gain a field that has a default. Any other change requires a new format version in the file's
 //! envelope. `UPDATE_GOLDEN=1 cargo test -p api` rewrites the files.
@@ -494,7 +495,7 @@ fn sync_responses_match_their_golden_files() {
 }
 
 #[test]
-fn messages_for_logs_secrets_code_and_images_match_golden_files() {
+fn messages_about_functions_match_their_golden_files() {
     let logs = LogsRequest {
         function: name(),
         instance: Some(ReplicaId(12)),

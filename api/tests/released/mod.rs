@@ -1,5 +1,5 @@
-//! Messages written by released versions. Each release has one file, which is copied from that release's golden files
-//! and never changes. This module also has helpers that modify the messages as a newer version might.
+//! Messages written by a released version. The JSON file is copied from that release's golden files and never changes.
+//! This module also has helpers that modify the messages as a newer version might.
 
 #![allow(dead_code, reason = "every test file uses its own part")]
 

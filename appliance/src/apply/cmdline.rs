@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn top_level_cmdline_txt_is_reported_on_cards_with_system_slots() {
+    fn options_in_the_wrong_cmdline_txt_are_reported() {
         let [complaint] = &complaints("arm_64bit=1\r\nos_prefix=b/\r\n", "usbcore.autosuspend=-1\n")[..]
         else {
             panic!("expected one complaint");

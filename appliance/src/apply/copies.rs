@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn rich_text_files_and_prefixed_file_names_are_reported() {
+    fn settings_files_with_the_wrong_format_or_name_are_reported() {
         for (name, text, cause) in [
             ("bramble.toml.rtf", GARDEN, "is rich text"),
             ("bramble.rtf", GARDEN, "is rich text"),

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn non_zone_files_are_rejected() {
+    fn zoneinfo_files_that_are_not_time_zones_are_rejected() {
         assert!(time_zone("Europe/London").is_ok());
         // `localtime` would create a symlink loop.
         for name in ["localtime", "LocalTime", "posixrules", "leapseconds"] {

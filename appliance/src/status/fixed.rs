@@ -19,7 +19,7 @@ pub struct Interface {
 /// The reason why this Pi does not have a fixed address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Duplicate address detection found that another device uses the address.
+    /// The interface is connected but did not get the address, which suggests that another device uses it.
     InUse(Ipv4Addr),
     /// The address is meant for an interface that this Pi does not have.
     NoInterface(Assignment),

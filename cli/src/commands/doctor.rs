@@ -232,7 +232,8 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
     }
 }
 
-/// Tests this machine directly after a request to the bramble ended in `failure`, unless the user selected other nodes.
+/// Tests this machine directly if `failure` means that the bramble is unreachable or the user is not signed in, unless
+/// the user selected other nodes.
 async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
     let selects_this_machine = match &args.nodes[..] {

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::client::full_body;
 
-/// Maximum number of bytes read from standard input. The bramble enforces a much lower limit on values, and states that
+/// Maximum number of bytes read from standard input. The bramble enforces a lower limit on values, and states that
 /// limit in its error.
 const MAX_INPUT: u64 = 128 << 10;
 

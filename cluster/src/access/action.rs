@@ -22,7 +22,8 @@ pub enum AccessAction {
         /// The code.
         code: String,
     },
-    /// Create a user, or change their password or role. Earlier versions used this action instead of `SaveUser`.
+    /// Create or replace a user, and revoke their sessions and tokens. Unlike `SaveUser`, this action is supported by
+    /// every version.
     PutUser {
         /// The name they sign in with.
         name: String,

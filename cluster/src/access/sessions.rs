@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_opened_long_after_the_election_is_not_idle() {
+    fn idle_time_of_a_new_session_starts_at_sign_in() {
         let world = world();
         let mut uses = SessionActivity::new(hour(0));
         uses.opened(id("token"), hour(50));

@@ -1,7 +1,8 @@
 //! API tokens and their expiry.
 //!
-//! A Pi has no battery-backed clock, so its time may be wrong by decades until the clock is set. Until then, all tokens
-//! with an expiry date are rejected, so that an expired token never becomes valid again.
+//! A Pi has no battery-backed clock, so its time may be wrong by decades until the clock is set. A token with an expiry
+//! date is rejected while the clock shows a time well before the token's creation, so that such a clock cannot make an
+//! expired token valid again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -51,7 +51,7 @@ pub use action::{AppAction, AppChange};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Apps {
-    /// Whether an app has ever been deployed, after which portal sessions also need their session key. Never reset,
+    /// Whether an app has ever been deployed. From then on, portal sessions also need their session key. Never reset,
     /// because a portal cookie that an app has received stays valid after the app is removed.
     have_existed: bool,
     apps: BTreeMap<String, Arc<App>>,

@@ -219,7 +219,7 @@ fn restore_that_exceeds_a_limit_changes_nothing() {
 }
 
 #[test]
-fn a_restored_lesson_gives_no_access_to_an_existing_namespace() {
+fn restored_pupil_gets_no_access_to_an_existing_namespace() {
     let own = bramble().namespace("zoe", Namespace::default());
     let restored = own.does(restore(&full().state));
     assert!(restored.state.namespace("zoe").unwrap().pupil.is_none());

@@ -13,8 +13,8 @@ use crate::{
 
 impl Change<'_> {
     /// Deploys or redeploys a function. The new spec replaces the environment, labels and all other settings. The
-    /// number of replicas changes only if the spec sets an initial number (docs/reference/openfaas.md, "Deploy and
-    /// update").
+    /// number of replicas changes only if the spec sets an initial number or a lower maximum
+    /// (docs/reference/openfaas.md, "Deploy and update").
     pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
         let name = spec.name.clone();
         self.check_egress(&spec)?;

@@ -136,8 +136,8 @@ pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestam
     }
 }
 
-/// Whether any image in `local` was built after the image `pushed` was pushed. `local` lists the nodes' images that
-/// have the same name as `pushed`.
+/// Whether any image in `local` was built after the push. `local` lists the nodes' images that have the same name as
+/// `pushed`.
 fn has_successor(reports: &Reports, pushed: &ImageFacts, local: &[NodeImage<'_>]) -> bool {
     let mut others = local.iter().filter(|found| !pushed.matches(found.image));
     let pushed_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
@@ -327,7 +327,7 @@ fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     of_functions.chain(state.apps().iter().flat_map(|(_, app)| app.all_images()))
 }
 
-/// Returns the functions' images that were resolved in a registry.
+/// Returns the images of functions and apps that were resolved in a registry.
 pub fn from_registries(state: &State) -> Vec<Arc<ImageFacts>> {
     let facts = pinned(state).filter(|facts| facts.source == ImageSource::Registry);
     facts.cloned().collect()

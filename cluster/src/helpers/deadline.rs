@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deadline_is_extended_only_if_a_job_started_during_the_call() {
+    fn starting_a_job_extends_the_call_deadline() {
         let stamp = Stamp::parse("100 110 710").unwrap();
         for (now, last_job, left) in [
             (104, None, Some(6)),

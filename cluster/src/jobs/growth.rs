@@ -24,8 +24,8 @@ const MIN_SAVING_MS: u64 = 2000;
 /// a shared core to a dedicated one.
 const LONG_JOB_MS: u64 = 30_000;
 
-/// Whether `job` should delay starting workers because other jobs are still arriving. Watched jobs such as races, and
-/// jobs that users start directly, are never delayed.
+/// Whether `job` should delay starting workers because jobs for other functions are still arriving. Watched jobs such
+/// as races, and jobs that users start directly, are never delayed.
 pub(super) fn is_in_rush(job: &Entry, all: &[Entry], now: Moment) -> bool {
     let age = |job: &Entry| now.since(job.last_report) + Duration::from_millis(job.progress.ms);
     let is_newcomer = |other: &Entry| other.ticket.function != job.ticket.function && age(other) < RUSH;

@@ -51,8 +51,8 @@ const MAX_WITH_RESULTS: usize = 4;
 /// If the node that coordinates a job sends no report for this long, it is presumed lost.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// How long a new job waits until each of its nodes has a worker. Without this wait, a short job would run entirely on
-/// the first worker to start.
+/// The longest time that a new job waits for each of its nodes to have a worker. Without this wait, a short job would
+/// run entirely on the first worker to start.
 const WORKER_WAIT_MS: u64 = 2000;
 
 /// How long a job that is limited to a number of nodes waits for workers on the chosen nodes. After that, it accepts a

@@ -37,8 +37,9 @@ pub(super) fn account(state: &State, starter: &Starter) -> String {
     }
 }
 
-/// Returns the maximum number of workers for `function`: the replicas that its quota allows, plus the extra workers
-/// that the admin allows. A `starter` who is restricted to one namespace cannot use another namespace's quota.
+/// Returns the maximum number of workers for the account of `starter`: the replicas that the quota of `function`
+/// allows, plus the extra workers that the admin allows. A `starter` who is restricted to one namespace cannot use
+/// another namespace's quota.
 pub(super) fn max_for_account(state: &State, starter: &Starter, function: &Function) -> u32 {
     let own = match home(state, starter) {
         Some(namespace) if namespace != function.spec.name.namespace() => function.wanted,

@@ -167,7 +167,7 @@ fn worker_count_is_capped_by_job_and_function_limits() {
 }
 
 #[test]
-fn pupil_job_gets_a_limited_number_of_workers_above_the_quota() {
+fn pupil_job_may_exceed_the_replica_quota() {
     let mut world = four_nodes();
     let namespace = world.state.namespaces.get_mut("ada").unwrap();
     std::sync::Arc::make_mut(namespace).quota = Quota {
@@ -352,7 +352,7 @@ fn only_the_owner_or_a_teacher_can_see_or_cancel_a_job() {
 }
 
 #[test]
-fn only_teachers_can_exempt_a_function_from_the_current_pause() {
+fn only_teachers_can_run_a_function_in_a_paused_lesson() {
     let pause = |paused| LessonAction::PauseLesson {
         code: "class".to_owned(),
         paused,

@@ -230,7 +230,7 @@ proptest! {
 }
 
 #[test]
-fn default_namespace_is_limited_to_eight_megabytes() {
+fn default_namespace_can_store_at_most_eight_megabytes() {
     const MAX_TOTAL_BYTES: usize = 8 << 20;
     let functions = (0..=MAX_TOTAL_BYTES / MAX_FUNCTION_BYTES).map(|number| format!("f{number}"));
     let functions: Vec<String> = functions.collect();

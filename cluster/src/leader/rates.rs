@@ -146,9 +146,8 @@ impl Rates {
         self.ended.get(function).copied().unwrap_or_default()
     }
 
-    /// Returns the number of finished calls and the number of failed calls since the gateway on `node` started.
-    /// Failures count only for functions for which `may_fail` returns `true`. Returns `None` if the node has no recent
-    /// report.
+    /// Returns the number of finished calls and the number of failed calls since the gateway on `node` started. Only
+    /// failures of the functions that `may_fail` selects are counted. Returns `None` if the node has no recent report.
     pub fn finished_at(
         &self,
         node: NodeId,

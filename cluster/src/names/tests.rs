@@ -32,7 +32,7 @@ fn rename(state: &mut State, name: Option<LocalName>) {
 }
 
 #[test]
-fn a_new_bramble_tries_a_limited_number_of_names() {
+fn automatic_rename_tries_a_limited_number_of_names() {
     let mut state = state("0.8.0");
     let mut names = vec!["bramble".to_owned()];
     while let Some(next) = after_conflict(&state, names.last().unwrap()) {
@@ -58,7 +58,7 @@ fn a_long_name_is_shortened_to_make_room_for_the_number() {
 }
 
 #[test]
-fn automatic_rename_skips_modified_and_pre_0_8_brambles() {
+fn only_a_new_unmodified_bramble_renames_itself() {
     let proposed = after_conflict(&state("0.8.0"), "bramble");
     let (mut changed, mut created_earlier) = (state("0.8.0"), state("0.8.0"));
     changed.modified_by_user = true;
@@ -76,7 +76,7 @@ fn automatic_rename_skips_modified_and_pre_0_8_brambles() {
 }
 
 #[test]
-fn an_admin_can_choose_a_free_valid_name_once_every_node_is_updated() {
+fn bramble_name_chosen_by_an_admin_is_validated() {
     let updated = state("0.8.0");
     for typed in ["Lab", " lab.local ", "http://lab.local/"] {
         assert_eq!(chosen_name(&updated, typed).unwrap().unwrap().name, "lab");

@@ -163,8 +163,8 @@ pub enum NodeAction {
     Dissolve {
         /// The other bramble.
         into: BrambleId,
-        /// Whether a user agreed to lose this bramble's data. If not, the command is refused when the bramble holds
-        /// user data.
+        /// Whether a user agreed to lose this bramble's data. If not, the command is refused if a user has ever changed
+        /// anything.
         give_up: bool,
     },
 }

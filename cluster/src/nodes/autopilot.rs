@@ -115,7 +115,7 @@ pub struct ControllerCandidate {
     pub up: bool,
     /// The machine's uptime.
     pub up_for: Duration,
-    /// How long the node has been silent. Zero while it is up or may still be starting.
+    /// How long the node has been silent. Zero while it may still be starting.
     pub silent_for: Duration,
     /// Whether the node has a wired network connection, if known.
     pub wired: Option<bool>,

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_not_a_standstill_but_a_lost_majority_is() {
+    fn loss_of_quorum_is_distinguished_from_an_election() {
         assert_eq!(
             detected_at(|ms| ms != 5_000, true),
             None,
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_was_paused_does_not_report_a_standstill() {
+    fn controller_does_not_mistake_its_own_pause_for_loss_of_quorum() {
         let mut watch = StandstillWatch::new(moment(0));
         assert_eq!(watch.poll(false, true, moment(60_000)), None);
         assert_eq!(watch.poll(false, true, moment(60_250)), None);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn quorum_loss_message_lists_missing_nodes_and_later_suggests_recovery() {
+    fn quorum_loss_message_explains_what_to_do() {
         let text = |too_few, missing: &[&str], seconds| {
             let missing = missing.iter().map(|name| (*name).to_owned()).collect();
             Standstill::new(too_few, missing, Duration::from_secs(seconds)).to_string()

@@ -120,7 +120,7 @@ fn replicas_run_only_on_nodes_with_compatible_wheels() {
 }
 
 #[test]
-fn python_targets_cover_only_online_nodes_that_meet_the_constraints() {
+fn packages_are_resolved_only_for_nodes_that_can_run_the_function() {
     let world = mixed();
     let first = &world.state.node(pi(1)).unwrap().facts.name;
     let pinned = spec(&format!(r#"game,"constraints":["node={first}"]"#));
@@ -246,7 +246,7 @@ fn pip_time_and_downloads_have_hourly_limits() {
 }
 
 #[test]
-fn heavy_downloaders_leave_room_for_a_classmates_first_package() {
+fn download_limit_reserves_a_small_share_for_every_pupil() {
     let (state, mut allowances) = (mixed().build(), Allowances::default());
     for pupil in ["ada", "ben", "cleo", "dora", "emil"] {
         let all = allowances.left(&state, pupil, moment(0)).unwrap();

@@ -264,8 +264,8 @@ impl Change<'_> {
         self.record(Some(function), Some(node), text);
     }
 
-    /// Whether the autoscaler sets the number of replicas. If so, events are recorded for changes to the replica count,
-    /// but not for individual replicas.
+    /// Whether the autoscaler sets the number of replicas. If so, no event is recorded when a replica is placed or
+    /// becomes ready.
     fn is_scaled_by_load(&self, function: &FunctionName) -> bool {
         let function = self.state.functions.get(function);
         function.is_some_and(|function| function.scaled_by_load)

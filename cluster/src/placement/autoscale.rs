@@ -77,8 +77,8 @@ pub struct Autoscaler {
 struct History {
     /// Requests in flight at the last sample. Used to ignore a spike that lasts only one sample.
     in_flight: u32,
-    /// The replica counts that recent load samples needed, oldest first. The first entry may be older than the
-    /// scale-down window.
+    /// The replica counts that recent load samples needed, with headroom, oldest first. The first entry may be older
+    /// than the scale-down window.
     recommended: VecDeque<(Moment, u32)>,
 }
 

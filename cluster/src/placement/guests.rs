@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn guest_replica_is_drained_if_an_always_on_function_takes_its_memory() {
+    fn always_on_function_displaces_an_overcommitted_replica() {
         let world = deploy(deploy(bramble().current_node(1), "a", 500, true), "b", 500, true);
         let world = deploy(world.scaled("a", 0).settled(), "awake", 500, false);
         assert_eq!(guests(&world), ["b"]);

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_memory_counts_as_unmeasured_until_the_replica_has_started() {
+    fn starting_replica_is_assumed_to_use_its_requested_memory() {
         let world = bramble()
             .node(1, 100)
             .deployed(&env(64))

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_reflect_gateway_settings_and_lost_public_access_at_once() {
+    fn making_a_function_private_updates_its_route_at_once() {
         let world = bramble()
             .nodes(1)
             .deployed(r#"hook,"labels":{"bramble.public":"true"}"#)

@@ -15,11 +15,12 @@ const SIZES: [u8; 4] = [3, 1, 1, 1];
 /// The sandbox pool sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
 const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
 
-/// A sandbox kind that is used by this many functions gets the larger pool size for lessons, even if no lesson is open.
+/// If this many functions use the top-ranked sandbox kind, it gets the larger pool size for lessons, even if no lesson
+/// is open.
 const MANY_FUNCTIONS: usize = 30;
 
-/// The pool size for a sandbox kind that is used by more functions than fit in memory. Sandboxes are reused only within
-/// a namespace, so each namespace first needs a fresh one from the pool.
+/// The pool size for the top-ranked sandbox kind if more functions use it than fit in memory. Sandboxes are reused only
+/// within a namespace, so each namespace first needs a fresh one from the pool.
 const CROWDED_SIZE: u8 = 16;
 
 /// Returns the sandbox pools for the source code functions and classes in `state`. Closed classes need none.
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn new_lesson_gets_a_larger_sandbox_pool_than_a_teachers_function() {
+    fn new_lesson_gets_the_largest_sandbox_pool() {
         let world = bramble().current_node(1).deployed("javascript").lesson(&[]);
         assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
     }

@@ -177,8 +177,8 @@ impl Problems {
             .collect()
     }
 
-    /// Returns the muted problems to include in a backup. Problems about nodes are omitted, because the backup may be
-    /// restored to a bramble with different nodes.
+    /// Returns the permanently muted problems, for a backup. Problems about nodes are omitted, because the backup may
+    /// be restored to a bramble with different nodes.
     pub(crate) fn permanent_mutes(&self) -> Option<Vec<Mute>> {
         let permanent = self
             .muted

@@ -70,7 +70,7 @@ impl Leader {
 }
 
 #[test]
-fn only_lasting_problems_are_reported_and_are_grouped_in_one_message() {
+fn only_lasting_problems_are_reported() {
     let mut leader = Leader::new();
     leader
         .observe("a", 8)
@@ -128,7 +128,7 @@ fn resolved_problem_is_unmuted_unless_muted_permanently() {
 }
 
 #[test]
-fn failing_functions_cannot_crowd_out_other_problems_or_fill_the_state() {
+fn failing_functions_cannot_crowd_out_other_problems() {
     let mut leader = Leader {
         is_online: false,
         ..Leader::new()

@@ -30,7 +30,7 @@ pub enum QueueAction {
         bytes: u64,
         /// The calls, in the same order as their requests in the file.
         calls: Vec<QueuedCall>,
-        /// The functions that were triggered by a schedule, each with the time of the run.
+        /// The functions that were triggered by a schedule or an MQTT message, each with the time of the run.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         fired: BTreeMap<FunctionName, Timestamp>,
     },

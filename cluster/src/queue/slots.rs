@@ -38,7 +38,7 @@ impl<'a> Slots<'a> {
 
     /// Whether a function in `namespace` may start a call. The namespace's limit and the pool's limit are doubled if
     /// the function has nothing in progress (`is_first`). The pool's limit is doubled again if the whole namespace has
-    /// nothing in progress. Busy functions therefore never block an idle one.
+    /// nothing in progress. This leaves room for an idle function while others are busy.
     pub(super) fn has_room(&self, namespace: &str, share: u64, is_first: bool) -> bool {
         let used = self.by_namespace.get(self.state.account(namespace));
         let used = used.copied().unwrap_or_default();

@@ -169,7 +169,7 @@ fn a_deleted_call_is_neither_started_nor_retried() {
 }
 
 #[test]
-fn attempt_count_survives_skipped_delays_and_permanent_failure() {
+fn attempt_count_is_kept_until_a_failed_call_is_requeued() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b"])));
     let attempts = |leader: &Leader| {
         let (call, ..) = leader.world.state.queue().call(0).unwrap();
@@ -357,7 +357,7 @@ fn callback_url_stored_by_an_older_release_is_redacted() {
 }
 
 #[test]
-fn often_failing_function_does_not_evict_other_functions_dead_letters() {
+fn dead_letters_are_evicted_from_the_function_that_has_the_most() {
     for noisy in ["misspelt.ada", "noisy.ada"] {
         let calls = [vec!["env.ada"], vec![noisy; 40]].concat();
         let world = bramble()

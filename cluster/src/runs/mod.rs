@@ -70,7 +70,7 @@ impl ActiveRuns {
 /// Checks that `user` may currently open a console for `function`.
 ///
 /// # Errors
-/// If the user is not allowed to change the function, or the function's lesson is paused.
+/// If the user is not allowed to change the function, or the function's lesson is paused or closed.
 pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Result<(), Message> {
     allows(
         state,

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_unknown_action_or_the_missing_field() {
+    fn parse_error_names_the_unknown_action_or_missing_field() {
         for (json, expected) in [
             (r#"{"fly":{}}"#, "unknown variant `fly`"),
             (r#"{"found":{}}"#, "missing field `name`"),

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_or_deeply_nested_id_is_dropped_and_the_text_stays() {
+    fn oversized_message_is_stored_without_its_translation_id() {
         let wrapped = |inner: Message| message!("e.wrapped", "{inner}", inner);
         let long = "x".repeat(MAX_BYTES);
         let deep = (0..50).fold(Message::from("x"), |inner, _| wrapped(inner));

@@ -180,8 +180,8 @@ impl State {
         self.revision
     }
 
-    /// Returns the epoch, which increases when the bramble is founded, recovered or restored. It is 0 until the bramble
-    /// is founded.
+    /// Returns the epoch, which increases when the bramble is founded or recovered. It is 0 until the bramble is
+    /// founded.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }

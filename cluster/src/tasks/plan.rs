@@ -16,7 +16,7 @@ use crate::{
     state::{State, command::Expect, outcome::Refusal},
 };
 
-/// The number of functions that is added to a class's quota each time a teacher raises it.
+/// How many functions the `raise_quota` option adds to a class's quota.
 const QUOTA_STEP: u32 = 5;
 
 /// Returns the action that hands out `task` to the class `code`, and the report for the teacher.

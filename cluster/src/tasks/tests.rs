@@ -181,7 +181,7 @@ fn two_tasks_of_a_class_cannot_share_a_name() {
 }
 
 #[test]
-fn recreated_or_pupil_owned_function_is_not_treated_as_the_task() {
+fn only_a_handed_out_task_is_linked_to_pupil_functions() {
     let mut world = class(&["ada"]);
     hand_out(&mut world, "greet", false).unwrap();
     let world = world.does(remove("greet")).does(task("greet", "other"));

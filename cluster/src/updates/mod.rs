@@ -209,7 +209,7 @@ pub enum UpdateStep {
     Reboot(Box<Action>),
     /// Wait. The message gives the reason.
     Wait(Message),
-    /// Do nothing, because no update is in progress or all nodes that are up already run the new version.
+    /// Do nothing, because there is no active update, or no node that is up is left to update.
     Nothing,
 }
 
@@ -337,7 +337,8 @@ fn other_voters(state: &State, members: &Membership, id: NodeId) -> impl Iterato
     voters.filter(move |voter| *voter != id && is_up(state, *voter))
 }
 
-/// Returns a `Wait` step if restarting the node `id` would break quorum.
+/// Returns a `Wait` step if `id` is one of several voters, and either restarting it would break quorum or the set of
+/// voters is changing.
 fn wait_for_quorum(state: &State, members: &Membership, id: NodeId) -> Option<UpdateStep> {
     let is_needed = members.voters_before.is_some()
         || other_voters(state, members, id).count() * 2 <= members.voters.len();

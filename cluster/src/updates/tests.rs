@@ -204,7 +204,7 @@ fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
 }
 
 #[test]
-fn an_older_or_identical_version_is_refused() {
+fn update_to_an_older_or_installed_version_is_refused() {
     let (world, _) = world(2, 1);
     let world = with_version(world, 1, "0.7.0");
     let check = |text| check(&world.state, version(text).into());
@@ -221,7 +221,7 @@ fn an_older_or_identical_version_is_refused() {
 }
 
 #[test]
-fn update_waits_a_limited_time_for_ready_replicas_between_nodes() {
+fn update_waits_for_ready_replicas_before_the_next_node() {
     let (world, members) = world(2, 1);
     let world = world.deployed("env").scaled("env", 2).deployed("alone").settled();
     assert_eq!(world.spread("env"), [(1, 1), (2, 1)]);

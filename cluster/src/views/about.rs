@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn board_facts_include_the_revision_processor_and_both_memory_sizes() {
+    fn board_facts_describe_the_hardware() {
         let facts = facts_with(|node| {
             node.board = "Raspberry Pi 3 Model B Plus".to_owned();
             node.serial = Some("00000000abcdef12".to_owned());
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn power_and_speed_facts_include_the_last_problem() {
+    fn power_supply_fact_mentions_earlier_undervoltage() {
         let power = |now, ago_s, before| {
             let facts = facts_with(|node| {
                 node.sensors = Some(Sensors {

@@ -16,8 +16,8 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// Returns advice if the function's health check setting does not match its image. Returns `None` until a node has the
-/// image.
+/// Returns advice if the function's health check setting does not match its image. Unless the image is built in,
+/// returns `None` until a node has it.
 pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
     let name = &function.spec.image;
     let is_function_image = |held: &&HeldImage| match &function.image {

@@ -148,8 +148,8 @@ pub fn error_response(
     error.response.clone()
 }
 
-/// Returns the reason for a replica's phase, or an empty message. The node's `report` takes precedence, because it is
-/// more recent than the state.
+/// Returns the reason for a replica's phase, or an empty message. The node's `report` is more recent than the state, so
+/// it takes precedence if it has the same phase.
 fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Message {
     if let Some(report) = report.filter(|report| report.phase == replica.phase) {
         return report.reason.clone();

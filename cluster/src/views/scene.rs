@@ -103,8 +103,8 @@ struct Pi<'a> {
     gateway: Option<Finished>,
 }
 
-/// Counts of the finished calls that entered through one Pi's gateway since that Pi started. The Pi keeps the counts
-/// itself, so they include calls that ended during an election. A call to a pupil's program always counts as
+/// Counts of the finished calls that entered through one Pi's gateway since the gateway started. The Pi keeps the
+/// counts itself, so they include calls that ended during an election. A call to a pupil's program always counts as
 /// successful.
 #[derive(Debug, Serialize)]
 struct Finished {

@@ -94,7 +94,7 @@ fn a_lack_of_memory_on_all_nodes_is_reported_once() {
 }
 
 #[test]
-fn there_are_no_refusals_if_all_replicas_are_placed() {
+fn fully_placed_function_reports_no_placement_problems() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let view = function(&world.state, &leader_memory(&world), &name("env")).unwrap();
     assert_eq!(view.refusals, []);
@@ -149,7 +149,7 @@ fn status_includes_the_reason_for_a_failing_replica() {
 }
 
 #[test]
-fn scaled_to_zero_status_mentions_the_next_call() {
+fn status_explains_that_a_function_is_scaled_to_zero() {
     let world = bramble().nodes(1).deployed("env").scaled("env", 0).settled();
     assert_eq!(
         sentences(&world.state, &leader_memory(&world), &name("env")),
@@ -295,7 +295,7 @@ fn diagnosis_explains_autoscaling_but_not_manual_scaling() {
     ));
 }
 
-/// Returns the problem that a caller waiting for `env` would be shown, a minute after the last change.
+/// Returns the problem that a caller waiting for `env` would be shown, long after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
     problem(&world.state, &leader_memory(world), &name("env"), wall).map(String::from)

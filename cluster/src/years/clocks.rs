@@ -132,7 +132,7 @@ fn correcting_the_clock_keeps_users_signed_in() {
 }
 
 #[test]
-fn events_with_wrong_timestamps_do_not_suppress_later_events() {
+fn events_are_still_recorded_after_the_clock_is_corrected() {
     for error in ERRORS {
         let mut bramble = Simulation::new();
         bramble.restart(error);

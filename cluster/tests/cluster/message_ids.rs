@@ -112,7 +112,7 @@ fn recorded_event_keeps_its_message_id() {
 }
 
 #[test]
-fn message_id_of_a_reason_is_kept_in_the_event_and_the_state() {
+fn stored_reason_keeps_its_message_id() {
     let id = json!(reason().id());
     let name = FunctionName::new("env", "").unwrap();
     let scaled = applied("state-source", PlacementAction::scale(name, 3, reason()));

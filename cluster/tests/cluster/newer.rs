@@ -88,8 +88,8 @@ fn unknown_enum_variant_causes_an_update_required_error() {
     }
 }
 
-/// The golden files of commands and states that have been added, or have gained a field, since the last release. The
-/// leader writes such data only when every controller supports it. Read
+/// The golden files of commands and states that have been added, or have gained a field, since the version in
+/// [`RELEASED`]. The leader writes such data only when every controller supports it. Read
 /// docs/internals/decisions/0023-versions-side-by-side.md before adding an entry.
 const NEW: &[&str] = &[
     // The leader checks `versions::controllers_before` before it writes any of these.

@@ -137,7 +137,7 @@ fn check(state: &State) {
 
 proptest! {
     #[test]
-    fn the_last_admin_remains_and_removals_leave_no_references(
+    fn random_changes_keep_users_and_namespaces_consistent(
         actions in proptest::collection::vec(actions(), 1..80)
     ) {
         let mut state = State::default();

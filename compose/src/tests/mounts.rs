@@ -58,7 +58,7 @@ fn uploaded_files_become_volumes_only_if_writable() {
 }
 
 #[test]
-fn driver_options_and_file_names_cannot_expose_host_files() {
+fn mounts_cannot_expose_host_files() {
     for options in [
         "{type: none, o: bind, device: /etc}",
         "{type: ext4, device: /dev/sda1}",

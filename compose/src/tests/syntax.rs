@@ -251,7 +251,7 @@ fn env_files_accept_any_line_ending() {
 }
 
 #[test]
-fn compose_container_names_become_aliases() {
+fn container_names_become_host_name_aliases() {
     let aliases = |setting| {
         model(&project(&web(setting), &[])).services["web"]
             .aliases

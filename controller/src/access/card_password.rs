@@ -38,8 +38,7 @@ pub(super) async fn receive(
             outdated
         )));
     }
-    // Wait until the certificate authority exists, because creating the admin must be the last step in setting up a
-    // bramble.
+    // Refuse until the bramble is fully set up. Storing the certificate authority is the last step of the setup.
     let Some(authority) = state.authority() else {
         return Err(ApiError::unavailable(message!(
             "access.still-founding",

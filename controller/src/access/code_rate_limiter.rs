@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn each_address_gets_five_attempts_per_time_window() {
+    fn code_attempts_are_rate_limited_per_address() {
         let (limiter, started) = (CodeRateLimiter::default(), Instant::now());
         let allowed_at = |seconds: u64| {
             (0..20)

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_expiry_is_rejected_for_invalid_days_or_an_unset_clock() {
+    fn expiring_token_requires_a_valid_lifetime_and_clock() {
         let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
         assert_eq!(
             expiry_after(now, 30).unwrap().to_rfc3339(),

@@ -338,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn manifest_keeps_the_0_7_format_unless_it_has_exclusions() {
+    fn manifest_uses_the_old_format_unless_volumes_are_excluded() {
         for text in [
             r#"{"v":1,"body":{"apps":["shop"],"skipped":[]}}"#,
             r#"{"v":2,"body":{"apps":["shop"],"skipped":[],"excluded":["shop/media"]}}"#,

@@ -19,7 +19,7 @@ use super::{
 /// The size of a header, and the unit to which files are padded.
 const BLOCK_BYTES: usize = 512;
 
-/// The size of each numbered file that a stream is split into.
+/// The amount of buffered content at which a stream's next numbered file is written.
 const PART_BYTES: usize = 1 << 20;
 
 /// The maximum size of a file that is read into memory.

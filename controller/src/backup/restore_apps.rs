@@ -94,8 +94,8 @@ impl Backups {
         Ok(restored)
     }
 
-    /// Checks that all controllers support backup exclusions, if the app has any. If they do not, fails if this backup
-    /// omits any of the app's volumes. Otherwise clears the exclusions for future backups and returns a warning.
+    /// Handles an app's backup exclusions if some controller does not support them. Fails if this backup omits any of
+    /// the app's volumes, and otherwise clears the exclusions and returns a warning.
     fn check_exclusions(&self, app: &mut SavedApp) -> Result<Option<Message>, ApiError> {
         if app.exclusions.is_empty() || self.bramble.all_controllers_have(Release::V0_8) {
             return Ok(None);

@@ -329,7 +329,7 @@ async fn the_golden_file_lists_every_route_with_its_permission() {
 }
 
 #[tokio::test]
-async fn all_writes_except_sign_in_and_recovery_need_a_leader() {
+async fn writes_need_a_leader_unless_the_route_is_exempt() {
     let folder = tempfile::tempdir().unwrap();
     let paths = LeaderlessPaths::from_routes(&open(folder.path()).await.routes());
     for (method, path, needs) in [

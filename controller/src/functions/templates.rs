@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_v2_clone_gets_the_refs_and_all_objects() {
+    fn git_protocol_v2_clone_gets_the_refs_and_all_objects() {
         let offer = advertisement("c0ffee", true);
         assert_eq!(offer, b"000eversion 2\n000cls-refs\n0012fetch=shallow\n0000");
         // These requests match those of git 2.47.
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_v1_clone_gets_an_empty_list_of_shallow_commits() {
+    fn git_protocol_v1_supports_full_and_shallow_clones() {
         let offer = String::from_utf8(advertisement("c0ffee", false)).unwrap();
         assert!(
             offer.starts_with("001e# service=git-upload-pack\n0000"),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn parsing_stops_at_a_damaged_line() {
+    fn git_request_parsing_stops_at_a_malformed_line() {
         for (request, expected) in [
             ("", 0),
             ("00", 0),

@@ -16,7 +16,7 @@ use axum::{
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http::{Request, StatusCode};
 
-/// The size limit for request bodies that contain only a name, such as a function's name.
+/// The size limit for small request bodies, such as a function's name or a short report.
 const MAX_SMALL_BODY_BYTES: usize = 4096;
 
 /// A request from another node.

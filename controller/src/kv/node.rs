@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replaced_replica_gets_503_and_removed_function_gets_403() {
+    fn request_from_a_node_without_a_replica_is_refused() {
         let mut state = cluster::State::default();
         let function = "env.openfaas-fn".parse().unwrap();
         let refused = |state: &cluster::State| {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_numbers_can_be_added() {
+    fn counter_increment_must_be_a_whole_number() {
         assert_eq!(parse_amount("-5"), Ok(-5));
         assert!(
             parse_amount("0.5")

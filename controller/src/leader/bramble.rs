@@ -135,8 +135,8 @@ impl Bramble {
         }
     }
 
-    /// Returns the nodes that are up in `state` but have stopped responding. A follower can only detect that the
-    /// previous leader has stopped responding.
+    /// Returns the nodes that are up in `state` but have stopped responding. While the bramble has a quorum, a follower
+    /// can detect this only for the previous leader.
     pub(crate) fn silent_nodes(&self, state: &State) -> BTreeSet<NodeId> {
         let (is_leader, now) = (self.is_leader(), self.clock.now());
         // A new leader restarts every node's timeout, but already knows how long the previous leader has been silent.

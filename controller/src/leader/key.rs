@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_key_is_requested_from_the_leader_then_other_controllers() {
+    fn missing_encryption_key_is_requested_from_the_leader_first() {
         let id = NodeId::from_number;
         let mut keyring = Keyring::default();
         assert_eq!(

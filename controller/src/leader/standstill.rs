@@ -43,8 +43,8 @@ struct Inner {
     last_leader_contact: Mutex<Moment>,
     /// The most recent leader other than this node, and the time of its last message.
     last_leader: Mutex<Option<(NodeId, Moment)>>,
-    /// The leader before `last_leader`, and the time of its last message. Set only if that leader stopped responding
-    /// instead of transferring the leadership.
+    /// The last leader that was replaced because it stopped responding, and the time of its last message. An orderly
+    /// leadership transfer is not recorded here.
     lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node last responded to this controller's probes.
     last_responses: Mutex<BTreeMap<NodeId, Moment>>,

@@ -129,7 +129,7 @@ fn check_privacy(state: &cluster::State) -> Result<(), ApiError> {
     )))
 }
 
-/// Returns a title without its extra spaces.
+/// Checks a title's length, and removes its extra spaces.
 fn read_title(typed: &str) -> Result<String, ApiError> {
     if typed.chars().count() > MAX_TITLE {
         return Err(ApiError::bad_request(message!(

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn longest_slug_with_a_numeric_suffix_is_a_valid_namespace() {
+    fn longest_pupil_name_gives_a_valid_namespace() {
         let address = slug(&"ß".repeat(30));
         assert!(api::FunctionName::new("hello", &format!("{address}-{}", u32::MAX)).is_ok());
     }

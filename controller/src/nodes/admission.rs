@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn errors_are_reported_after_every_node_has_been_tried() {
+    async fn admitting_all_continues_after_an_error() {
         let refused = [
             (1, StatusCode::NOT_FOUND),
             (2, StatusCode::CONFLICT),

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn identical_notices_are_suppressed_for_ten_minutes() {
+    fn repeated_join_rejections_are_recorded_once_per_ten_minutes() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let wrong_key = rejected_peer(9, "the join key is another");
         assert_eq!(
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn notice_includes_the_message_id_of_the_rejection_reason() {
+    fn join_rejection_notice_is_translatable() {
         let peer = RejectedPeer {
             why: message!("example.too-often", "too many attempts"),
             ..rejected_peer(9, "")
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn notices_are_rate_limited_across_all_addresses() {
+    fn join_rejection_notices_are_rate_limited() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let lines: Vec<_> = (0..=255)
             .filter_map(|number| limiter.notice(&rejected_peer(number, "it tries to join too often"), now))

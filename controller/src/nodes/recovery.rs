@@ -174,8 +174,8 @@ impl Recoverer {
         loop {
             let own_epoch = self.bramble.state().epoch();
             let is_leader = self.bramble.is_leader();
-            // Skip the check if this controller has no state yet or is a follower, because it then cannot give other
-            // nodes outdated state.
+            // Skip the check if this controller has no state yet, or has already passed the check and is not the
+            // leader. It then cannot give other nodes outdated state.
             let may_mislead = own_epoch > 0 && (is_leader || !is_standing);
             let missed_recovery = may_mislead && self.known_epoch(&self.nodes_to_query()).await > own_epoch;
             match (missed_recovery, is_standing) {

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificate_date_error_includes_the_local_time() {
+    fn certificate_date_error_shows_the_clock_time() {
         let second = |second| UnixTime::since_unix_epoch(Duration::from_secs(second));
         let early = CertificateError::NotValidYetContext {
             time: second(60),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_certificate_is_not_trusted() {
+    fn trusted_certificate_must_be_in_pem_format() {
         let error = tls_config(&Trust::Only(b"hello".to_vec())).unwrap_err();
         assert!(error.to_string().contains("BEGIN CERTIFICATE"), "{error}");
     }

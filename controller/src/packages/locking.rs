@@ -45,7 +45,7 @@ pub(super) struct Memory {
     allowances: Allowances,
     /// When each package lock was last used to save source code.
     recent: BTreeMap<String, Instant>,
-    /// The wheels that are listed in the state but are not stored on any reachable controller.
+    /// The wheels and data files that are listed in the state but are not stored on any reachable controller.
     pub(super) lost: BTreeSet<String>,
 }
 

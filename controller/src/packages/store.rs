@@ -318,7 +318,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn slow_check_is_reported_as_a_timeout() {
+    async fn slow_wheel_check_is_reported_as_a_timeout() {
         let mut command = Command::new("sleep");
         command.arg("3600").kill_on_drop(true);
         let (_, reason) = run_check(command, "slow.whl").await.unwrap_err().into_parts();

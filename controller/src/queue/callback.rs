@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_callback_url_is_refused_immediately() {
+    fn invalid_callback_url_is_refused() {
         let read = |url: &'static str| read_url(&HeaderValue::from_static(url));
         assert!(read("http://gateway:8080/function/next").is_ok());
         for wrong in ["", "/function/next", "ftp://host/x", "next", "http://"] {

@@ -98,7 +98,7 @@ impl Queue {
     }
 
     /// Authorises a chained callback, which `function` requested in its response, and returns the caller's name. The
-    /// chained callback is sent the result of `receiver`, a function that the client chose. Both `function` and
+    /// chained callback receives the result of `receiver`, a function that the client chose. Both `function` and
     /// `receiver` must therefore be allowed to call it.
     pub(super) fn admit_chained(
         &self,

@@ -1,7 +1,8 @@
 //! The leader's loop that runs queued calls through the gateway, in the order that `cluster::queue` chooses.
 //!
 //! A call is marked as done after the function has responded. If the leader fails before then, the next leader repeats
-//! the call. Each call therefore runs at least once, and twice only if it was in progress when a leader failed.
+//! the call. Each call therefore runs at least once. Apart from retries of failed attempts, it runs twice only if it
+//! was in progress when a leader failed.
 
 use std::{future::pending, time::Duration};
 

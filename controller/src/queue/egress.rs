@@ -92,7 +92,8 @@ fn reaches(egress: &Egress, address: IpAddr, attached: &[Network]) -> bool {
         // Restricted container networks have no IPv6.
         false
     } else if address.is_loopback() || address.is_unspecified() {
-        // These addresses lead to the leader's own services, which no container can reach.
+        // These addresses lead to the leader's own services, which no container can reach. Allow them only if the rules
+        // list a loopback address explicitly.
         listed.any(|network| network.first().is_loopback())
     } else if attached.iter().any(|network| network.contains(target)) {
         egress.lan || listed.next().is_some()
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_or_removed_caller_gets_no_egress() {
+    fn external_callbacks_from_unknown_functions_are_blocked() {
         let state = State::default();
         assert_eq!(rules(&state, None), None);
         for caller in [UNKNOWN_CALLER, HeaderValue::from_static("gone.lab")] {

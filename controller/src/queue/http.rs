@@ -159,7 +159,7 @@ impl IntoResponse for QueueError {
     }
 }
 
-/// Cancels the calls with this `X-Call-Id` that have not started yet.
+/// Deletes the queued calls with this `X-Call-Id`. A running call is not interrupted.
 async fn cancel(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,

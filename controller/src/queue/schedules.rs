@@ -73,7 +73,8 @@ pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
     headers
 }
 
-/// Queues a call to `function` in response to an event, and records `fired` as the time of the function's last run.
+/// Queues a call to `function` in response to an event. If `fired` is given, records it as the time of the function's
+/// last run.
 pub(super) async fn queue_event(
     queue: &Queue,
     function: &FunctionName,

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn name_is_normalised_to_one_line_and_limited_in_length() {
+    fn portal_name_is_limited_to_one_short_line() {
         let normalise = |typed: &str| normalise_name(typed).ok();
         assert_eq!(
             normalise(" Klasse\n4b\u{1b}  🍇 "),

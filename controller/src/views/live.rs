@@ -29,7 +29,7 @@ use crate::{
     nodes::WaitingNodes,
 };
 
-/// The minimum time between renderings. People cannot follow more than two updates per second.
+/// The usual time between renderings. People cannot follow more than two updates per second.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How many times to check for unresponsive nodes during each `PAUSE`. A newly unresponsive node ends the pause early.

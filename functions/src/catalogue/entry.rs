@@ -8,7 +8,8 @@ use serde::Serialize;
 use super::example::{Example, get};
 use super::options::Parameter;
 
-/// The watchdog mode through which requests reach a function. A `direct` function has its own entry point instead.
+/// How requests reach a function: through the watchdog's `serializing` mode, or directly through the image's own entry
+/// point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Mode {

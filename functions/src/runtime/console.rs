@@ -19,7 +19,7 @@ pub(super) struct Console {
 }
 
 impl Console {
-    /// Reads the console's settings from the environment. Returns `None` in a process that serves HTTP calls.
+    /// Reads the console's settings from the environment. Returns `None` if this is not a console run.
     pub(super) fn from_environment() -> Option<Self> {
         let arguments = env::var("BRAMBLE_CONSOLE_ARGS").unwrap_or_default();
         Some(Self {

@@ -97,8 +97,8 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
     .map(|()| 1)
 }
 
-/// Runs a JavaScript engine on this thread. If `isolated` is set, the engine stops after one call, and the value tells
-/// calls.js which kind of code it is running.
+/// Runs a JavaScript engine on this thread. If `isolated` is set, the engine serves a single call or console run, and
+/// the value names the kind of code, such as `script` or `console`.
 fn engine(
     events: &UnboundedSender<Event>,
     receiver: UnboundedReceiver<Event>,

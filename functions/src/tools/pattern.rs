@@ -73,7 +73,8 @@ fn from_basic(pattern: &str) -> String {
     extended
 }
 
-/// Copies the rest of a bracket expression. Only `]` is special there, and even that is literal if it comes first.
+/// Copies the rest of a bracket expression, escaping what POSIX treats as literal there: `\`, a leading `]`, and a `[`
+/// that does not start a class.
 fn bracket(letters: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
     if let Some(not) = letters.next_if_eq(&'^') {
         out.push(not);

@@ -171,7 +171,7 @@ fn load_test_page_reports_the_status_and_node_of_a_call() {
 }
 
 #[test]
-fn load_test_page_returns_502_with_cors_if_gateway_is_down() {
+fn load_test_page_returns_502_if_the_gateway_is_down() {
     let programs = Programs::find();
     let mut page = programs.catalogue_entry("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", wait::free_port()).into();

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn header_variables_have_capitalised_names_and_the_first_value() {
+    fn headers_become_environment_variables() {
         let variables = variables_of(
             Request::post("/")
                 .header("content-type", "text/plain")

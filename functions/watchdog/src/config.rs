@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_timeout_is_unlimited_and_invalid_timeout_uses_default() {
+    fn timeout_settings_are_parsed() {
         for (text, expected) in [
             ("0", None),
             ("0s", None),

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn half_full_queue_applies_backpressure_unless_log_is_unread() {
+    fn half_full_queue_pauses_writers_only_if_the_log_has_a_reader() {
         let mut queue = Queue::new();
         while !queue.needs_backpressure() {
             queue.add(line(1));

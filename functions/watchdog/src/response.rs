@@ -77,7 +77,7 @@ pub(crate) struct Call {
     pub(crate) started: Instant,
     /// The call id, if it should be logged.
     pub(crate) id: Option<String>,
-    /// Whether the call is logged. This is false for readiness probes.
+    /// Whether the call is logged. This is false for job items and for requests from `kube-probe`.
     pub(crate) logged: bool,
     pub(crate) status: StatusCode,
     /// Whether the call failed after its status was sent. Such calls are logged as 500.

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn remote_and_nested_spans_are_relative_to_the_outer_call() {
+    fn span_times_are_relative_to_the_outermost_call() {
         let callee = recording(&[(Step::Wake, 0), (Step::Function, 5)]);
         let mut serving = recording(&[(Step::Queue, 0), (Step::Function, 0)]);
         let index = serving.begin_nested(Step::Call, ms(10)).unwrap();
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn timeline_limits_the_number_of_retry_and_nested_spans() {
+    fn timeline_has_a_limited_number_of_spans() {
         let mut recording = Recording::default();
         for round in 0..100 {
             recording.enter(Step::Wait, ms(10 * round));

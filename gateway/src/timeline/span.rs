@@ -255,7 +255,7 @@ mod tests {
         bramble-omitted;desc=\"omitted steps: 2\";count=2";
 
     #[test]
-    fn header_round_trips_and_unknown_metrics_are_skipped() {
+    fn parsing_a_timeline_skips_unknown_metrics() {
         let later = format!("{HEADER}, bramble-later;dur=1;start=0, bramble-wake;dur=-1;start=NaN");
         assert_eq!(Timeline::parse(later.as_bytes()).unwrap().into_header(), HEADER);
         assert_eq!(Timeline::parse(b"db;dur=1"), None);

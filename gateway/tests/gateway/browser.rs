@@ -41,7 +41,7 @@ async fn function_pages_are_sandboxed_regardless_of_their_own_policy() {
 }
 
 #[tokio::test]
-async fn echoed_content_type_does_not_bypass_the_sandbox() {
+async fn echoed_html_is_sandboxed() {
     let (bramble, _replica) = setup().await;
     let request = Request::post("/function/evil/echo")
         .header("content-type", "text/html")
@@ -53,7 +53,7 @@ async fn echoed_content_type_does_not_bypass_the_sandbox() {
 }
 
 #[tokio::test]
-async fn every_response_is_sandboxed_whatever_its_status_or_type() {
+async fn every_response_is_sandboxed() {
     let (bramble, _replica) = setup().await;
     let paths = [
         "evil?h=content-type:application/json",
@@ -87,7 +87,7 @@ async fn every_response_is_sandboxed_whatever_its_status_or_type() {
 }
 
 #[tokio::test]
-async fn status_304_gets_no_default_content_type() {
+async fn not_modified_response_gets_no_default_content_type() {
     let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let response = bramble.get(node, "/function/evil/status/304").await;

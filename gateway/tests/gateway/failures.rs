@@ -46,7 +46,7 @@ fn post(path: &str, body: &'static str) -> Request<Bytes> {
 }
 
 #[tokio::test]
-async fn refused_call_is_retried_on_another_replica_with_its_body() {
+async fn refused_call_is_retried_on_another_replica() {
     for (dead, alive) in [(1, 1), (1, 0), (0, 1), (0, 0)] {
         let mut bramble = Bramble::start(2).await;
         let replica = Replica::start("alive").await;
@@ -130,7 +130,7 @@ async fn call_forwarded_to_a_missing_replica_is_retried_on_another_node() {
 }
 
 #[tokio::test]
-async fn forwarded_call_falls_back_only_to_replicas_on_the_receiving_node() {
+async fn forwarded_call_is_never_forwarded_again() {
     let mut bramble = Bramble::start(3).await;
     let (neighbour, elsewhere) = (
         Replica::start("neighbour").await,

@@ -14,7 +14,7 @@ use crate::{common::Bramble, serial::open_serial_connection};
 
 const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
 
-/// Each test path and its complete response. The replica sends [`FORGED`] after the response.
+/// Each test path and its complete response. If the query string asks for it, [`FORGED`] follows the response.
 const RESPONSES: [(&str, &str); 8] = [
     ("/head", "200 OK|Content-Length: 44||"),
     ("/204", "204 No Content||"),

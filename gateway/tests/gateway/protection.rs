@@ -12,7 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn forwarded_call_is_refused_if_the_caller_was_not_checked() {
+async fn protected_function_refuses_unchecked_calls_from_other_nodes() {
     let (mut bramble, replica) = (Bramble::start(2).await, Replica::start("door").await);
     bramble.place("door", 1, 1, replica.address);
     let gateway = &bramble.nodes[1].gateway;

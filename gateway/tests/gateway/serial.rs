@@ -205,7 +205,8 @@ async fn download_is_aborted_when_either_node_blocks_the_other() {
         }
         let mut body = response.into_body();
         let cut = async { while body.frame().await.unwrap().is_ok() {} };
-        // This timeout is shorter than the first node's own time limit, so only the block can end the download in time.
+        // The first node aborts a serial connection anyway 5 s after its HTTP/2 connection closes, so this timeout must
+        // be shorter.
         timeout(Duration::from_secs(4), cut).await.unwrap();
     }
 }

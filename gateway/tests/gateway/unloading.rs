@@ -200,7 +200,7 @@ async fn cold_starts_are_throttled_per_namespace() {
 }
 
 #[tokio::test]
-async fn excess_calls_get_429_early_when_cold_starts_stall() {
+async fn excess_calls_are_refused_early_when_cold_starts_stall() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::start(1).await;
         tokio::time::pause();

@@ -126,7 +126,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn available_devices_include_gpio_and_buses_but_not_video_codecs() {
+    fn available_device_kinds_are_detected() {
         let root = tree(&[
             ("dev/gpiochip0", ""),
             ("dev/gpiochip1", ""),

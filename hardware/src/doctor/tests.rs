@@ -228,7 +228,7 @@ fn missing_hardware_is_reported_as_not_applicable() {
 }
 
 #[test]
-fn user_is_asked_only_about_working_unconfirmed_lights() {
+fn user_is_asked_to_confirm_that_the_light_blinked() {
     let asks = |light| report(&Facts { light, ..healthy() }).light_unconfirmed;
     assert!(asks(light(None, None)));
     assert!(!asks(light(None, Some(false))) && !asks(light(Some(error()), None)) && !asks(LightTest::InUse));
@@ -278,7 +278,7 @@ fn load_test_stops_when_the_voltage_drops() {
 }
 
 #[test]
-fn card_test_leaves_no_files_and_skips_a_full_card() {
+fn card_test_leaves_no_files_behind() {
     let (mut machine, directory) = (healthy().machine, tree(&[(".self-test/data", "left over")]));
     assert!(matches!(
         probes::card(&machine, directory.path()),

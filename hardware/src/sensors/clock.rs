@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_source_is_admin_until_a_time_server_synchronises() {
+    fn time_server_takes_precedence_over_a_manually_set_clock() {
         let today = SystemTime::UNIX_EPOCH + EARLIEST * 2;
         for (timesyncd, source) in [
             ("run/systemd/timesync/x", ClockSource::Admin),

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn host_query_matches_the_proc_files() {
+    fn host_memory_and_uptime_match_the_proc_files() {
         let (queried, parsed) = (Load::read(Path::new("/")), Load::from_files(Path::new("/")));
         assert_eq!(queried.memory_total_bytes, parsed.memory_total_bytes);
         assert!(queried.uptime_s.abs_diff(parsed.uptime_s) <= 2);

@@ -168,7 +168,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn load_memory_and_pressure_are_read_from_proc() {
+    fn system_load_is_read_from_proc() {
         let root = tree(&[
             ("proc/uptime", "12345.67 40000.00\n"),
             ("proc/loadavg", "0.52 1.25 0.59 2/345 6789\n"),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn writable_root_mounted_read_only_still_counts_as_writable() {
+    fn read_only_mount_of_a_writable_root_is_not_reported() {
         let root_read_only = |system: &str| {
             let line = format!("1 0 179:2 / / ro,relatime - ext4 /dev/root {system}\n");
             let root = tree(&[("proc/self/mountinfo", &line)]);

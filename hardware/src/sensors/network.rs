@@ -97,7 +97,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn wired_and_wifi_links_are_listed_but_virtual_ones_are_not() {
+    fn only_physical_network_interfaces_are_listed() {
         let root = tree(&[
             ("sys/class/net/lo/operstate", "unknown\n"),
             ("sys/class/net/docker0/operstate", "up\n"),

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn mounted_sticks_and_other_devices_are_skipped() {
+    fn only_unmounted_usb_sticks_are_listed() {
         let replacing = |index: usize, replacement: (&'static str, &'static str)| {
             let mut files = STICK;
             files[index] = replacement;

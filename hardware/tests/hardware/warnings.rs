@@ -176,7 +176,7 @@ fn warnings_are_sorted_by_severity() {
 }
 
 #[test]
-fn every_warning_code_has_a_test_case_and_a_unique_name() {
+fn every_warning_code_has_a_test_case() {
     let raised: BTreeSet<Code> = CASES.iter().map(|(_, code, _)| *code).collect();
     assert_eq!(raised, Code::ALL.iter().copied().collect());
     let names: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();

@@ -36,8 +36,8 @@ pub(super) fn config(arch: Arch, kernels: &[Kernel]) -> String {
     config
 }
 
-/// Returns the command line for booting `kernel` from system slot `a`. With these options, SSH accepts only the keys in
-/// the card's settings.
+/// Returns the command line for booting `kernel` from system slot `a`. `systemd.ssh_auto=no` stops systemd from adding
+/// its own SSH listeners, so only the card's settings can enable SSH.
 pub(super) fn command_line(arch: Arch, kernel: Kernel, version: &str) -> String {
     let console = match kernel {
         Kernel::Main => arch.console(),

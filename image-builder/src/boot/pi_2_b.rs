@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs device-tree-compiler; `make test` runs it"]
-    fn pi_2_b_tree_remaps_pins_and_disables_radios() {
+    fn pi_2b_device_tree_is_derived_from_the_pi_3b_tree() {
         let root = tempfile::tempdir().unwrap();
         let boot = root.path().join("boot/firmware");
         fs::create_dir_all(&boot).unwrap();

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn staging_removes_leftovers_and_rejects_concurrent_builds() {
+    fn concurrent_builds_of_the_same_image_are_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let leftover = folder.path().join(".my.img.making");
         fs::create_dir_all(leftover.join("work/root")).unwrap();

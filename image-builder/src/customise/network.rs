@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn network_settings_persist_until_set_to_none() {
+    fn network_settings_persist_until_explicitly_removed() {
         let options = "--time-server a.example --time-server 10.0.0.2 --address pi-1=10.0.0.11/24 --address \
                        b8:27:eb:00:00:02=10.0.0.12/24 --gateway 10.0.0.1 --dns-server 10.0.0.2 --proxy \
                        http://anna:p@ss@proxy:3128 --proxy-exception a.example --wifi School --wifi-password x \

@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn comment_loss_is_reported_only_for_user_comments() {
+    fn user_comments_are_distinguished_from_generated_comments() {
         for (text, lost) in [
             ("# mine\nbramble = \"a\"\n", true),
             ("# of another version\n", false),

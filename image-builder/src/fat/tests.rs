@@ -36,7 +36,7 @@ fn fsck_errors(file: &File, part: Partition) -> String {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn files_round_trip_without_writes_outside_the_partition() {
+fn written_files_can_be_read_back() {
     let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let before = fat.free().unwrap();
@@ -69,7 +69,7 @@ fn files_round_trip_without_writes_outside_the_partition() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn failed_write_keeps_the_old_file_and_leaves_no_temporary_file() {
+fn failed_write_leaves_the_files_unchanged() {
     let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml", b"old").unwrap();
@@ -164,7 +164,7 @@ fn folder_cycle_is_reported_as_damage() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn file_sharing_clusters_with_another_cannot_be_modified() {
+fn file_that_overlaps_another_cannot_be_modified() {
     let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("A.TXT", b"a").unwrap();

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn loaded_files_exclude_comments_and_empty_values() {
+    fn boot_file_names_are_parsed_from_config_txt() {
         let config = "# kernel=old\nkernel=vmlinuz\ninitramfs a,b followkernel\n[pi2]\r\ndevice_tree=2.dtb\r\n[all]\ndevice_tree=\n\
                       kernel_address=0x8\ngpu_mem=16\n";
         assert_eq!(loaded(config), ["vmlinuz", "a", "b", "2.dtb"]);

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn sbom_ids_are_unique_valid_and_referenced() {
+    fn sbom_identifiers_are_valid() {
         let bill = sample_bill();
         let packages = bill["packages"].as_array().unwrap();
         let ids: BTreeSet<&str> = packages

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn partition_gaps_exclude_the_first_mebibyte() {
+    fn block_map_never_skips_the_first_mebibyte() {
         let [fat, mut root, var, _] = layout::plan(2 * MIB, MIB);
         root.length = MIB;
         assert_eq!(gaps(&[fat, root, var]), [MIB..fat.start, root.end()..var.start]);

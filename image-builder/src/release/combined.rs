@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_deduplicates_boards_and_keeps_every_image() {
+    fn merged_manifest_lists_each_board_once() {
         let all = merge(&[
             manifest("a.img", &["pi4", "pi3"]),
             manifest("b.img", &["pi2"]),

@@ -426,7 +426,7 @@ fn invalid_options_are_refused_and_nothing_is_written() {
 }
 
 #[test]
-fn ssh_keys_are_read_with_a_bom_comments_and_crlf() {
+fn ssh_key_file_saved_on_windows_is_accepted() {
     let folder = folder();
     let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp";
     let keys = format!("\u{feff}# home\r\n{key} teacher\r\nno-port-forwarding {key}\r\n");

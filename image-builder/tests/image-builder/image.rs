@@ -58,7 +58,7 @@ fn build_is_reproducible_across_file_systems() {
 }
 
 #[test]
-fn build_writes_checksums_manifest_sbom_and_block_map() {
+fn build_writes_metadata_files_beside_the_image() {
     let bench = bench();
     let packed = build(&bench, "bramble.img.xz");
     let image = bench.path().join("bramble.img");

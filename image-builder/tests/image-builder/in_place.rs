@@ -77,7 +77,7 @@ fn image_is_unchanged_if_the_printable_card_cannot_be_written() {
 }
 
 #[test]
-fn printable_card_keeps_its_owner_or_inherits_the_folder_owner() {
+fn printable_card_belongs_to_the_user_even_if_root_writes_it() {
     let folder = folder();
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
         _ = std::io::stderr().write_all(b"\nnot run: the owner of a drawing, which only root can change\n");

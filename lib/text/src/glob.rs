@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_support_wildcards_character_classes_and_escapes() {
+    fn patterns_follow_glob_syntax() {
         let rows = [
             ("", "", true),
             ("*", "", true),

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn histogram_buckets_are_cumulative_and_labels_are_escaped() {
+    fn histogram_is_written_in_prometheus_format() {
         let mut durations = Durations::default();
         for millis in [3, 5, 30, 60_000] {
             durations.record(Duration::from_millis(millis));

@@ -42,7 +42,7 @@ mod tests {
     const PERIOD: Duration = Duration::from_millis(250);
 
     #[test]
-    fn times_are_rounded_down_on_both_sides_of_the_origin() {
+    fn times_are_rounded_down_to_the_last_tick() {
         for tick in [*ORIGIN - PERIOD * 2, *ORIGIN, *ORIGIN + PERIOD * 3] {
             assert_eq!(round_down(tick, PERIOD), tick);
             assert_eq!(round_down(tick + PERIOD * 2 / 3, PERIOD), tick);

@@ -38,13 +38,13 @@ const FILES: &[Row] = &[
     ("name", name, Outcome::Unchanged),
     // Only the file's existence matters.
     ("removed", removed, Outcome::Unchanged),
-    // If this file is lost, the leader sends the member list again.
+    // If this file is damaged, the leader sends the member list again.
     ("nodes", members, Outcome::Missing),
-    // If this file is lost, the leader sends a new certificate.
+    // If this file is damaged, the leader sends a new certificate.
     ("https", certificates, Outcome::Missing),
-    // If this file is lost, the leader sends the current app names again.
+    // If this file is damaged, the leader sends the current app names again.
     ("app-names", app_names, Outcome::Missing),
-    // If this file is lost, the node founds a new bramble. That is safe because the old bramble had no other members
+    // If this file is damaged, the node founds a new bramble. That is safe because the old bramble had no other members
     // yet.
     ("founding.pem", authority, Outcome::Missing),
 ];
@@ -142,7 +142,7 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
 }
 
 #[test]
-fn founder_with_a_damaged_ca_file_starts_over_with_the_same_id() {
+fn founding_restarts_if_the_certificate_authority_is_damaged() {
     let (_folder, home) = home();
     let (identity, _) = join_new_bramble(&home);
     home.begin_founding(&Authority::create().unwrap()).unwrap();

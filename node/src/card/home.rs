@@ -473,7 +473,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_modified_flag_and_node_name_are_saved() {
+    fn membership_updates_are_saved() {
         let (_folder, home) = home();
         join_new_bramble(&home);
         home.mark_modified().unwrap();

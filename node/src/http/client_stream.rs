@@ -66,7 +66,8 @@ impl LongRequest {
         }
     }
 
-    /// Records how many bytes arrived. If `bytes` is `None`, closes the connection once the time limit has passed.
+    /// Records how many bytes arrived. `None` means that the read is pending, which fails once the time budget is used
+    /// up.
     fn read(&mut self, bytes: Option<usize>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(bytes) = bytes else {
             let time_left = self.time_left;

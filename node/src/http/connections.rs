@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn upgraded_connection_counts_as_an_invocation_until_it_closes() {
+    fn upgraded_connection_still_counts_as_an_invocation() {
         let connections = Connections::default();
         let slot = connections.admit(address(1)).unwrap();
         let is_invocation = || slot.connection.is_invocation.load(Relaxed);

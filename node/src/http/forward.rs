@@ -116,8 +116,8 @@ impl Forwarder {
         self.leader_notice.borrow().last_contact.elapsed()
     }
 
-    /// Forwards a request from `visitor` to `leader`. If there is no leader and `any` is set, forwards it to any
-    /// controller. Gives the request back in `Err` if it definitely was not processed.
+    /// Forwards a request from `visitor` to `leader`. If `any` is set, falls back to the other controllers. Gives the
+    /// request back in `Err` if it definitely was not processed.
     pub(crate) async fn send(
         &self,
         request: Request<DrainedBody>,
@@ -173,7 +173,7 @@ impl Forwarder {
         }
     }
 
-    /// Sends a read-only request to the leader. If there is no leader, uses whichever controller responds first.
+    /// Sends a read-only request to the leader. If `any` is set, falls back to whichever controller responds first.
     async fn send_read(&self, parts: &Parts, leader: Option<Peer>, any: bool) -> Option<Response<Body>> {
         if let Some(leader) = leader {
             tokio::select! {

@@ -38,8 +38,8 @@ use super::{
 const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(15);
 const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A job with one worker sends only one in this many progress reports, because it has no spare cores to give back. This
-/// reduces load, since a class may run thirty such jobs at once.
+/// An unwatched job with one busy worker reports only once in this many intervals, because it has no spare cores to
+/// give back. This reduces load, since a class may run thirty such jobs at once.
 const QUIET_TICKS: u64 = 4;
 
 /// How long to delay the response while waiting for the first input item, so that invalid input can be rejected with an

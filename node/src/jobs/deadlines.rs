@@ -18,8 +18,8 @@ impl Deadlines {
         jobs.extend(uptime_ms().map(|now| (caller.clone(), now)));
     }
 
-    /// Returns the milliseconds left until the deadline of a request from a helper such as `bramble.call`. Console runs
-    /// and background work have no deadline.
+    /// Returns the milliseconds left until the deadline of a request from a helper such as `bramble.call`, or `None`
+    /// for console runs and background work, which have no deadline.
     pub(crate) fn left(&self, caller: &FunctionName, headers: &HeaderMap) -> Result<Option<u64>, Message> {
         let stamp = headers
             .get(DEADLINE)

@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn mutated_arrays_are_accepted_only_if_still_valid_json() {
+    fn randomly_edited_input_is_accepted_only_if_it_is_valid_json() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..5000 {
             let mut text = br#"[1,"a\"",[2,{"b":[]}],"\\",true]"#.to_vec();

@@ -40,7 +40,7 @@ use crate::{
     },
 };
 
-/// The interval between checks of the network link, and between polls of the configured peer addresses.
+/// The interval between checks of the network link. The interval for polling the configured peers is derived from it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node that is looking for a bramble to join or found.
@@ -72,8 +72,8 @@ enum CandidateEvent {
     JoinRequested(Sighting, bool),
     Responded(NodeId, bootstrap::JoinResult),
     Admitted(Box<Admitted>),
-    /// This node has asked the given node to join, and is waiting for admission. The string is the fingerprint to show
-    /// to the user.
+    /// This node has sent a join request to the given node, and is waiting for admission. The string is the fingerprint
+    /// to show to the user.
     Waiting(NodeId, String),
     /// The given node refused this node's join request, for the given reason.
     Refused(NodeId, Refusal),

@@ -62,8 +62,8 @@ pub(crate) struct OwnBramble {
     pub(crate) timings: BootstrapTimings,
 }
 
-/// A round of checks on other brambles. Each check returns whether this node should move to that bramble without the
-/// other members.
+/// A round of checks on other brambles. Its result is whether this node should move to one of them without the other
+/// members.
 pub(crate) type MeetingChecks = JoinSet<bool>;
 
 impl Meetings {
@@ -171,8 +171,8 @@ fn rotate_after<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>
     later.into_iter().chain(brambles).collect()
 }
 
-/// Returns whether `standing`, the status that another node has just reported directly, confirms that our bramble must
-/// merge into the `announced` bramble. Announcements alone can be outdated or forged.
+/// Returns whether `standing`, which another node has just reported directly, confirms that our bramble must merge into
+/// the `announced` one. Announcements alone can be outdated or forged.
 fn justifies_dissolving(ours: SeenBramble, announced: SeenBramble, standing: &Standing) -> bool {
     is_destination(standing)
         && SeenBramble::of(standing).is_some_and(|now| {

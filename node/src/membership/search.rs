@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn page_reflects_search_progress() {
+    async fn status_page_shows_the_progress_of_joining_a_bramble() {
         let search = Search::new("class-4b", BootstrapTimings::usual(), ScreenMessage::new(None));
         let step = || search.status().0.step;
         let looking = |since, takes| Step::Looking {

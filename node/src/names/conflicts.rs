@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn two_brambles_agree_on_whether_to_merge_and_who_keeps_the_name() {
+    fn two_brambles_agree_on_which_keeps_the_name() {
         let standing = |number, key, modified_by_user, young| Standing::Member {
             bramble: BrambleId::from_number(number),
             key: Some(KeyTag::from_bytes([key; 8])),

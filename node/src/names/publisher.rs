@@ -200,8 +200,8 @@ impl Publisher {
         let (mut has_announced, mut conflict, mut app_conflict) = (false, None, None);
         for (link, mut served) in links.values_mut().zip(deferred) {
             let step = link.state.decide(served.contains(name), is_friend);
-            // If an interface has disappeared, announce the name again on all remaining interfaces, because clients may
-            // have cached the old address.
+            // When this node's networks change, announce the name again on every interface, because clients may have
+            // cached an address that has disappeared.
             if let Some(publication) = link.publication.take_if(|_| step != Step::Publish || has_moved) {
                 publication.hand_over();
             }

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn name_is_left_to_an_outdated_node_only_if_that_node_leads() {
+    fn outdated_node_is_expected_to_publish_the_name_only_as_leader() {
         let outdated = |pi| Pi {
             is_updated: false,
             ..pi
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn app_name_is_left_only_to_a_node_that_claims_the_name() {
+    fn node_publishes_an_app_name_unless_a_higher_ranked_node_claims_it() {
         let [v4, v6] = pi(1).addresses().map(|address| address.ip());
         let network = Network {
             interface: "eth0".to_owned(),

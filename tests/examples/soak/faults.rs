@@ -18,7 +18,8 @@ pub(crate) enum Kind {
     PowerCut,
     /// A power cut in the middle of the next sync.
     TornWrite,
-    /// A power cut on all nodes. Each node loses power during a disk sync or soon afterwards.
+    /// A power cut on all nodes. Each node loses power during its next disk sync, or when the fault ends if it does not
+    /// sync by then.
     Blackout,
     Partition,
     InboundBlocked,

@@ -82,7 +82,7 @@ fn has_long_number(bytes: &[u8]) -> bool {
 #[derive(Debug, PartialEq)]
 struct Received {
     status: StatusCode,
-    /// The response headers, excluding `Content-Length` and `Transfer-Encoding`.
+    /// The response headers, excluding those that describe the framing, such as `Content-Length`.
     headers: Vec<(String, Bytes)>,
     body: Bytes,
 }

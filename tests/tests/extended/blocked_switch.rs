@@ -13,7 +13,7 @@ const START: BlockedStart = BlockedStart {
 };
 
 #[test]
-fn unused_brambles_merge_when_the_switch_starts_forwarding() {
+fn unused_brambles_merge_once_they_can_reach_each_other() {
     START.check();
 }
 
@@ -28,7 +28,7 @@ fn merge_over_link_local_addresses_preserves_user_changes() {
 }
 
 #[test]
-fn a_merge_resumes_after_a_power_cut() {
+fn merging_of_brambles_resumes_after_a_power_cut() {
     BlockedStart {
         power_cut: true,
         ..START

@@ -213,7 +213,7 @@ fn snapshot(pi: &Pi) -> Option<String> {
 /// The current version adds `_i18n` fields to its commands and its state. A controller on an older release has to
 /// ignore these fields, both in the log and in a snapshot.
 #[test]
-fn controller_on_an_old_release_tolerates_stored_message_ids() {
+fn old_release_ignores_translation_fields_in_replicated_state() {
     let mut table = mixed_bramble(program(), released());
     if !is_first_release() {
         // Create a dead letter, because the command that records it contains the message id of the failure reason.

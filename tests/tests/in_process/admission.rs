@@ -104,8 +104,8 @@ fn nodes_do_not_join_if_refused_or_if_their_join_key_differs() {
     nodes.power_on(2);
     let waiting = wait_for_waiting(&mut nodes);
     decide(&mut nodes, &waiting, "refuse");
-    // The node with a different join key ignores this bramble, because the tags derived from the two keys differ. The
-    // node founds its own bramble instead.
+    // The node with a different join key does not ask to join, because it sees that this bramble uses another key. It
+    // founds its own bramble instead.
     nodes.wait("the node with another key to found its own bramble", |nodes| {
         nodes.log(1).contains("founding a new one").then_some(())
     });

@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::env;
 
 #[test]
-fn forbidden_alert_does_not_block_other_alerts_in_the_request() {
+fn unauthorised_scaling_alert_does_not_block_other_alerts() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

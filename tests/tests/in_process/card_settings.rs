@@ -30,7 +30,7 @@ fn certificate_covers_the_names_in_bramble_toml() {
 }
 
 #[test]
-fn changing_the_local_name_updates_the_certificate() {
+fn changing_the_mdns_name_updates_the_certificate() {
     const PATH: &str = "/api/v1/local-name";
     let (mut nodes, ports) = with_ports(1);
     nodes.edit_settings(0, |card| format!("portal = 'lab'\n{card}"));

@@ -53,7 +53,7 @@ fn wait_for_picture(nodes: &mut Nodes, through: usize, count: usize) {
 }
 
 #[test]
-fn data_file_survives_leader_loss_and_saves_by_older_clients() {
+fn data_file_survives_failover_and_code_updates() {
     let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -80,7 +80,7 @@ fn data_file_survives_leader_loss_and_saves_by_older_clients() {
 }
 
 #[test]
-fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
+fn data_file_is_restored_from_a_backup() {
     let mut lost = fresh_bramble();
     deploy_with_picture(&mut lost);
     lost.advance(Duration::from_secs(31 * 60));

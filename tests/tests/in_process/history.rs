@@ -15,7 +15,7 @@ fn samples(nodes: &mut Nodes, node: usize, resource: &str) -> Vec<Value> {
 }
 
 #[test]
-fn history_covers_functions_and_nodes_with_gaps_for_downtime() {
+fn metrics_history_is_recorded_for_functions_and_nodes() {
     let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

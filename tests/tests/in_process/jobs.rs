@@ -68,7 +68,7 @@ fn job_respects_its_node_limit() {
 }
 
 #[test]
-fn each_result_is_delivered_once_despite_leader_loss() {
+fn each_job_result_is_delivered_once_despite_leader_loss() {
     for is_silent in [false, true] {
         let mut nodes = four_with_a_function();
         let leader = find_node(&nodes.up(0), "leader", true);

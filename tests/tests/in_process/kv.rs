@@ -357,7 +357,7 @@ fn store_limits_also_apply_to_writes_by_users() {
 }
 
 #[test]
-fn pupils_cannot_write_to_other_stores_or_in_a_paused_lesson() {
+fn pupils_have_limited_write_access_to_key_value_stores() {
     let mut nodes = with_functions(1);
     let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
     let code = lesson["code"].as_str().unwrap();

@@ -134,8 +134,8 @@ fn lagging_controller_is_reported_until_it_catches_up() {
     let mut nodes = with_three_voters(3);
     let follower = find_node(&nodes.up(0), "leader", false);
     let number = nodes.number(&follower);
-    // Put a directory at the path for incoming snapshots. The follower cannot remove it, and therefore cannot receive a
-    // chunked transfer.
+    // Put a directory at the path for incoming snapshots. The follower cannot remove it, and therefore cannot receive
+    // data that is sent in chunks.
     let obstacle = nodes
         .machine(number)
         .with_extension("")

@@ -185,7 +185,7 @@ fn protected_function_gets_the_caller_identity_but_no_credentials() {
 }
 
 #[test]
-fn token_checks_apply_revocations_quickly_and_need_no_leader() {
+fn tokens_are_still_checked_when_there_is_no_leader() {
     let mut nodes = start_bramble(2, &json!({}));
     nodes.change(
         0,
@@ -282,7 +282,7 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
 }
 
 #[test]
-fn redeploying_keeps_only_protection_that_a_patch_request_set() {
+fn redeploying_removes_protection_unless_it_was_set_with_http_patch() {
     let mut nodes = start_bramble(1, &json!({"bramble.auth": "required"}));
     let visitor = nodes.visitor(0);
     for (annotations, expected) in [
@@ -308,7 +308,7 @@ fn redeploying_keeps_only_protection_that_a_patch_request_set() {
 }
 
 #[test]
-fn protection_confirmed_by_a_patch_request_survives_redeployment() {
+fn protection_set_again_with_http_patch_survives_redeployment() {
     let rules = json!({"bramble.auth": "required"});
     let mut nodes = start_bramble(1, &rules);
     nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));

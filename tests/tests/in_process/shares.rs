@@ -204,8 +204,8 @@ fn a_hanging_callback_blocks_only_its_own_function() {
         queue(&mut nodes, &anonymous, &format!("{function}{path}"), 1);
         wait_for_call(&mut nodes, path);
     }
-    // A timed-out callback would have left a dead letter. There is none, so the other calls ran while all the callbacks
-    // were still hanging.
+    // Giving up on a callback would have freed its slot and left a dead letter. There is none, so the other calls ran
+    // without a slot being freed.
     assert_eq!(nodes.list(0, "/api/v1/calls?state=failed"), [Value::Null; 0]);
     drop(held);
 }
@@ -255,7 +255,7 @@ fn queued_calls_are_redacted_for_users_without_write_access() {
 }
 
 #[test]
-fn storage_backpressure_is_not_reported_as_a_full_queue() {
+fn slow_storage_is_not_reported_as_a_full_queue() {
     let mut nodes = super::queue::with_function(3);
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);

@@ -79,7 +79,7 @@ fn system_update_reboots_pis_one_at_a_time_without_downtime() {
 }
 
 #[test]
-fn update_stops_with_an_error_if_the_firmware_ignores_tryboot() {
+fn update_stops_if_the_firmware_does_not_support_trial_boots() {
     let mut nodes = one_pi(Firmware::IgnoresTryboot);
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
 

@@ -46,7 +46,7 @@ fn a_schedule_shows_a_warning_until_the_clock_is_synchronised() {
 }
 
 #[test]
-fn an_in_flight_call_is_not_repeated_after_graceful_shutdown() {
+fn running_queued_call_is_not_repeated_after_graceful_shutdown() {
     let mut nodes = Nodes::new(1, KEY);
     start(&mut nodes);
     nodes.change(0, "POST", "/system/functions", &env(1));

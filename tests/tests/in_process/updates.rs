@@ -74,7 +74,7 @@ fn no_invocation_fails_when_a_node_is_stopped_gracefully() {
 }
 
 #[test]
-fn calls_that_exceed_the_per_function_timeout_return_504() {
+fn long_exec_timeout_extends_the_gateway_timeout() {
     let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -122,7 +122,7 @@ fn brambles_merge_within_seconds_after_the_switch_stops_blocking() {
 }
 
 #[test]
-fn briefly_isolated_new_pi_joins_the_older_bramble_even_if_unused() {
+fn briefly_isolated_new_pi_joins_the_existing_bramble() {
     for cards in [2, 5] {
         for first_visit in [false, true] {
             let scenario = |seed| Founding {
@@ -171,7 +171,7 @@ fn the_bramble_in_use_survives_a_merge() {
 }
 
 #[test]
-fn fake_founder_candidates_do_not_prevent_forming_a_bramble() {
+fn rogue_device_does_not_prevent_forming_a_bramble() {
     let scenario = |seed| Founding {
         rogue: true,
         ..Founding::new(seed, 4)

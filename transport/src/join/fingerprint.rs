@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fingerprint_depends_on_every_input_and_round_trips() {
+    fn fingerprint_depends_on_every_input() {
         let fingerprint = |parts: [u8; 6]| {
             let [exporter, host_key, joiner_key, authority, joiner, host] = parts.map(|part| [part; 32]);
             let channel = Channel {

@@ -118,8 +118,8 @@ pub trait Admission: Send + Sync + 'static {
     /// then it may be a removed node.
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision>;
 
-    /// Records that a joiner was refused, or disconnected before sending its proof. The limits on join sessions bound
-    /// how often this is called. Must not block.
+    /// Records that a peer was refused, or disconnected before sending its proof. Also called for each attempt over the
+    /// rate limit, so it must be cheap and must not block.
     fn on_refused(&self, attempt: &Attempt);
 
     /// Called when a waiting node disconnects or receives its decision.

@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn announcement_with_young_flag_matches_golden_file() {
+    fn new_member_announcement_matches_golden_file() {
         let mut announcement = announcement();
         if let Standing::Member { young, .. } = &mut announcement.standing {
             *young = Some(true);

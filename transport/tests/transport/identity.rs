@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use transport::{Authority, Identity, NodeKey};
 
 #[test]
-fn identity_round_trips_through_owner_only_files() {
+fn identity_is_stored_in_private_files() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path().join("identity");
     let authority = Authority::create().unwrap();

@@ -186,7 +186,7 @@ async fn requests_to_a_dead_peer_share_one_connection_attempt() {
 }
 
 #[tokio::test]
-async fn peer_without_serial_support_is_still_reachable() {
+async fn peer_that_refuses_serial_connections_is_still_reachable() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));

@@ -61,7 +61,7 @@ const MAX_TOOLS: usize = 8;
 static TOOLS: Semaphore = Semaphore::const_new(MAX_TOOLS);
 static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
 
-/// How long a request waits for a file tool to exit when the maximum number are already running.
+/// How long a request waits for its turn when [`MAX_TOOLS`] file tools are already running.
 const TOOL_WAIT: Duration = Duration::from_secs(10);
 
 /// The longest time that a write keeps the volume copy locked without a break.

@@ -149,7 +149,7 @@ fn redeploy_skips_files_that_the_service_changed() {
 }
 
 #[test]
-fn redeploy_with_a_legacy_marker_never_restores_a_deleted_file() {
+fn redeploy_never_restores_a_deleted_file_in_a_volume_from_0_7() {
     for (changes, second, expected, skipped) in [
         ("", "a=3 b=2 c=2", "a=3 b=2 c=2", ""),
         ("b=", "a=3 b=2 c=4", "a=3 c=4", "/b"),
@@ -167,7 +167,7 @@ fn redeploy_with_a_legacy_marker_never_restores_a_deleted_file() {
 }
 
 #[test]
-fn deleted_file_stays_deleted_when_omitted_and_then_sent_again() {
+fn file_deleted_by_the_service_stays_deleted_across_redeploys() {
     let mut disk = Disk::with_changes("a=1 b=1", "b=");
     disk.deploy("a=2");
     disk.deploy("a=3 b=1");

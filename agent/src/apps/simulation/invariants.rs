@@ -47,8 +47,8 @@ impl Simulation {
             .last_write(location.generation)
     }
 
-    /// Makes every running app acknowledge a write, and checks that the app uses its home (active) volume copy, so no
-    /// app can be running twice. Apps whose volumes an admin has deleted are exempt, because they can keep running on a
+    /// Makes every running app acknowledge a write. Also checks that each app runs on its active ("home") volume copy,
+    /// and therefore only once. Apps whose volumes an admin has deleted are exempt, because they can keep running on a
     /// partitioned Pi.
     pub(super) fn write(&mut self) -> Result<(), String> {
         let ledger = &mut self.ledger;

@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn client_is_served_just_before_and_after_its_eviction() {
+    async fn datagram_is_delivered_even_as_its_client_is_evicted() {
         let datagram = |client: usize, text: &'static str| {
             let mut key: Key = [0; size_of::<Key>()];
             key[..size_of::<usize>()].copy_from_slice(&client.to_le_bytes());

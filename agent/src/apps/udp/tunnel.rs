@@ -92,7 +92,8 @@ pub(super) async fn forward(
     }
 }
 
-/// Starts serving a tunnel to a service on this node, and returns the stream to connect to the other node.
+/// Starts serving a tunnel to a service on this node. The caller must join the returned stream to the other node's
+/// connection.
 pub(in crate::apps) fn accept(shared: Arc<Shared>, target: Target) -> DuplexStream {
     let (local, remote) = duplex(BUFFER_SIZE);
     tokio::spawn(async move {

@@ -96,7 +96,7 @@ fn rotation_keeps_the_last_backup_that_contains_each_app() {
     back_up_days(3..=5, &["shop"]);
     back_up_days(6..=20, &["shop", "wiki"]);
     assert_eq!(days(folder), "02-2 05 14 15 16 17 18 19 20");
-    // If a backup's list of missing apps is damaged, every app counts as missing from that backup.
+    // A backup whose list of missing apps is damaged is not assumed to contain any app.
     fs::write(folder.join("class-4b-2026-11-19.missing-apps.json"), "").unwrap();
     back_up_days(21..=24, &[]);
     assert_eq!(days(folder), "02-2 05 18 19 20 21 22 23 24");

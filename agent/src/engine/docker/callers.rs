@@ -94,7 +94,7 @@ impl Callers {
         );
     }
 
-    /// Returns when the function in the sandbox at this address last changed.
+    /// Returns when the recycled sandbox at this address was last assigned or vacated.
     pub(super) fn reused_at(&self, address: IpAddr) -> Option<Instant> {
         let table = self.table.lock();
         Some(table.recycled.get(&address)?.since)

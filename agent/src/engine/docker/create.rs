@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn mounting_source_code_keeps_secrets_and_limits_open_files() {
+    fn source_code_and_secrets_are_mounted_read_only() {
         let mut body = container("");
         mount_secrets(&mut body, Path::new("/run/secrets/env"));
         mount_source(&mut body, Path::new("/run/sources/env"));
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn limited_container_gets_no_swap_and_at_most_all_cores() {
+    fn function_limits_are_applied_to_the_container() {
         let host = container(r#","limits":{"memory":"64Mi","cpu":"64"},"readOnlyRootFilesystem":true"#)
             .host_config
             .unwrap();

@@ -16,8 +16,8 @@ use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
 use super::{client::status, labels, listing::Listing};
 
-/// How long after the last event the agent lists the containers again. Docker reports an exit before it has released
-/// the container's network, so an immediate listing still shows the container as running.
+/// The successive pauses after the last event. After each one, the agent lists the containers again. Docker reports an
+/// exit before it has released the container's network, so an immediate listing still shows the container as running.
 const RECHECK_DELAYS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(2)];
 
 /// Listens to Docker's events until this value is dropped or Docker stops.
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_an_accepted_event_stream_signals_that_docker_stopped() {
+    async fn refused_event_request_does_not_mean_that_docker_stopped() {
         assert!(has_ended_after("200 OK").await);
         assert!(!has_ended_after("403 Forbidden").await);
     }

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_share_an_overall_limit() {
+    fn namespaces_share_an_overall_log_rate_limit() {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
         let (mut ledger, now) = (ledger(&names, LOG_POOL), Instant::now());
         let pauses = names.map(|name| ledger.charge(name, BURST, now));

@@ -105,8 +105,8 @@ fn table(listed: &str) -> &str {
         .unwrap_or("*filter")
 }
 
-/// Returns the rules that connect functions to apps. The single rule lets closed networks reach `LINK_PORT`. The other
-/// rules redirect app connections from `interfaces` to that port.
+/// Returns the rules that connect functions to apps: one `filter` rule that lets closed networks reach `LINK_PORT`, and
+/// the `nat` rules that redirect connections from `interfaces` to that port.
 pub(super) fn app_links<'a>(
     gateway: IpAddr,
     interfaces: impl Iterator<Item = &'a String>,
@@ -134,7 +134,7 @@ pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
 
 /// Returns the input for `iptables-restore --noflush` that gives `chain` exactly these rules, and sends packets from
 /// Docker's networks through it before any other rule. If `rules` is empty, the chain is removed. Returns `None` if
-/// nothing has to change.
+/// there are no rules and no chain to remove.
 pub(super) fn transaction(chain: &str, rules: &[String], listed: &str) -> Option<String> {
     let exists = listed.contains(&format!("\n:{chain} "));
     if rules.is_empty() && !exists {
@@ -260,12 +260,12 @@ mod tests {
     }
 
     #[test]
-    fn no_rules_are_generated_without_closed_networks() {
+    fn unrestricted_networks_need_no_firewall_rules() {
         assert_eq!(rules(&BTreeMap::new(), &host_network()), [] as [&str; 0]);
     }
 
     #[test]
-    fn transaction_replaces_old_rules_and_puts_the_node_chain_first() {
+    fn firewall_update_replaces_the_old_rules() {
         let rules = ["-j RETURN".to_owned()];
         let without_docker = "*filter\n:INPUT ACCEPT [5:9]\n:FORWARD ACCEPT [0:0]\nCOMMIT\n";
         assert_eq!(
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_chain_is_removed_without_affecting_other_nodes() {
+    fn empty_firewall_chain_is_removed_without_affecting_other_nodes() {
         assert_eq!(
             transaction(CHAIN, &[], LISTED).unwrap(),
             "*filter\n\

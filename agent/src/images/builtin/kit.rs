@@ -238,7 +238,7 @@ mod tests {
     use crate::images::builtin::Need;
 
     #[test]
-    fn only_kit_packages_and_their_metadata_get_symlinks() {
+    fn only_bundled_python_packages_get_symlinks() {
         let packages = tempfile::tempdir().unwrap();
         let kit = ["numpy", "numpy-2.2.4.dist-info", "Pillow-9.4.0.egg-info"];
         let others = ["pip", "pip-25.1.1.dist-info", "numpy_extra-1.dist-info"];

@@ -112,7 +112,7 @@ pub struct Builtins {
     pub table: Table,
     /// The platform that the binaries were built for.
     pub platform: Platform,
-    /// The SHA-256 of the binaries, in hexadecimal.
+    /// The SHA-256 of the binaries, the function table and the image layout's version, in hexadecimal.
     pub hash: String,
     /// The total size of the files.
     pub bytes: u64,

@@ -118,7 +118,7 @@ mod tests {
         "tools":["cat","env"]}"#;
 
     #[test]
-    fn start_commands_and_requirements_are_parsed_from_the_table() {
+    fn built_in_function_table_is_parsed() {
         let table = Table::parse(TABLE.as_bytes()).unwrap();
         let (program, env) = table.functions[0].command_and_env();
         assert_eq!(program, ["fwatchdog"]);

@@ -53,7 +53,7 @@ async fn restart_time(check_secs: u64, awake_secs: u64, passes: fn(u64) -> Optio
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_consecutive_failures_cause_a_restart() {
+async fn only_consecutive_failed_health_checks_cause_a_restart() {
     assert_eq!(restart_time(0, 300, |second| Some(second < 95)).await, Some(120));
     assert_eq!(restart_time(0, 300, |second| Some(second % 30 == 0)).await, None);
 }

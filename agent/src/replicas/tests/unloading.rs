@@ -71,7 +71,7 @@ fn agent_restart_does_not_wake_a_sleeping_replica() {
 }
 
 #[test]
-fn sleeping_replica_is_removed_if_unwanted_or_woken_if_sleep_is_off() {
+fn leader_can_remove_or_wake_a_sleeping_replica() {
     let mut world = with_r1_stopped();
     world.order(&[]);
     assert!(matches!(&world.reconcile()[..], [Step::Stop { .. }]));

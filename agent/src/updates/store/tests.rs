@@ -44,7 +44,7 @@ fn good(version: &str) -> Option<(String, Option<String>)> {
 }
 
 #[test]
-fn version_still_on_trial_after_three_starts_is_rolled_back() {
+fn update_is_rolled_back_after_three_failed_starts() {
     let (_state, store) = node();
     assert_eq!(next_start(&store), None);
     install(&store, "0.6.0", 7);
@@ -115,7 +115,7 @@ fn corrupt_version_is_reinstalled_from_its_update_file() {
 }
 
 #[test]
-fn a_damaged_trial_record_restarts_the_trial() {
+fn damaged_update_record_restarts_the_trial_period() {
     let (_state, store) = node();
     install(&store, "0.6.0", 1);
     store.mark_good(version("0.6.0")).unwrap();

@@ -481,7 +481,7 @@ fn engine_detects_the_watchdog_lock_file() {
 }
 
 #[test]
-fn an_unresponsive_docker_is_reported_with_its_address() {
+fn unreachable_docker_is_reported_with_its_address() {
     let config = agent::engine::docker::DockerConfig {
         sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
         address: Some("unix:///nonexistent/docker.sock".to_owned()),
@@ -512,7 +512,7 @@ fn an_unresponsive_docker_is_reported_with_its_address() {
 }
 
 /// Creates a root directory with a fake GPIO device that reads as zeros. If the test has permission to create device
-/// nodes, the device is owned by a group that has no members.
+/// nodes, the device belongs to an otherwise unused group.
 fn root_with_fake_gpio() -> tempfile::TempDir {
     use rustix::fs::{CWD, FileType, Mode, chown, makedev, mknodat};
 

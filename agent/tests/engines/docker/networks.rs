@@ -34,7 +34,7 @@ async fn start_several(world: &World) {
 }
 
 #[test]
-fn concurrent_starts_after_a_prune_share_one_network() {
+fn concurrent_starts_recreate_a_removed_network_only_once() {
     with_docker(async |world| {
         prune(world).await;
         start_several(world).await;

@@ -1,4 +1,4 @@
-//! A registry with one image. It listens on loopback, where Docker allows plain HTTP.
+//! A minimal image registry. It listens on loopback, where Docker allows plain HTTP.
 
 use std::{convert::Infallible, io::Read, net::SocketAddr, sync::Arc};
 

@@ -195,7 +195,7 @@ async fn a_built_in_function_runs_with_a_clean_environment() {
 }
 
 #[tokio::test]
-async fn token_in_kv_url_identifies_a_running_replica() {
+async fn key_value_store_token_identifies_a_running_replica() {
     let world = World::new().await;
     let mut tokens = Vec::new();
     for number in 1..=2 {

@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_keep_their_original_notation() {
+    fn resource_limits_keep_their_original_notation() {
         let deployment: FunctionDeployment =
             serde_json::from_str(r#"{"service":"env","image":"x","limits":{"memory":"0.5Gi","cpu":"100m"}}"#)
                 .unwrap();
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_that_older_versions_cannot_parse_are_reformatted() {
+    fn resource_limits_are_reformatted_for_older_nodes() {
         let deployment: FunctionDeployment = serde_json::from_str(
             r#"{"service":"env","image":"x","limits":{"memory":"1.28e8","cpu":"250000u"}}"#,
         )

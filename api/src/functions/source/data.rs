@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_allow_unicode_and_spaces_but_not_path_traversal() {
+    fn data_file_names_allow_unicode_but_not_path_traversal() {
         for name in ["Größe (1).csv", "my pictures/cat.PNG", "log 12:30.txt", "猫"] {
             assert!(check_data_name(name).is_ok(), "{name}");
         }

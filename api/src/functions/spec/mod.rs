@@ -474,7 +474,7 @@ fn secrets(deployment: &FunctionDeployment) -> Result<BTreeSet<String>, SpecErro
         .collect()
 }
 
-/// Whether `text` is a valid container image name.
+/// Whether `text` looks like a container image name.
 fn is_image_reference(text: &str) -> bool {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._-/:@+".contains(&b);
     text.len() <= 512

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_are_rejected() {
+    fn patch_with_unknown_fields_is_rejected() {
         for patch in [r#"{"label":{}}"#, r#"{"limits":{"disk":"1G"}}"#] {
             assert!(any_case::from_slice::<FunctionPatch>(patch.as_bytes()).is_err());
         }

@@ -227,7 +227,7 @@ impl Reader<'_> {
     }
 }
 
-/// Returns a substring of `value`. As in shells, an invalid number selects the whole value.
+/// Returns a substring of `value`. An invalid number selects the whole value.
 fn substring(value: &str, from: &str, length: Option<&str>) -> String {
     let characters: Vec<char> = value.chars().collect();
     let Ok(from) = from.parse::<i64>() else {

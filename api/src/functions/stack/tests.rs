@@ -117,7 +117,7 @@ fn every_ignored_key_causes_a_warning() {
 }
 
 #[test]
-fn substitution_can_be_switched_off() {
+fn variable_substitution_can_be_switched_off() {
     let stack = Stack::parse(STACK, None).unwrap();
     let functions = stack.functions();
     assert_eq!(

@@ -78,7 +78,7 @@ fn map_of_messages_can_have_integer_keys() {
 }
 
 #[test]
-fn unknown_ids_and_items_are_skipped() {
+fn unreadable_message_ids_and_list_items_are_skipped() {
     let json = r#"{"text_i18n":{},"text":"a","count":1,"error":null,"notes":[{},"b"],"notes_i18n":[null,{"id":"b"}]}"#;
     assert_eq!(
         read_back::<Report>(json).unwrap(),
@@ -87,7 +87,7 @@ fn unknown_ids_and_items_are_skipped() {
 }
 
 #[test]
-fn non_message_fields_accept_unknown_but_not_malformed_values() {
+fn fields_next_to_a_message_still_tolerate_unknown_values() {
     assert_eq!(
         read_back::<Action>(r#"{"Warn":{"warnings":["a"],"then":"Dance","name":"Dance"}}"#).unwrap(),
         r#"{"Warn":{"warnings":["a"],"then":null,"name":"Dance","from":null}}"#

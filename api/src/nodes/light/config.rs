@@ -65,7 +65,7 @@ pub enum ParseLightConfigError {
     /// The LED name is invalid.
     #[error("invalid LED name `{0}`: use one listed by `ls /sys/class/leds`, such as `led:ACT`")]
     BadName(String),
-    /// A pin is not a number, or there are too many or too few pins.
+    /// A pin is not a number from 0 to 27, or there are too many or too few pins.
     #[error("`{text}` must specify {expected} by GPIO number, such as `{example}`")]
     BadPins {
         /// The invalid setting.
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn case_and_spaces_do_not_matter_except_in_led_names() {
+    fn light_setting_keywords_ignore_case_and_spaces() {
         for (text, expected) in [
             ("Blinkt", "blinkt"),
             ("Blinkt!", "blinkt"),
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_suggests_a_fix() {
+    fn light_setting_errors_suggest_a_fix() {
         for (text, hint) in [
             ("", "`onboard`"),
             ("disco", "unknown light `disco`: use `onboard`, `led:NAME`"),

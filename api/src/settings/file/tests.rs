@@ -9,7 +9,7 @@ fn problem_messages(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn example_file_has_a_valid_commented_out_entry_for_every_key() {
+fn example_file_documents_every_setting() {
     assert_eq!(read(EXAMPLE), (Settings::default(), Vec::new()));
     let uncommented: String = EXAMPLE
         .lines()
@@ -180,7 +180,7 @@ fn each_invalid_value_is_reported_and_other_settings_apply() {
 }
 
 #[test]
-fn interfaces_keep_their_line_numbers() {
+fn interfaces_setting_records_its_line_number() {
     let (settings, _) = read("# A card.\nlight = [\n  \"blinkt\",\n  \"gpio:99\"]\ninterfaces = \"eht0\"\n");
     let lines = |items: &[LocatedString]| items.iter().map(|item| item.line).collect::<Vec<_>>();
     assert_eq!(lines(&settings.interfaces), [5]);

@@ -157,7 +157,7 @@ fn failure_reason_is_derived_from_wpa_supplicant_events() {
 }
 
 #[test]
-fn a_missing_network_or_address_is_explained() {
+fn missing_wifi_network_or_dhcp_address_is_explained() {
     let networks = [
         personal("long enough"),
         Wifi::new("Home".into(), None, false).unwrap(),
@@ -193,7 +193,7 @@ fn a_missing_network_or_address_is_explained() {
 }
 
 #[test]
-fn escaped_names_are_decoded() {
+fn escaped_network_names_are_decoded() {
     assert_eq!(unescape(r#"a\"\\\xff\n"#), b"a\"\\\xff\n");
     for truncated in ["a\\", "a\\x", "a\\xf"] {
         assert_eq!(unescape(truncated), b"a");

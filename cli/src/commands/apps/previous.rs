@@ -47,8 +47,8 @@ pub(super) async fn earlier_name(api: &Api, apps: &Apps, loaded: &Loaded) -> Res
     let is_new = !has_kept_volumes(apps, name) && apps.apps.iter().all(|app| app.name != *name);
     let is_unclear = if let Some(old) = project(api, apps, &earlier).await? {
         let check = compose::read(None, &old).check;
-        // Version 0.7 stored `.env`, but not a project name from the shell or from --env-file. In that case, the old
-        // app may or may not be this project.
+        // Version 0.7 stored `.env`, but not a project name from the shell or from --env-file. If the name comes from
+        // there, the old app may or may not be this project.
         let may_be_same = is_from_shell && !old.variables.contains_key(MARK);
         let is_same =
             check.name.as_ref() == Some(name) || (may_be_same && old.compose == loaded.project.compose);

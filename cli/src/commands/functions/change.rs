@@ -117,7 +117,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes functions. If a function does not exist, reports that and still removes the others.
+/// Removes functions. If one cannot be removed, reports that and continues with the others.
 pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let mut names = Vec::new();
     let mut gateway = None;

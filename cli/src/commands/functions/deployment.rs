@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_flags_are_merged_but_stack_file_constraints_win() {
+    fn flags_add_secrets_to_a_stack_file_but_cannot_change_its_constraints() {
         let flags = SpecFlags {
             secret: owned(&["one", "two"]),
             constraint: owned(&["arch=arm64"]),

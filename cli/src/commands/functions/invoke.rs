@@ -1,7 +1,7 @@
 //! `bramble invoke`: sends a request to a function and prints the response unchanged.
 //!
-//! Bodies are streamed in both directions. The user's password is never sent with a call, because an unprotected
-//! function would receive it. Calls to protected functions instead use a separate credential, the call key.
+//! Responses and large request bodies are streamed. The user's password is never sent with a call, because an
+//! unprotected function would receive it. Calls to protected functions instead use a separate credential, the call key.
 
 use std::{io::IsTerminal, path::PathBuf, time::Instant};
 

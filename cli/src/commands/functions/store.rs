@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn store_lookup_matches_titles_and_suggests_similar_names() {
+    fn store_lookup_suggests_a_similar_name_for_a_typo() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(find(&entries, "NodeInfo").unwrap().name, "nodeinfo");
         assert!(

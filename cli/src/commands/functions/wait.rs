@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_is_ready_at_zero_replicas_and_stuck_on_failure() {
+    fn rollout_progress_follows_the_state_of_the_replicas() {
         let state = |wanted, replicas: &[_], refused| progress(&function(wanted, replicas, refused));
         assert_eq!(state(0, &[], false), Progress::Ready { ready: 0 });
         assert_eq!(state(1, &[("failing", 9, None)], false), Progress::Stuck);

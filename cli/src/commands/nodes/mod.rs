@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_and_reflashed_nodes_get_an_admission_note() {
+    fn waiting_list_points_out_removed_and_reflashed_nodes() {
         let mut node = waiting_node(1, "desk");
         assert_eq!(note(&node), "");
         node.removed = true;
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_lists_and_unknown_devices_are_rejected() {
+    fn invalid_device_lists_are_rejected() {
         assert_eq!(parse_devices("i2c,gpio").unwrap().to_argument(), "gpio,i2c");
         assert!(parse_devices("").unwrap_err().contains("--none"));
         assert!(parse_devices("gpu").unwrap_err().contains("unknown device `gpu`"));

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn setting_is_kept_if_omitted_and_reset_by_none() {
+    fn flags_change_or_reset_only_the_named_settings() {
         let defaults = GatewaySettings::default();
         let all = changed(
             "--timeout 5m --trusted-proxies 10.0.0.1,fd00::/8 --public-port 8090 --base-path /pi",

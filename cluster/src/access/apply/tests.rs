@@ -251,7 +251,7 @@ fn sessions_end_on_eviction_or_password_change() {
 }
 
 #[test]
-fn reset_password_on_a_card_is_applied_only_once() {
+fn password_reset_from_an_sd_card_is_applied_only_once() {
     let hash = |world: &World| world.state.users()["admin"].password_hash.clone();
     let take = |hash: &str| {
         Action::Access(AccessAction::TakeCardPassword {

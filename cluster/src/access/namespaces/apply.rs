@@ -147,8 +147,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns the egress of a namespace's replicas. The replicas count as unrestricted until the namespace is stored.
-    /// Versions 0.6 and 0.7 behaved that way, and replaying log entries from those versions must give the same results.
+    /// Returns the egress of a namespace's replicas. Until the namespace is stored, the replicas of unprotected
+    /// functions count as unrestricted. Versions 0.6 and 0.7 behaved that way, and replaying log entries from those
+    /// versions must give the same results.
     fn replica_egress(&self, namespace: &str) -> ReplicaEgress {
         let is_stored = self.state.namespaces.contains_key(namespace);
         let replicas = self.state.replicas.iter();

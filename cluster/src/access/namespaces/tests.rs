@@ -119,7 +119,7 @@ fn egress_rules_apply_in_the_unmodified_default_namespace() {
 }
 
 #[test]
-fn storing_default_namespace_restarts_restricted_replicas_once() {
+fn enforcing_egress_in_the_default_namespace_restarts_replicas_once() {
     let open = bramble().current_node(1).deployed("env").settled();
     assert_eq!(enforce_default_egress(&open.state), None);
 
@@ -134,7 +134,7 @@ fn storing_default_namespace_restarts_restricted_replicas_once() {
 }
 
 #[test]
-fn first_change_to_default_namespace_has_same_result_as_in_v0_7() {
+fn changing_the_default_namespace_is_compatible_with_v0_7() {
     let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
     let version = world.state.function(&name("env")).unwrap().version;
     let world = world.does(AccessAction::ChangeNamespace {

@@ -181,7 +181,7 @@ fn sleeping_function_is_not_woken_if_the_quota_is_used_up() {
 }
 
 #[test]
-fn message_id_is_restored_for_a_forwarded_refusal() {
+fn forwarded_quota_error_is_still_translatable() {
     let quota = Quota {
         functions: Some(0),
         ..NONE

@@ -212,7 +212,7 @@ fn concurrent_saves_succeed_if_both_fit_in_the_share() {
 }
 
 #[test]
-fn pupil_saves_and_restores_work_when_the_default_namespace_is_full() {
+fn full_default_namespace_does_not_block_saving_pupil_code() {
     let mut world = bramble().class(&["ada"]);
     let fitting = (0..).take_while(|number| world.request(save(&format!("f{number}"), 0, 255 * KIB)).is_ok());
     assert_eq!(fitting.count(), 64);
@@ -272,7 +272,7 @@ fn key_value_storage_is_limited_per_pupil() {
 }
 
 #[test]
-fn calls_to_all_unknown_namespaces_count_towards_one_share() {
+fn calls_to_unknown_namespaces_share_one_queue_limit() {
     let call = |number| QueuedCall::new(String::new(), name(&format!("env.nowhere-{number}")));
     let world = bramble().does(QueueAction::QueueCalls {
         file: "1f".to_owned(),

@@ -191,7 +191,7 @@ impl Change<'_> {
                 (earlier.updated_at, earlier.is_on_trial) = (self.at, true)
             }
             _ => {
-                // Delete the previous rollback copy only if a new copy was made. Otherwise it is kept as unused
+                // Delete the previous rollback copy only if a new copy replaces it. Otherwise it is kept as unused
                 // volumes.
                 if copied.is_ok() && retention == Retention::Replace {
                     self.forget_earlier(app, effects);

@@ -97,7 +97,7 @@ fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(),
 }
 
 #[test]
-fn edit_is_refused_only_if_it_overwrites_files_saved_by_a_run() {
+fn stale_edit_cannot_overwrite_files_saved_by_a_console_run() {
     let mut world = game();
     let opened = current(&world).version;
     save_run(&mut world, opened, &[("log.txt", Some("1"))]);
@@ -150,7 +150,7 @@ fn console_run_does_not_overwrite_newer_files() {
 }
 
 #[test]
-fn frequent_runs_do_not_evict_user_edits_from_the_history() {
+fn console_runs_do_not_evict_user_edits_from_the_history() {
     let mut world = game();
     for round in 0..15 {
         let (base, best, next) = (

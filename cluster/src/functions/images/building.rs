@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_build_replaces_the_previous_image_on_every_platform() {
+    fn built_image_lists_only_the_platforms_that_were_built() {
         let world = two_platforms();
         let facts = built(
             &world.state,

@@ -111,7 +111,8 @@ fn entries<'a>(state: &'a State, images: &[NodeImage<'a>]) -> BTreeMap<String, E
             .entry(familiar_name(name))
             .or_insert_with(|| Entry::of(facts, images));
     }
-    // Also list, by id, the images whose name now refers to a newer image, and any copies of those images.
+    // List the remaining images that Bramble put on a node by their id, such as one whose name now refers to a newer
+    // image.
     for found in images.iter().filter(|found| found.image.brought.is_some()) {
         if !entries.values().any(|entry| entry.has_copy(found)) {
             let entry = entries.entry(found.image.id.clone()).or_default();

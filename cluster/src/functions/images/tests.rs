@@ -268,7 +268,7 @@ fn image_copies_are_found_after_the_node_with_the_original_goes_down() {
 }
 
 #[test]
-fn leader_lists_source_nodes_only_for_images_that_a_node_lacks() {
+fn leader_tells_a_node_where_to_fetch_missing_images() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)

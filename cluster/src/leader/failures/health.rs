@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_first_call_marks_a_function_as_failing_until_a_success() {
+    fn function_is_failing_if_its_first_call_fails() {
         let mut function = Watched::default();
         assert!(!function.after(1000, 0, 0));
         assert!(function.after(0, 0, 1));

@@ -107,7 +107,7 @@ fn success_at_another_gateway_clears_the_failing_status() {
 }
 
 #[test]
-fn error_response_body_is_hidden_from_shared_views() {
+fn function_status_omits_the_error_response_body() {
     let mut fixture = Fixture::new();
     fixture.fail(0, 1);
     let (state, memory) = (&fixture.world.state, &fixture.memory);
@@ -150,7 +150,7 @@ fn failing_status_survives_sleep_but_not_a_redeployment() {
 }
 
 #[test]
-fn only_5xx_statuses_from_older_gateways_count_as_failures() {
+fn only_5xx_statuses_count_as_failures() {
     let mut fixture = Fixture::new();
     for status in [404, 429, 499] {
         fixture.count(0, status, 50);

@@ -221,7 +221,7 @@ fn newly_started_agent_receives_its_replicas_and_all_routes() {
 }
 
 #[test]
-fn agent_that_is_ahead_of_the_leader_gets_no_update() {
+fn agent_that_is_ahead_of_the_leader_gets_no_orders() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.generation = Some(generation(2, 1));
@@ -474,7 +474,7 @@ fn route_diffs_are_sent_only_to_agents_that_support_diffs() {
 }
 
 #[test]
-fn brief_report_updates_waiting_calls_without_resetting_call_counts() {
+fn partial_report_does_not_reset_call_counts() {
     let state = &bramble().nodes(1).deployed("env").state;
     let mut memory = LeaderMemory::new(state, moment(0));
     let complete = invoked(state, 1, 1, 100);
@@ -511,7 +511,7 @@ fn brief_report_updates_waiting_calls_without_resetting_call_counts() {
 }
 
 #[test]
-fn removed_function_is_forgotten_even_if_function_count_is_unchanged() {
+fn leader_forgets_removed_functions() {
     for (is_replaced, ms) in [(false, 2), (true, 1001)] {
         let mut world = bramble().nodes(1).deployed("env");
         let mut memory = LeaderMemory::new(&world.state, moment(0));
@@ -527,7 +527,7 @@ fn removed_function_is_forgotten_even_if_function_count_is_unchanged() {
 }
 
 #[test]
-fn call_totals_go_only_to_controllers_and_the_first_32_live_nodes() {
+fn call_totals_are_copied_to_a_limited_number_of_nodes() {
     let world = bramble().nodes(35).down(2).does(NodeAction::SetController {
         id: pi(35),
         controller: true,

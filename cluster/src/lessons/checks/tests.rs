@@ -18,7 +18,7 @@ fn result_of(check: &Check, observation: &Observation) -> CheckResult {
 }
 
 #[test]
-fn only_line_endings_and_trailing_white_space_are_ignored() {
+fn output_check_ignores_only_line_endings_and_trailing_white_space() {
     let check = expecting("Hello, Ada! \r\n\r\n  Bye\n");
     for (output, passes) in [
         ("Hello, Ada!\n\n  Bye", true),

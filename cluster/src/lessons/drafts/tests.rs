@@ -114,7 +114,7 @@ fn retried_batch_does_not_override_later_changes() {
 }
 
 #[test]
-fn another_devices_draft_is_replaced_only_if_its_tag_matches() {
+fn draft_from_another_device_is_replaced_only_if_unchanged() {
     let mut class = Class::of(&["ada"]);
     let continuing = |tag: Option<u64>| NewDraft {
         replaces: [("laptop".to_owned(), tag.unwrap())].into(),
@@ -152,7 +152,7 @@ fn draft_that_exceeds_the_per_pupil_limits_is_refused() {
 }
 
 #[test]
-fn class_draft_limit_is_enforced_and_large_batches_are_split() {
+fn draft_that_exceeds_the_class_limit_is_refused() {
     let names: Vec<_> = (0..MAX_CLASS_BYTES / MAX_PUPIL_BYTES)
         .map(|number| format!("p{number}"))
         .collect();

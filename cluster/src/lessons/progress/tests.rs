@@ -52,7 +52,7 @@ fn last_run(unsaved: &UnsavedProgress, state: &State) -> Option<(bool, bool)> {
 }
 
 #[test]
-fn results_are_visible_before_they_are_written_in_one_batch() {
+fn results_are_visible_before_they_are_stored() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     assert_eq!(unsaved.batch(&state), None);
     unsaved.record_run(&state, "ada", &name("game.ada"), crash(), at(1));
@@ -118,7 +118,7 @@ fn a_result_that_arrives_during_a_write_is_in_the_next_batch() {
 }
 
 #[test]
-fn pupils_own_run_is_recorded_and_marked_outdated_when_code_changes() {
+fn run_result_is_marked_outdated_when_the_code_changes() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     unsaved.record_run(&state, "admin", &name("game.ada"), crash(), at(1));
     assert_eq!(last_run(&unsaved, &state), None);

@@ -73,7 +73,7 @@ fn as_json(state: &State) -> String {
 }
 
 #[test]
-fn closed_classes_run_nothing_and_reopen_with_their_functions_asleep() {
+fn closed_class_runs_no_functions() {
     let awake = r#"clock.zoe,"labels":{"com.openfaas.scale.zero":"false"}"#;
     let world = lesson()
         .user("admin", Role::Admin, None)
@@ -103,7 +103,7 @@ fn closed_classes_run_nothing_and_reopen_with_their_functions_asleep() {
 }
 
 #[test]
-fn closing_signs_pupils_out_and_keeps_them_out() {
+fn closing_a_class_locks_its_pupils_out() {
     let world = lesson().user("admin", Role::Admin, None).does(put_token());
     let world = world.does(open_session("zoe")).does(open_session("admin"));
     let mut world = changed(world, r#"{"closed":true}"#);
@@ -262,7 +262,7 @@ fn deleting_a_class_leaves_no_name_in_the_state() {
 }
 
 #[test]
-fn removing_a_pupil_with_a_common_word_as_a_name_keeps_other_events() {
+fn removing_a_pupil_keeps_unrelated_events() {
     let world = lesson().deployed("dice.zoe");
     let before = world.state.activity().count();
     let remove = LessonAction::RemovePupil {

@@ -49,7 +49,7 @@ mod tests {
     const BLINK: &str = r#"blink,"annotations":{"bramble.devices":"gpio,i2c"}"#;
 
     #[test]
-    fn devices_are_denied_by_default_and_changes_record_their_author() {
+    fn device_permission_changes_are_recorded_with_their_author() {
         let mut world = bramble().node(1, 700);
         assert!(world.state.node(pi(1)).unwrap().devices_allowed.is_empty());
         let allow = |devices: &str| {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn node_epoch_and_generation_advance_only_if_devices_change() {
+    fn device_changes_mark_the_node_as_changed() {
         let world = bramble().node(1, 700).allowed(1, "gpio");
         let versions = |world: &crate::testing::World| {
             let node = world.state.node(pi(1)).unwrap();

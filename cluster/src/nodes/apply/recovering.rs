@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_keep_their_membership_and_replicas_in_the_new_epoch() {
+    fn recovery_keeps_all_nodes_and_replicas() {
         let before = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let (nodes, replicas) = (before.state.nodes().len(), before.state.replicas().clone());
         let older = before.state.clone();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_assigned_by_lost_controllers_are_not_reused() {
+    fn function_versions_are_not_reused_after_a_recovery() {
         let copy = bramble().nodes(1).deployed("env");
         let mut lost = bramble();
         lost.state = copy.state.clone();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn other_key_copies_are_dropped_only_if_the_recovering_node_has_one() {
+    fn recovery_always_keeps_a_copy_of_the_encryption_key() {
         let keys = |world: &World| world.state.keyring().keys.keys().copied().collect::<Vec<_>>();
         let world = || bramble().nodes(3).does(key_of(1)).does(key_of(2));
         assert_eq!(keys(&recovered(world(), 2, 0)), [pi(2)]);

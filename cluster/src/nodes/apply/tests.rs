@@ -55,7 +55,7 @@ fn removing_a_node_deletes_its_replicas_and_records_the_removal() {
 }
 
 #[test]
-fn only_facts_that_affect_placement_make_plans_stale() {
+fn only_relevant_node_changes_make_placement_plans_stale() {
     let world = bramble().nodes(1);
     let epoch = world.state.node(pi(1)).unwrap().epoch;
     let with = |change: fn(&mut api::NodeFacts)| {
@@ -93,7 +93,7 @@ fn every_outage_of_a_node_is_recorded() {
 }
 
 #[test]
-fn a_name_set_by_a_user_is_unique_and_overrides_the_reported_name() {
+fn node_name_set_by_a_user_overrides_the_reported_name() {
     let mut world = bramble().node_with(1, 1024, |_| {}).node_with(2, 1024, |_| {});
     let rename = |node: u128, name: &str| {
         Action::Node(NodeAction::NameNode {

@@ -7,7 +7,7 @@ use api::NodeId;
 use super::{ControllerCandidate, ControllerPreference, Membership, controller_count_for};
 
 /// Returns the right number of controllers for the current nodes. The number is computed both with and without the
-/// nodes that have been silent only briefly. The current number is kept if it lies within that range.
+/// nodes that are briefly silent or have only just returned. The current number is kept if it lies within that range.
 pub(super) fn target_count(candidates: &[ControllerCandidate], membership: &Membership) -> usize {
     let settled = candidates
         .iter()
@@ -88,7 +88,7 @@ pub(super) fn make_odd(
 }
 
 /// Chooses the node to drop when the number of voters would be even. The leader is never chosen. The criteria are, in
-/// order: not a voter yet, not a learner, and down.
+/// order: not pinned, not a voter yet, not a learner, down, and worst rank.
 fn rank_last(
     candidates: &[ControllerCandidate],
     target: &BTreeSet<NodeId>,

@@ -194,7 +194,7 @@ proptest! {
     }
 
     #[test]
-    fn with_slow_cards_only_losing_the_sole_voter_breaks_quorum(
+    fn slow_cards_do_not_break_quorum_when_pis_are_unplugged(
         order in order(),
         learning in 250_u64..90_000,
     ) {

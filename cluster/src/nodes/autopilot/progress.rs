@@ -75,7 +75,7 @@ mod tests {
     use crate::testing::{moment, pi};
 
     #[test]
-    fn lagging_controller_is_stuck_without_new_entries_or_chunks() {
+    fn lagging_controller_without_progress_is_reported_as_stuck() {
         let mut progress = Progress::default();
         let mut is_stuck = |second: u64, at: Option<(u64, u64)>| {
             let position = |(entry, chunks)| {

@@ -114,7 +114,7 @@ impl Simulation {
 }
 
 #[test]
-fn losing_one_of_three_nodes_leaves_one_voter_and_a_stable_membership() {
+fn losing_one_of_three_nodes_leaves_one_voter() {
     let mut sim = Simulation::settled(3);
     sim.unplug(3);
     sim.advance(ABSENCE_TIMEOUT.as_secs() - 1);
@@ -144,7 +144,7 @@ fn losing_one_of_three_nodes_leaves_one_voter_and_a_stable_membership() {
 }
 
 #[test]
-fn flapping_ninth_node_does_not_keep_changing_the_controller_count() {
+fn flapping_node_does_not_keep_changing_the_controller_count() {
     let mut sim = Simulation::settled(9);
     let flap = |sim: &mut Simulation, away: u64, times: u64| {
         for _ in 0..times {
@@ -245,7 +245,7 @@ fn a_stuck_learner_does_not_block_the_replacement_of_other_controllers() {
 }
 
 #[test]
-fn temporary_throttling_does_not_replace_learners_among_four_nodes() {
+fn temporarily_throttled_learners_are_not_replaced() {
     let mut all: Vec<ControllerCandidate> = (1..=4).map(node).collect();
     let mut membership = alone();
     for _ in 0..40 {

@@ -157,7 +157,7 @@ fn chosen_by_cards(p99_ms: [Option<u64>; 4]) -> BTreeSet<NodeId> {
 }
 
 #[test]
-fn faster_cards_are_preferred_and_small_differences_are_ignored() {
+fn nodes_with_much_faster_cards_are_preferred_as_voters() {
     assert_eq!(
         chosen_by_cards([Some(120), Some(30), Some(5), Some(9)]),
         ids(&[1, 4, 5])
@@ -296,7 +296,7 @@ fn voter_count_drops_while_a_replacement_is_slow_to_catch_up() {
 }
 
 #[test]
-fn a_user_can_pin_or_exclude_nodes_including_the_leader() {
+fn user_can_choose_which_nodes_are_controllers() {
     let mut candidates = nodes(6);
     candidates[5].preference = ControllerPreference::Pinned;
     candidates[0].preference = ControllerPreference::Excluded;

@@ -14,8 +14,8 @@ use api::nodes::join::{BrambleId, KeyTag, Role, Standing};
 
 use super::BootstrapTimings;
 
-/// The intervals at which a leader searches for other brambles. The first applies just after startup. The second
-/// applies afterwards, until a user modifies the leader's bramble.
+/// The intervals at which a leader searches for other brambles. The first applies just after founding or startup. The
+/// second applies afterwards, until a user modifies the leader's bramble.
 const SEARCH_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(20));
 
 /// The properties of a bramble that matter when two meet.

@@ -21,7 +21,7 @@ pub(super) struct Seen {
     pub(super) request_in_flight: bool,
     /// The start of the current run of failed connection attempts.
     pub(super) failing_since: Option<Moment>,
-    /// Whether the node has ever proved that its announcement is genuine, in a response or a join request.
+    /// Whether the node has proved that its announcement is genuine, in a response or a join request.
     pub(super) verified: bool,
     /// Whether our most recent join request to the node carried a vote.
     pub(super) vote_sent: bool,

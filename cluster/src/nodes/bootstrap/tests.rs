@@ -254,7 +254,7 @@ fn node_waits_longer_for_an_unreachable_candidate_that_has_its_vote() {
 }
 
 #[test]
-fn a_founder_that_loses_its_voters_waits_in_case_it_was_cut_off() {
+fn candidate_delays_founding_after_its_votes_expire() {
     let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(2));
     node.join_requested(&candidate(7, Some(KEY)), true, at(3));

@@ -17,7 +17,7 @@ fn a_leader_that_has_lost_quorum_still_powers_off() {
 }
 
 #[test]
-fn node_gives_up_its_controller_on_shutdown_if_another_node_stays_on() {
+fn node_hands_over_its_controller_role_before_shutdown() {
     let preferences = |world: &World| -> Vec<ControllerPreference> {
         let memory = LeaderMemory::new(&world.state, moment(0));
         let membership = Membership {

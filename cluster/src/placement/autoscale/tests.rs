@@ -130,7 +130,7 @@ fn manual_replica_count_stays_until_the_load_needs_more() {
 }
 
 #[test]
-fn scaling_is_limited_by_capacity_and_the_event_says_so() {
+fn autoscaling_is_limited_by_node_capacity() {
     let mut env = Fixture::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
     assert_eq!(
         env.apply_load(1000, 0.0, 10).replicas(),
@@ -142,7 +142,7 @@ fn scaling_is_limited_by_capacity_and_the_event_says_so() {
 }
 
 #[test]
-fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
+fn autoscaling_is_limited_by_the_namespace_quota() {
     let mut env = Fixture::deployed("env");
     let world = std::mem::replace(&mut env.world, bramble());
     let before = world.state.namespace("openfaas-fn").unwrap();

@@ -74,7 +74,7 @@ fn the_predicted_capacity_matches_what_the_planner_places() {
 }
 
 #[test]
-fn each_node_without_room_has_a_reason() {
+fn prediction_explains_why_a_node_has_no_room() {
     let world = admin().node(1, 724).node(2, 279).node(3, 724).cordoned(3);
     let room = predict(&world, sized("big", 400)).room.unwrap();
     let reasons: Vec<_> = room.nodes.iter().map(|node| node.reason.as_deref()).collect();

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn rebalancer_waits_a_minute_and_does_not_retry_a_failed_move() {
+    fn rebalancer_does_not_retry_a_failed_move() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = after_outage(world, 2);
         let mut rebalancer = Rebalancer::default();

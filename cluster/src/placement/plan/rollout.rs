@@ -211,7 +211,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     /// Replaces old replicas with a new replica on the same node. Does nothing while any replica is draining or a new
-    /// replica is still starting.
+    /// replica is not ready.
     ///
     /// Most replicas use less memory than they request, so old and new replicas briefly run together if enough memory
     /// is free. Otherwise the old replicas are drained first. If the function already has fewer replicas than wanted,

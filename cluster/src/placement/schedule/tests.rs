@@ -238,7 +238,7 @@ fn a_node_without_docker_reports_that_it_does_not_support_devices() {
 }
 
 #[test]
-fn a_node_that_is_low_on_memory_accepts_only_updates_of_its_functions() {
+fn node_low_on_memory_accepts_only_replacement_replicas() {
     let world = bramble().nodes(1).deployed("env").settled();
     let refusal = |world: &World| {
         let function = world.state.function(&name("env")).unwrap();

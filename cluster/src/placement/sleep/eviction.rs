@@ -57,8 +57,8 @@ pub(crate) fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool
 }
 
 impl IdleTracker {
-    /// Returns the evictions that make room for the first replica of each function in `plan`, and that restore each
-    /// node's headroom. Call [`Self::decide`] with the latest call counts first.
+    /// Returns the evictions that make room for the first replica of each function that `plan` could not place, and
+    /// that restore each node's headroom. Call [`Self::decide`] with the latest call counts first.
     pub fn make_room(
         &self,
         state: &State,
@@ -148,8 +148,8 @@ impl<'a> Eviction<'a> {
             }
         }
         let mut candidates: BTreeMap<NodeId, Vec<(Duration, &Replica)>> = BTreeMap::new();
-        // A starting replica can be cancelled at no cost if no call is waiting for it. The newest such replicas are
-        // probably still queued on their node.
+        // A starting replica of a built-in image can be cancelled at no cost if no call is waiting for it. The newest
+        // such replicas are probably still queued on their node.
         let starts_uncalled = |name: &FunctionName| {
             !waiting.contains_key(name)
                 && state
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_call_evicts_the_newest_starting_function_without_calls() {
+    fn waiting_call_can_evict_a_function_that_is_still_starting() {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         let functions = ["a.zoe", "b.zoe", "new"].into_iter();
         let world = functions.fold(world, |world, function| {

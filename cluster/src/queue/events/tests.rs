@@ -102,7 +102,7 @@ fn a_restored_subscriber_gets_only_new_events() {
 }
 
 #[test]
-fn file_changes_emit_a_deployed_event_unless_the_program_made_them() {
+fn only_edits_by_users_emit_a_deployed_event() {
     let source = |code: &str| -> Arc<api::functions::source::Source> {
         serde_json::from_value(serde_json::json!({"runtime": "shell", "files": {"handler.sh": code}}))
             .unwrap()
@@ -253,7 +253,7 @@ fn events_in_a_trigger_loop_are_dropped_until_a_quiet_period() {
 }
 
 #[test]
-fn failing_handlers_of_dead_letters_do_not_trigger_each_other() {
+fn failed_call_handlers_do_not_trigger_each_other() {
     let world = bramble()
         .deployed(&on("a", "call.failed"))
         .deployed(&on("b", "call.failed"));

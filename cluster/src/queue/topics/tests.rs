@@ -237,7 +237,7 @@ fn rejected_wildcard_filter_does_not_block_narrower_filters() {
 }
 
 #[test]
-fn overlapping_filters_get_a_notice_if_the_broker_lacks_subscription_ids() {
+fn user_is_warned_about_overlapping_topics_on_mqtt_3() {
     let mut link = Link::new(MQTT_3);
     link.denied = vec!["home/+/+"];
     link.deploy("kind", "home/+/power");
@@ -339,7 +339,7 @@ fn unknown_broker_session_is_replaced_after_its_backlog_is_delivered() {
 }
 
 #[test]
-fn duplicates_from_stale_subscriptions_are_ignored_in_constant_traffic() {
+fn duplicate_messages_from_stale_subscriptions_are_ignored() {
     let mut link = Link::new(MQTT_5);
     link.deploy("log", "garden/#");
     link.subscriptions.insert("garden/x".to_owned(), None);

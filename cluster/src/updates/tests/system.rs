@@ -91,7 +91,7 @@ fn system_update_skips_unsupported_nodes_and_suggests_another_file() {
 }
 
 #[test]
-fn a_pi_is_rebooted_once_and_only_if_a_majority_stays_up() {
+fn system_update_reboots_a_controller_only_if_a_majority_stays_up() {
     let (world, members) = at_first_turn();
     let world = world.down(3);
     assert!(

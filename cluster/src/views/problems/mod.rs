@@ -73,7 +73,8 @@ impl Evidence<'_> {
     }
 }
 
-/// Returns the problems that the survey found, plus any recorded problems that cannot be checked at the moment.
+/// Returns the problems that the survey found, plus any recorded problems that cannot be checked at the moment. An
+/// expected condition counts only once it has lasted too long.
 pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem> {
     let Survey { found, mut unknown } = survey;
     let mut problems = Vec::new();

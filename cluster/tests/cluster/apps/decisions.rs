@@ -111,7 +111,7 @@ fn an_app_goes_to_the_pi_with_the_most_unreserved_memory() {
 }
 
 #[test]
-fn outdated_controllers_block_apps_and_outdated_nodes_cause_a_warning() {
+fn apps_need_up_to_date_controllers() {
     let mut leader = Leader::with_shop();
     let action = Action::from(leader.put("broker", outline(64), card(2)));
     assert_eq!(
@@ -146,7 +146,7 @@ fn publishing(published: u16, protocol: Protocol) -> Outline {
 }
 
 #[test]
-fn port_conflict_error_names_the_current_user_of_the_port() {
+fn port_conflict_error_says_what_uses_the_port() {
     let mut leader = Leader::with_shop();
     let public = |port| SettingsAction::SetGateway {
         settings: GatewaySettings {
@@ -344,7 +344,7 @@ fn redeployment_that_omits_a_volume_causes_an_immediate_warning() {
 }
 
 #[test]
-fn node_drain_backs_off_only_after_a_failed_app_move() {
+fn draining_a_node_retries_a_failed_app_move_after_a_delay() {
     let cancel = |leader: &mut Leader| {
         let to = leader.shop().transfer.as_ref().unwrap().to.generation;
         leader.change(AppChange::Cancel {

@@ -434,7 +434,7 @@ fn standby_volumes_are_not_overwritten_for_a_day_after_a_failed_update() {
 }
 
 #[test]
-fn failure_to_copy_volumes_aborts_an_update_but_not_a_deployment() {
+fn app_update_is_aborted_if_a_required_volume_copy_fails() {
     assert_contains(
         World::new(1200).room().unwrap_err(),
         "needs 1256 MiB of disk space",
@@ -459,7 +459,7 @@ fn failure_to_copy_volumes_aborts_an_update_but_not_a_deployment() {
 }
 
 #[test]
-fn pending_app_update_allows_only_cancelling_or_replacing_it() {
+fn pending_app_update_blocks_moves_and_redeployments() {
     let mut world = World::new(4000);
     world.begin("2", Copying::Required);
     world.run(6);
@@ -506,7 +506,7 @@ fn rollback_moves_the_app_back_to_the_node_with_its_saved_volumes() {
 }
 
 #[test]
-fn deleting_the_saved_volumes_or_the_app_drops_the_rollback_version() {
+fn rollback_version_is_dropped_when_its_volumes_are_deleted() {
     let mut world = World::new(4000);
     world.update("2");
     let kept = view::list(world.leader.nodes(), world.leader.wall()).kept;

@@ -174,7 +174,7 @@ fn pin_image(version: u64, problem: Option<&str>) -> Action {
     })
 }
 
-/// Returns one example of each of the oldest kinds of action, in the order in which they are applied.
+/// Returns one example of each basic kind of action, in the order in which they are applied.
 fn actions() -> Vec<(&'static str, Action)> {
     vec![
         (

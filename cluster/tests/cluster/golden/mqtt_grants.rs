@@ -12,7 +12,7 @@ use super::matches_golden;
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn grants_match_their_golden_files() {
+fn mqtt_publish_permissions_match_their_golden_files() {
     let put = |namespace| {
         let (name, expect) = ("lab".to_owned(), Expect::Any);
         Command::by_user(

@@ -86,7 +86,7 @@ fn portal_and_https_settings_require_state_format_5() {
 }
 
 #[test]
-fn backup_restores_settings_except_the_projector_code_and_https_only() {
+fn backup_restores_only_portable_settings() {
     let state = state_after([restore(&with_all())]);
     assert_eq!(state.shown_name(), "Class 4b");
     assert_eq!(state.time_zone(), Some("Europe/Berlin"));
@@ -95,7 +95,7 @@ fn backup_restores_settings_except_the_projector_code_and_https_only() {
 }
 
 #[test]
-fn https_changes_reach_nodes_but_never_replace_the_authority() {
+fn https_certificate_authority_is_never_replaced() {
     let [one, two] = ["b25l", "dHdv"].map(|key| https(HttpsChange::Authority(chain(key))));
     let state = state_after([one.clone(), two]);
     assert_eq!(state.https().authority, Some(chain("b25l")));

@@ -12,7 +12,7 @@ use super::{change_source, matches_golden};
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 #[test]
-fn shares_match_their_golden_files() {
+fn resource_shares_match_their_golden_files() {
     let namespace = Namespace {
         shares: Resource::ALL.into_iter().zip(1..=8).collect(),
         ..Namespace::default()

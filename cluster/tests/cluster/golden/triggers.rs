@@ -49,7 +49,7 @@ fn triggers_match_their_golden_files() {
 }
 
 #[test]
-fn standalone_schedules_and_mqtt_records_require_updated_controllers() {
+fn newer_trigger_features_require_updated_controllers() {
     let mut facts = facts();
     "0.6.0".clone_into(&mut facts.version);
     let with_old_controller = state_after(&[&Action::Node(NodeAction::AdmitNode {

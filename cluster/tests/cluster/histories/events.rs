@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-/// One event in a random history. Numbers that select an item are taken modulo the number of existing items.
+/// One event in a random history.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Admit {

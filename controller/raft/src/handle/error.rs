@@ -112,7 +112,7 @@ pub enum CallError {
         source: DecodeError,
     },
     /// A chunk extends beyond the transfer's declared total size, or that size exceeds the limit.
-    #[error("the piece does not match the size of its content")]
+    #[error("the chunk does not match the size of its content")]
     BadChunk,
     /// The chunk was sent by a former leader.
     #[error("another leader has been elected")]

@@ -110,8 +110,7 @@ impl<M: Machine> RaftHandle<M> {
             () = self.wait_until_replaced(leader) => Err(RequestError::TimedOut { peer: leader, patience: started.elapsed() }),
         };
         let response = match response {
-            // The command was not delivered because the leader has just died, so it can be retried with the next
-            // leader.
+            // The command was not delivered, probably because the leader has just died, so it is safe to retry.
             Err(error) if error.was_not_delivered() => return Ok(Attempt::NotAccepted { leader: None }),
             response => response.map_err(|source| ProposeError::Unreachable { leader, source })?,
         };

@@ -22,8 +22,8 @@ use tokio::{
 use super::{disk::Disk, error::StoreError, record::Record, wal::Wal};
 
 /// The log size at which a snapshot is requested, regardless of the number of commands. This limits the size of the
-/// store and how much a restart reads. If the state is large, the snapshot is postponed until the log reaches a
-/// multiple of this size.
+/// store and how much a restart reads. A large state postpones the snapshot, so the request repeats at each multiple of
+/// this size.
 const GROWTH_BYTES: u64 = 1024 * 1024;
 
 /// Log events other than the completion of individual writes.

@@ -43,7 +43,7 @@ const UNFINISHED: &str = "snapshot.unfinished";
 /// The name of a snapshot that is arriving from the leader.
 const INCOMING: &str = "snapshot.incoming";
 
-/// A snapshot transfer counts as abandoned if no chunk has been read for this long.
+/// A snapshot transfer counts as abandoned if no chunk has been delivered for this long.
 const TRANSFER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// While a snapshot is being sent, the next one is postponed until the log reaches this size or the snapshot's size,

@@ -1,7 +1,7 @@
 //! Sends openraft's RPCs to other controllers through [`Peers`].
 //!
-//! An RPC always returns an error if the peer is unreachable or too slow, or if its response cannot be decoded.
-//! openraft treats any response to a pre-vote as granted, so an unreachable peer must never appear to have responded.
+//! An RPC always returns an error if the peer is unreachable or too slow, or if its response cannot be decoded. An
+//! unreachable peer must never appear to have granted a pre-vote.
 
 use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 

@@ -132,7 +132,7 @@ pub struct ChunkHeader<M: Machine> {
 }
 
 impl<M: Machine> Versioned for ChunkHeader<M> {
-    const NAME: &'static str = "piece header";
+    const NAME: &'static str = "chunk header";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
 }
@@ -159,7 +159,7 @@ pub enum ChunkResponse<M: Machine> {
 }
 
 impl<M: Machine> Versioned for ChunkResponse<M> {
-    const NAME: &'static str = "piece answer";
+    const NAME: &'static str = "chunk response";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
 }

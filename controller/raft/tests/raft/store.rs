@@ -249,7 +249,7 @@ fn slow_disk() -> SimDisk {
 }
 
 #[tokio::test(start_paused = true)]
-async fn marking_a_saved_vote_as_committed_does_not_wait_for_a_sync() {
+async fn recording_an_election_win_does_not_wait_for_the_disk() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     let started = Instant::now();
@@ -268,7 +268,7 @@ async fn marking_a_saved_vote_as_committed_does_not_wait_for_a_sync() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn vote_survives_a_power_cut_that_loses_its_committed_flag() {
+async fn vote_survives_a_power_cut_right_after_an_election() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -278,7 +278,7 @@ async fn vote_survives_a_power_cut_that_loses_its_committed_flag() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn committed_flag_of_a_vote_is_written_with_the_next_entry() {
+async fn election_win_is_saved_with_the_next_log_entry() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();

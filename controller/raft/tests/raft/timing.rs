@@ -70,7 +70,7 @@ async fn median_and_worst(bramble: &mut Bramble, loss: Loss, times: usize) -> [D
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
+async fn disconnected_leader_is_usually_replaced_within_a_second() {
     let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
     let [median, worst] = median_and_worst(&mut bramble, Loss::Silent, 30).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
@@ -78,7 +78,7 @@ async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn killed_leader_is_replaced_before_its_lease_expires() {
+async fn killed_leader_is_replaced_faster_than_an_election_timeout() {
     for members in [3, 5] {
         let mut bramble = Bramble::new(members, Timings::default(), None, 7).await;
         let [_, worst] = median_and_worst(&mut bramble, Loss::Killed, 15).await;

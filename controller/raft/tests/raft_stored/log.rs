@@ -92,7 +92,7 @@ fn truncated_entries_do_not_reappear_after_reopening_the_log() {
 }
 
 #[test]
-fn entries_can_be_appended_after_purging_past_the_last_entry() {
+fn entries_can_be_appended_after_purging_the_whole_log() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();

@@ -92,7 +92,8 @@ impl Lan {
 }
 
 impl Port {
-    /// Simulates the one-way delay of a message to `to`. Never returns if the link is cut, as if the message were lost.
+    /// Simulates the one-way delay of a message to or from `to`. Never returns if the link is cut or this member has
+    /// been killed, as if the message were lost.
     async fn deliver(&self, to: NodeId) {
         self.lan.delay().await;
         if self.lan.is_cut(self.me, to) || !self.powered.load(Ordering::SeqCst) {

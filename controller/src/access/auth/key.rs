@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_matches_only_the_key_that_it_was_bound_to() {
+    fn session_token_matches_only_its_own_session_key() {
         let token = bind("random".to_owned(), &with_key("key"));
         assert!(is_bound(&token) && matches(&token, &with_key("key")));
         let (_, hash) = token.split_once('.').unwrap();
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn unbound_token_does_not_match_a_missing_or_empty_key() {
+    fn missing_or_empty_session_key_never_matches() {
         for headers in [HeaderMap::new(), with_key("")] {
             let token = bind("random".to_owned(), &headers);
             assert!(!is_bound(&token) && !matches(&token, &headers));

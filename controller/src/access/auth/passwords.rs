@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn cancelled_check_still_completes_and_is_cached() {
+    async fn cancelled_password_check_still_caches_its_result() {
         let check = Arc::<PasswordCheck>::default();
         let hash = password::hash("correct horse").unwrap();
         let attempt = check.check("admin", "correct horse".to_owned(), Some(hash.clone()));

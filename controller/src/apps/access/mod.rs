@@ -58,7 +58,7 @@ fn abbreviate(text: &str) -> String {
 }
 
 impl Apps {
-    /// Checks that `node` supports commands and file access, and reserves one of the user's concurrent sessions.
+    /// Checks that `node` supports commands and file access, and acquires a permit for one such operation by `user`.
     fn admit(&self, user: &str, node: NodeId) -> Result<Permit, ApiError> {
         let state = self.bramble.state();
         if let Some(node) = state.node(node)

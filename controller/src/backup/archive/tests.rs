@@ -68,7 +68,7 @@ async fn missing_archive_part_is_reported_as_damage() {
 }
 
 #[tokio::test]
-async fn incomplete_stream_does_not_prevent_reading_the_next_stream() {
+async fn incomplete_app_in_a_backup_does_not_affect_the_next_app() {
     let key = key([7; 16], 1);
     for length in [0, PART_BYTES] {
         let mut parts = Parts::new("apps/wiki/volumes.tar".to_owned(), AT);

@@ -56,7 +56,7 @@ fn record_types_added_in_version_0_6_round_trip() {
 }
 
 #[test]
-fn unknown_records_are_reported_as_needing_a_newer_version() {
+fn backup_with_unknown_records_needs_a_newer_version() {
     let key = key("otter paper violet engine");
     let about = LINES.lines().next().unwrap();
     for line in [r#"{"v":1,"body":{"song":"la"}}"#, r#"{"v":2,"body":{}}"#] {

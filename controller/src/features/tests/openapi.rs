@@ -71,7 +71,7 @@ async fn every_schema_reference_resolves() {
 }
 
 #[tokio::test]
-async fn enum_with_documented_variants_has_a_flat_list_of_values() {
+async fn enum_schema_lists_and_describes_its_values() {
     let document = document().await;
     let phase = &document["components"]["schemas"]["NodePhase"];
     assert_eq!(phase["enum"], json!(["up", "down", "joining", "cordoned"]));

@@ -15,8 +15,8 @@ use serde_json::json;
 /// first stage.
 pub(super) const EMPTY_STAGE: &str = "FROM scratch AS bramble-workdir\nWORKDIR /empty\n";
 
-/// The maximum number of directories in a `WORKDIR` path that are created with the user as owner, counting from the
-/// deepest. Each one adds a build step.
+/// The maximum number of directories in a `WORKDIR` path, counting from the deepest, that are created with the user as
+/// owner. Each one adds a build step.
 const MAX_LEVELS: usize = 6;
 
 /// The maximum length of `user:group`. Linux allows 32 characters for each part.
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn path_is_not_split_inside_quotes_or_variable_defaults() {
+    fn workdir_path_is_split_into_its_parent_directories() {
         assert_eq!(levels("/home/app/"), ["/home", "/home/app"]);
         assert_eq!(levels("../a//b"), ["../a", "../a//b"]);
         assert_eq!(levels("${HOME}/x"), ["${HOME}", "${HOME}/x"]);

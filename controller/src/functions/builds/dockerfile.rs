@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn cache_mounts_and_optional_mounts_are_dropped() {
+    fn cache_mounts_and_optional_secret_mounts_are_dropped() {
         let text = "FROM x\nRUN --mount=type=cache,target=/root/.npm \\\n    --mount=type=secret,id=npmrc \\\n    npm ci\n";
         assert_eq!(Dockerfile::read(text).unwrap().text, "FROM x\nRUN npm ci\n\n\n");
     }

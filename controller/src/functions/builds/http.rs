@@ -90,8 +90,8 @@ impl From<Result<String, Message>> for BuildResult {
     }
 }
 
-/// Builds an image, and streams the log if the client supports that. Errors other than a missing permission are
-/// reported as a `BuildResult`, because clients display errors only in that format.
+/// Builds an image, and streams the log if the client supports that. Once the build has started, errors are reported as
+/// a `BuildResult`, because clients display errors only in that format.
 async fn build_image(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,

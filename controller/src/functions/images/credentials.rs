@@ -139,13 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_a_byte_order_mark_is_read() {
+    fn docker_config_may_start_with_a_byte_order_mark() {
         let config = "\u{feff}{\"auths\":{\"ghcr.io\":{\"auth\":\"YWRhOmxvdmU6bGFjZQ==\"}}}";
         assert!(login(config, "ghcr.io").is_some());
     }
 
     #[test]
-    fn a_config_without_passwords_is_recognised() {
+    fn docker_config_without_passwords_is_detected() {
         for config in [
             r#"{"auths":{"https://index.docker.io/v1/":{}},"credsStore":"desktop"}"#,
             r#"{"credHelpers":{"ghcr.io":"osxkeychain"}}"#,

@@ -442,7 +442,7 @@ mod tests {
         for other in [docker_hub(true), ("ghcr.io".to_owned(), false)] {
             assert_eq!(remaining(&mut pauses, other, later), None);
         }
-        // Rate-limit responses to requests that were already in flight do not extend the pause.
+        // Further rate-limit errors during the pause do not extend it.
         pauses.record_response(docker_hub(false), &rate_limited(60), later);
         assert_eq!(remaining(&mut pauses, docker_hub(false), now + 60 * second), None);
     }

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn buffered_line_is_due_when_its_reorder_window_ends() {
+    fn log_lines_are_held_back_briefly_for_sorting() {
         let mut buffer = ReorderBuffer::default();
         let started = Instant::now();
         let later = started + Duration::from_millis(100);

@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn only_https_and_loopback_are_confidential() {
+    fn only_https_and_loopback_urls_are_safe_for_passwords() {
         for (url, expected) in [
             ("https://a.example", true),
             ("http://localhost:5000", true),

@@ -206,7 +206,7 @@ async fn a_known_image_is_checked_without_a_download() {
 }
 
 #[tokio::test]
-async fn a_rate_limited_registry_reports_how_long_to_wait() {
+async fn rate_limit_error_includes_the_retry_delay() {
     let registry = registry(AuthMode::Open).await;
     let known = [Arc::new(resolve(&registry, ":1", None).await.unwrap())];
     for known in [&known[..], &[]] {
@@ -243,7 +243,7 @@ async fn credentials_are_sent_in_the_form_that_the_registry_requires() {
 }
 
 #[tokio::test]
-async fn a_missing_image_is_reported_with_a_message() {
+async fn missing_or_corrupt_image_is_reported() {
     let registry = registry(AuthMode::Open).await;
     let missing = resolve(&registry, ":2", None).await.unwrap_err();
     assert!(

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn run_error_is_omitted_if_the_code_has_changed_since() {
+    fn csv_omits_errors_from_outdated_code() {
         let error = RunError {
             line: Some(2),
             ..Message::from("oops").into()

@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wrong_password_is_reported_immediately() {
+    async fn wrong_broker_password_is_reported() {
         let connection = old_broker(&[0x20, 3, 0, 0x87, 0])
             .await
             .connect("bramble", false)

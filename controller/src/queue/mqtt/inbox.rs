@@ -21,8 +21,8 @@ const CONCURRENT_CALLS: usize = 4;
 /// The delay before retrying a call that could not be stored.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// The delay between retries while the queue is busy, and the time limit for those retries. The limit stops one
-/// namespace from delaying other namespaces any longer.
+/// The delay between retries while the queue is busy, and the time limit for those retries. The limit bounds how long
+/// one namespace can delay the others.
 const RETRY_BUSY: Duration = Duration::from_millis(100);
 const BUSY_LIMIT: Duration = Duration::from_secs(30);
 

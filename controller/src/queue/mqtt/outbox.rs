@@ -1,8 +1,8 @@
 //! Publishes functions' MQTT messages, one at a time and with QoS 1.
 //!
-//! Publishing uses a separate connection, which is open only while there are messages. The subscriber's connection is
-//! unsuitable, because it is not read while the inbox is full, and because a single published message can make the
-//! broker disconnect.
+//! Publishing uses a separate connection, which is opened on demand and closed after an idle timeout. The subscriber's
+//! connection is unsuitable, because it is not read while the inbox is full, and because a single published message can
+//! make the broker disconnect.
 
 use std::{sync::Arc, time::Duration};
 

@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_without_subscribers_is_not_rejected() {
+    fn publishing_succeeds_without_subscribers() {
         for (code, rejection) in [(0, None), (0x10, None), (0x87, Some("NotAuthorized".to_owned()))] {
             let received = Version::Five.read(&mut BytesMut::from(&[0x40, 3, 0, 1, code][..]));
             assert_eq!(received, Ok(Some(Received::Published { rejection })));
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn broker_can_disable_subscription_ids_and_shorten_the_keep_alive() {
+    fn connection_settings_from_the_broker_are_read() {
         let mut bytes = BytesMut::from(&[0x20, 8, 1, 0, 5, 0x29, 0, 0x13, 0, 10][..]);
         let connection_info = ConnectionInfo {
             is_resumed: true,

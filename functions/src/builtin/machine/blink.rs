@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pin_blinks_the_requested_number_of_times_and_ends_low() {
+    async fn pin_blinks_the_requested_number_of_times() {
         let options = Options {
             pin: 17,
             times: 2,

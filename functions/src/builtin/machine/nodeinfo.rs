@@ -1,7 +1,7 @@
 //! The `nodeinfo` function describes the node as text, or as JSON if the caller requests that.
 //!
-//! Labels and units match `nodeinfo` in the OpenFaaS store (`x64`, `Total mem: 906MB`). The values come from the
-//! kernel, so they describe the node instead of the container, except for the hostname.
+//! Labels and units match `nodeinfo` in the OpenFaaS store (`x64`, `Total mem: 906MB`). The values come from the kernel
+//! and describe the node, except that the hostname is the container's and the CPU count reflects any CPU limit.
 
 use std::env;
 use std::fs;

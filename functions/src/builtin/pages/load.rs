@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_request_counts_primes_and_allows_any_origin() {
+    async fn load_is_generated_by_counting_primes() {
         let response = handle(Call::post(b"", "work=1000")).await.unwrap();
         let result: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
         assert_eq!((&result["primes"], &result["below"]), (&168.into(), &1000.into()));

@@ -153,7 +153,7 @@ fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
         .from_reader(text.as_bytes())
 }
 
-/// Guesses the separator. Also returns the table's text without Excel's `sep=` line.
+/// Returns the separator, taken from Excel's `sep=` line or else guessed, and the table's text without that line.
 fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
     let first = text.lines().next().unwrap_or_default();
     if let Some(&[separator]) = first.strip_prefix("sep=").map(str::as_bytes) {

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn message_id_header_is_ascii_json_of_limited_length() {
+    fn error_translation_header_is_ascii_json_of_limited_length() {
         let header = |error: &str| {
             let (head, _) = failure(500, None, "cannot-run", &[("error", error)]);
             assert!(head.is_ascii());

@@ -138,7 +138,7 @@ fn program_exits_after_its_prompts_even_if_stdin_stays_open() {
 }
 
 #[test]
-fn javascript_task_check_hides_prompts_and_uses_its_own_kv_store() {
+fn automatic_check_of_a_javascript_solution_hides_prompts() {
     let code = "const { kv } = require('bramble');
         await kv.set('a b', prompt('A? '));
         alert(await require('readline').createInterface(process.stdin, process.stdout).question('B? '));

@@ -120,7 +120,7 @@ fn turtle_errors_report_the_line_and_a_fix() {
 }
 
 #[test]
-fn gpiozero_drives_only_gpio_header_pins_one_call_at_a_time() {
+fn gpiozero_controls_the_header_pins() {
     let files = [
         ("handler.py", include_str!("kit/wiring.py")),
         ("gpiod.py", include_str!("kit/fake_gpiod.py")),

@@ -125,7 +125,7 @@ fn job_item_runs_on_the_requested_version_or_is_rejected() {
 }
 
 #[test]
-fn each_job_reuses_its_interpreter_unless_too_many_jobs_alternate() {
+fn recently_active_job_keeps_its_own_interpreter() {
     let function = UserFunction::javascript("let count = 0; module.exports = () => String(++count)");
     function.save(2, &[("handler.js", "")]);
     let counts = |jobs: &str| -> String {
@@ -157,7 +157,7 @@ def handle(outside):
 ";
 
 #[test]
-fn new_version_empties_private_tmp_except_for_console_run_folders() {
+fn new_code_version_clears_the_private_tmp_folder() {
     let (tmp, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let path = tmp.path().to_str().unwrap();
     let start =

@@ -204,8 +204,8 @@ impl Http {
         permit: &Permit,
     ) -> Response<Content> {
         let limit = time_limit(&request.head, self.exec_timeout);
-        // For an event stream, the time limit only applies to the response headers. The body may stream for as long as
-        // the connection is open.
+        // For an event stream, this limit only applies to the response headers. The body is limited by `write_timeout`
+        // alone.
         let body_limit = limit.filter(|_| !wants_stream(&request.head));
         let result = match limit {
             Some(limit) => timeout(limit, self.send(&mut request, permit))
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn upgrade_headers_are_forwarded_when_keep_upgrade_is_set() {
+    fn upgrade_request_keeps_its_upgrade_headers() {
         let mut headers = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         assert!(is_upgrade_request(&headers));
 

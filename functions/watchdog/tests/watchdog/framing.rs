@@ -66,7 +66,7 @@ fn extra_response_from_a_function_never_reaches_another_caller() {
 }
 
 #[test]
-fn request_body_prevents_connection_reuse_with_python_basehttp() {
+fn connection_to_python_http_server_is_not_reused_after_a_request_body() {
     for (server, body, is_reused) in [
         ("BaseHTTP/0.6", "password", false),
         ("BaseHTTP/0.6", "", true),

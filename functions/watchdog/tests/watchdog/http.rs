@@ -353,7 +353,7 @@ fn websocket_is_tunnelled_and_counts_as_in_flight() {
 }
 
 #[test]
-fn declined_upgrades_and_server_wide_options_requests_are_proxied() {
+fn uncommon_kinds_of_request_are_proxied() {
     let watchdog = watchdog(&Upstream::start(echo_request), &[]);
     let upgrade = [("Connection", "Upgrade"), ("Upgrade", "websocket")];
 

@@ -39,7 +39,7 @@ fn read_normalised(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
 }
 
 #[test]
-fn http1_and_hyper_give_the_same_responses_and_logs() {
+fn both_http_servers_give_the_same_responses_and_logs() {
     let folder = TempDir::new().unwrap();
     fs::write(folder.path().join("index.html"), "page").unwrap();
     let upstream = Upstream::start(|request, stream| match request.target() {

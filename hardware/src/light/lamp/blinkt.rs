@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_sent_msb_first_with_36_trailing_clocks() {
+    fn pixel_data_is_sent_most_significant_bit_first() {
         let pins = Recorder::default();
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         let strip = first_pixel(Rgb::new(255, 0, 16));

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn onboard_led_prefers_act_then_led0_then_pwr() {
+    fn activity_led_is_preferred_to_the_power_led() {
         for (names, expected) in [
             (&["ACT", "PWR", "led0", "mmc0::"][..], "ACT"),
             (&["default-on", "led0", "led1"], "led0"),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn original_trigger_is_restored_after_a_crash() {
+    fn original_led_trigger_is_restored_after_a_crash() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), false).unwrap();
         show(&mut led, 255);

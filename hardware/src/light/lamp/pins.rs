@@ -203,7 +203,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn header_chip_is_found_by_label() {
+    fn gpio_chip_of_the_pin_header_is_found_by_label() {
         let chips = |chips: &[(&'static str, &str, u32)]| {
             let chips: Vec<_> = chips
                 .iter()

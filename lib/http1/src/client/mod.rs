@@ -41,9 +41,9 @@ use upload::Upload;
 const INITIAL_READ_BYTES: usize = 4 << 10;
 const MAX_READ_BYTES: usize = 64 << 10;
 
-/// During this many initial exchanges on a connection, the client sends a TCP ACK for each response before it sends the
-/// next request. The extra packet per call matters only under sustained load, which is also the only time that a
-/// connection exceeds this count.
+/// For this many exchanges on a new connection, the client sends a TCP ACK for each response before the next request.
+/// It then stops, because the extra packet per call is costly under sustained load, and only such load exceeds this
+/// count.
 const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 
 /// Why an exchange failed.

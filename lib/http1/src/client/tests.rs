@@ -132,7 +132,7 @@ async fn response_framing_is_independent_of_read_boundaries() {
 }
 
 #[test]
-fn oversized_heads_chunk_lines_and_trailers_are_rejected() {
+fn oversized_response_metadata_is_rejected() {
     let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, LIMIT);
     let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
     let largest = parse(with_headers(LIMIT.headers)).unwrap().unwrap();
@@ -247,7 +247,7 @@ async fn extra_response_bytes_buffered_in_the_kernel_are_detected() {
 }
 
 #[tokio::test]
-async fn bodies_round_trip_through_hyper_despite_wrong_framing_headers() {
+async fn request_body_arrives_intact_despite_wrong_framing_headers() {
     let mut random = fastrand::Rng::with_seed(21);
     for _ in 0..30 {
         let (client, server) = duplex(random.usize(1..5000));

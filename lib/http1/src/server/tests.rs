@@ -166,7 +166,7 @@ async fn outcome(text: &str) -> (String, bool) {
 
 #[tokio::test(start_paused = true)]
 #[rustfmt::skip] // One case per line.
-async fn response_framing_depends_on_body_status_and_method() {
+async fn responses_are_framed_correctly() {
     for (request, response) in [
         ("POST /?a HTTP/1.1|Content-Length: 2||hi", "200 OK|date: today|content-length: 30||POST /?a content-length: 2|hi"),
         ("GET /empty HTTP/1.1|length: 9||", "200 OK|date: today|content-length: 0||"),

@@ -65,7 +65,7 @@ fn kill_client(mut child: Child) {
 }
 
 #[test]
-fn app_exec_and_cp_work_without_following_symlinks_out_of_volumes() {
+fn cli_runs_commands_in_an_app_and_copies_its_files() {
     let Some(bramble) = start(2) else { return };
     bramble.push("tools");
     deploy(&bramble, "shop", COMPOSE, 1);

@@ -152,8 +152,8 @@ fn app_is_reachable_only_from_allowed_namespaces() {
 
     let function = json!({"service": "caller", "image": "bramble/echo:latest"});
     bramble.change("POST", "/system/functions", &function);
-    // Connects to the app from the function container's network namespace, using the app's address from that
-    // container's hosts file.
+    // Connects to `address` from the function container's network namespace. Names resolve through that container's
+    // hosts file.
     let greeting = |address: &str| {
         let engine = bramble.engine(0);
         let id = engine

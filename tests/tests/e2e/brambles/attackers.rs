@@ -152,8 +152,8 @@ fn every_node_rejects_and_reports_join_attempts_with_a_wrong_key() {
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     wait_for_event(leader, "it may have a different join key");
 
-    // Join attempts sent to a node that is not a controller also appear in the leader's activity list. Each kind of
-    // failure is reported once.
+    // Failed attempts at a node that is not a controller also appear in the leader's activity list. Each kind of
+    // failure is reported once every ten minutes.
     runtime.block_on(async {
         // Connect as a member of another bramble, without verifying the server.
         let mut stream = Forger::new()

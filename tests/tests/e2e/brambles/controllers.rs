@@ -1,5 +1,6 @@
-//! Tests controllers with damaged or full SD cards. The affected node must keep running, report the problem and fetch a
-//! complete copy of the state from the other controllers. The nodes are real processes.
+//! Tests controllers with damaged or full SD cards. The affected node must keep running and report the problem. A
+//! damaged controller must fetch a complete copy of the state from the others, if there are any. The nodes are real
+//! processes.
 
 use std::time::{Duration, Instant};
 

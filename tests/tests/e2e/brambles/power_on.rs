@@ -238,7 +238,7 @@ fn bramble_still_accepts_changes_and_calls_after_losing_its_leader() {
 }
 
 #[test]
-fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
+fn changes_survive_a_power_cut_that_damages_the_leaders_log() {
     let mut table = four_with_three_controllers();
     let deploy = |pi: &Pi, name: &str| {
         let deployment = json!({"service": name, "image": "bramble/env:latest"});
@@ -250,7 +250,7 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     let leader = pi_with(&table, "leader", true);
     deploy(&table.pis[0], "acknowledged-last");
     // A change is acknowledged once two controllers have stored it. Wait for the third controller, so that a majority
-    // still has the change after the leader's log is truncated.
+    // still has the change after the leader loses the end of its log.
     wait_for("all three controllers to log the change", || {
         let logged = table.pis.iter().filter(|pi| pi.has_logged("acknowledged-last"));
         (logged.count() == 3).then_some(())

@@ -132,7 +132,7 @@ fn map_command_reads_each_input_format_and_reports_failures() {
 }
 
 #[test]
-fn job_streams_results_until_cancelled_or_its_coordinator_is_lost() {
+fn map_command_reports_a_cancelled_or_interrupted_job() {
     let (demo, operator) = start();
     operator.succeeds("job limits --time 30m");
     operator.succeeds("job limits --borrowed-workers 8");

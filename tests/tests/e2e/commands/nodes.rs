@@ -188,7 +188,7 @@ fn admitting_all_nodes_needs_confirmation() {
 }
 
 #[test]
-fn nodes_command_changes_name_cordon_and_controller_settings() {
+fn nodes_command_changes_node_settings() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -296,7 +296,7 @@ fn nodes_command_changes_name_cordon_and_controller_settings() {
     assert_fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
     assert_eq!(operator.succeeds("nodes controllers auto"), auto_message);
 
-    // A node set to `always` be a controller replaces the current controller, and then becomes the leader.
+    // A node whose controller setting is `always` replaces the current controller, and then becomes the leader.
     assert_eq!(
         operator.succeeds("nodes controller window always"),
         "window will become a controller as soon as possible.\n"

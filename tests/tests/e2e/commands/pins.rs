@@ -69,7 +69,7 @@ fn assert_success(output: &Output) {
 const HEADER_CHIP: &str = "pinctrl-bcm2835 54\n";
 
 #[test]
-fn led_finds_the_gpio_header_chip_by_label_instead_of_number() {
+fn gpio_chip_is_found_by_its_label() {
     let machine = Machine::with_chips(&[
         ("gpiochip0", "raspberrypi-exp-gpio 8\n"),
         ("gpiochip4", "pinctrl-rp1 54\n"),

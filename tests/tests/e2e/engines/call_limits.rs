@@ -33,7 +33,7 @@ fn save(client: &Client, code: &str) {
 }
 
 #[test]
-fn endless_job_loop_times_out_despite_forged_deadline_headers() {
+fn function_that_keeps_starting_jobs_times_out() {
     let (demo, client) = start();
     change(&client, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
     let code =

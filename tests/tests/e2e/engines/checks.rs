@@ -64,7 +64,7 @@ fn set_up_class(demo: &Demo) -> (String, Client) {
 }
 
 #[test]
-fn task_checks_run_pupil_code_and_results_survive_a_restart() {
+fn task_checks_record_a_pupils_progress() {
     let data = tempfile::tempdir().unwrap();
     let start = || Demo::builder().nodes(1).data(data.path()).start();
     let demo = start();

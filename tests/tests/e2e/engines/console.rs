@@ -203,7 +203,7 @@ signal.pause()"
 }
 
 #[test]
-fn console_enforces_permissions_run_limits_and_lesson_pauses() {
+fn console_enforces_permissions_and_limits() {
     let demo = one_node("process");
     let (admin, (lesson, _)) = (demo.client(), demo.open_lesson(1));
     change(

@@ -48,7 +48,7 @@ fn cpu_limit_applies_to_function_processes_but_not_to_the_node() {
 }
 
 #[test]
-fn cpu_limit_does_not_break_sandbox_pools_usage_stats_or_freezing() {
+fn containers_work_normally_under_a_node_cpu_limit() {
     if engine() != "docker" {
         _ = std::io::stderr().write_all(b"\nnot run: CPU caps of containers (no Docker)\n");
         return;

@@ -178,7 +178,7 @@ fn assert_responds(demo: &Demo, replicas: usize, expected: &str) {
 }
 
 #[test]
-fn packages_are_cached_and_a_failed_install_keeps_the_old_code() {
+fn python_packages_are_installed_from_an_index() {
     let demo = Demo::builder().nodes(2).start();
     let (address, requested) = start_index();
     set_index(&demo, &[&address]);
@@ -260,7 +260,7 @@ fn packages_are_cached_and_a_failed_install_keeps_the_old_code() {
 }
 
 #[test]
-fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
+fn uploaded_python_wheels_survive_backup_and_restore() {
     let demo = Demo::builder().nodes(3).controllers(3).start();
     set_index(&demo, &[]);
     let home = tempfile::tempdir().unwrap();

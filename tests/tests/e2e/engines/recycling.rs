@@ -63,7 +63,7 @@ def handle(event, context):
     return {"body": {"sandbox": socket.gethostname(), "found": found}}
 "#;
 
-/// A node with two namespaces, both with the `closed` network setting.
+/// A node with two namespaces, whose functions cannot reach the local network.
 struct Lab {
     demo: Demo,
     client: Client,
@@ -171,7 +171,7 @@ connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r
 }
 
 #[test]
-fn sandbox_recycling_works_after_code_edits_restarts_and_restores() {
+fn recycled_sandboxes_run_each_functions_current_code() {
     let lab = Lab::start();
     let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
     for name in ["a", "b", "c"] {

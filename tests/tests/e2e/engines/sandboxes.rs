@@ -31,7 +31,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
+fn prestarted_sandbox_gets_the_settings_of_its_function() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     let client = demo.client();
     let (lesson, _) = demo.open_lesson(1);

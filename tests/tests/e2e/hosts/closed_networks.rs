@@ -269,7 +269,7 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
 }
 
 #[test]
-fn new_function_does_not_inherit_firewall_rules_with_a_reused_address() {
+fn reused_ip_address_does_not_keep_old_firewall_rules() {
     // Allow only two Docker networks. Unrestricted functions take one, so each restricted function must reuse the
     // address range of the second network.
     with_host(2, async |fixture| {

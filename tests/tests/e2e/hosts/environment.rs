@@ -22,7 +22,7 @@ fn one_node(environment: &[(&'static str, String)]) -> Option<Lan> {
 
 #[test]
 fn schedules_use_the_system_time_zone() {
-    // On a real Pi, /etc/localtime is a symlink to another symlink in /run.
+    // In the SD card image, /etc/localtime is a symlink to another symlink in /run.
     let folder = tempfile::tempdir().unwrap();
     let [etc, run] = ["etc", "run"].map(|name| folder.path().join(name));
     symlink("/usr/share/zoneinfo/Asia/Tokyo", &run).unwrap();

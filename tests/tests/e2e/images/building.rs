@@ -82,7 +82,7 @@ fn deploy_and_expect(world: &World, name: &str, image: &str, replicas: usize, ex
 }
 
 #[test]
-fn images_built_or_rebuilt_through_faas_cli_run_on_every_node() {
+fn image_built_through_the_api_runs_on_every_node() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // Loads an image directly, instead of pulling it from a registry.

@@ -153,7 +153,7 @@ fn interrupted_image_transfer_resumes_when_the_source_node_returns() {
 }
 
 #[test]
-fn image_from_a_private_registry_is_pinned_until_the_next_deployment() {
+fn moved_registry_tag_takes_effect_only_after_redeploying() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // An image that was built on a node is not looked up in a registry.

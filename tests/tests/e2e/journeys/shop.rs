@@ -4,7 +4,8 @@
 use super::target::Target;
 use crate::commands::operator::Operator;
 
-/// A web app that reports the number of products in its database. Its image contains the host's Python.
+/// A web app that reports the number of products in its database. It uses the Mosquitto image only because that image
+/// contains Python.
 const COMPOSE: &str = r#"services:
   web:
     image: bramble/mosquitto:latest

@@ -94,7 +94,7 @@ fn access_to_a_device_is_revoked(visit: &Visit) {
 }
 
 #[test]
-fn pi_panel_offers_light_controls_device_access_and_graphs() {
+fn pi_can_be_managed_from_the_overview_page() {
     let visit = Visit::signed_in();
     lights::a_pi_is_identified_by_its_light(&visit);
     access_to_a_device_is_revoked(&visit);

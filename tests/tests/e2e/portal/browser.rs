@@ -9,7 +9,7 @@ use std::{
 use tests::{browser::Browser, hosts::Lan};
 
 #[test]
-fn browser_drops_no_requests_when_its_host_gains_an_ip_address() {
+fn test_browser_drops_no_requests_when_the_network_changes() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(1, "");
     let computer = &lan.hosts[0];
@@ -41,7 +41,7 @@ fn browser_drops_no_requests_when_its_host_gains_an_ip_address() {
 }
 
 #[test]
-fn button_is_clicked_exactly_once_even_if_it_moves() {
+fn test_browser_clicks_a_moving_button_exactly_once() {
     let browser = Browser::start();
     browser.open("about:blank");
     let page = "

@@ -9,7 +9,7 @@ use super::{
     visit::Visit,
 };
 
-/// The input prompt shown by the starter program in every language.
+/// The input prompt shown by the starter program, in every programming language.
 pub(crate) const STARTER: &str = "What is your name?";
 
 const OUTPUT: &str = "document.querySelector('#console .screen').textContent";

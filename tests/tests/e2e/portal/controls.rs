@@ -11,7 +11,7 @@ const PAGE: &str = "/ui/functions/openfaas-fn/bell";
 const API: &str = "/api/v1/functions/openfaas-fn/bell";
 
 #[test]
-fn form_controls_configure_a_function_without_manual_annotations() {
+fn function_can_be_configured_with_the_forms_on_its_page() {
     let visit = Visit::signed_in();
     visit.demo.deploy(json!({
         "service": "bell",

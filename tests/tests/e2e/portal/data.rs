@@ -20,7 +20,7 @@ def handle(event, context):
 ";
 
 #[test]
-fn function_page_offers_key_value_editing_and_call_options() {
+fn key_value_data_can_be_edited_on_the_function_page() {
     // Use an insecure origin, because browsers provide no Clipboard API over plain HTTP and the page must work without
     // it.
     let visit = Visit::of(Demo::builder().nodes(1).start());

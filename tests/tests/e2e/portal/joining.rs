@@ -15,7 +15,7 @@ const ELECTION: &str = "const real = fetch;
     };";
 
 #[test]
-fn a_pupil_waits_for_an_election_without_seeing_an_error() {
+fn joining_a_class_during_a_leader_election_shows_no_error() {
     let visit = Visit::start();
     let browser = &visit.browser;
     let lesson = visit

@@ -6,7 +6,7 @@ use tests::demo::{Client, wait_for};
 use super::visit::Visit;
 
 #[test]
-fn pages_update_when_replicas_nodes_logs_or_the_session_change() {
+fn pages_update_without_being_reloaded() {
     let visit = Visit::signed_in_with_nodes(4);
     visit.deploy("env", "env");
     scaling_and_an_unplugged_pi_are_shown(&visit);

@@ -39,7 +39,7 @@ fn generate_load(visit: &Visit, calls: u64) {
 }
 
 #[test]
-fn the_load_page_starts_stops_and_counts_calls() {
+fn load_generator_page_sends_and_counts_calls() {
     let visit = Visit::start();
     let browser = &visit.browser;
     visit.deploy("load-page", "load-page");

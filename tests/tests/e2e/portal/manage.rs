@@ -168,7 +168,7 @@ fn typed_text_and_focus_survive_live_updates(visit: &Visit) {
 }
 
 #[test]
-fn only_non_leaders_can_be_removed_after_confirmation() {
+fn any_node_except_the_leader_can_be_removed_in_the_portal() {
     let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();

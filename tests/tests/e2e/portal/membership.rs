@@ -40,7 +40,7 @@ pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
 }
 
 #[test]
-fn admin_admits_a_pi_and_readmits_it_after_a_card_change() {
+fn admin_admits_a_pi_again_after_its_sd_card_is_replaced() {
     let mut table = Table::new(2, KEY);
     table.pis[1].edit_settings(|card| card.replace(KEY, ""));
     table.pis[0].power_on();

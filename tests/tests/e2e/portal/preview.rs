@@ -42,7 +42,7 @@ requestAnimationFrame(() => requestAnimationFrame(report));
 "#;
 
 #[test]
-fn the_preview_runs_styles_scripts_and_forms() {
+fn html_preview_supports_styles_scripts_and_forms() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     open(&visit, FORM);

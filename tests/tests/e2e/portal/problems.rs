@@ -8,7 +8,7 @@ use super::visit::Visit;
 use crate::commands::operator::Operator;
 
 #[test]
-fn an_admin_mutes_a_problem_and_tests_notifications() {
+fn admin_can_mute_a_problem_and_send_a_test_notification() {
     let visit = Visit::signed_in_with_nodes(2);
     let browser = &visit.browser;
     visit.open("/ui/");

@@ -37,7 +37,7 @@ fn find_pi(browser: &Browser, selector: &str) -> String {
 }
 
 #[test]
-fn race_continues_after_a_pi_loses_power() {
+fn job_on_the_race_page_finishes_after_a_pi_loses_power() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     let leader = demo.leader();
@@ -112,7 +112,7 @@ fn race_continues_after_a_pi_loses_power() {
 }
 
 #[test]
-fn race_example_does_not_overwrite_an_existing_function() {
+fn race_page_does_not_overwrite_a_function_with_an_example() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     deploy_python(demo, "race-amdahl", "print('mine')");

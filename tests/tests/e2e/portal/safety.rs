@@ -151,7 +151,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn function_responses_are_sandboxed_and_files_remain_usable() {
+fn function_responses_are_sandboxed_without_breaking_downloads() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     let source = json!({"runtime": "python", "files": {"handler.py": PAGES}});

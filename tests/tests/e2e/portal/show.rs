@@ -165,7 +165,7 @@ fn shared_projector_link_shows_scaling_and_leader_failover() {
 }
 
 #[test]
-fn generated_traffic_is_limited_and_its_failures_are_counted() {
+fn projector_limits_the_test_traffic_it_sends() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.open("/ui/");

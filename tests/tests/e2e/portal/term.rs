@@ -34,7 +34,7 @@ fn confirm(browser: &Browser, button: &str) {
 }
 
 #[test]
-fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
+fn teacher_can_manage_a_class_from_creation_to_deletion() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (teacher, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/lessons");

@@ -79,7 +79,7 @@ impl Visit {
             .wait("the portal", "!!document.querySelector('nav.main')");
     }
 
-    /// Deploys a function through the API and waits for a replica.
+    /// Deploys the built-in image `image` as the function `name`, and waits for a replica.
     pub(crate) fn deploy(&self, name: &str, image: &str) {
         self.demo
             .deploy(json!({"service": name, "image": format!("bramble/{image}:latest")}));

@@ -20,7 +20,7 @@ fn responders(lan: &Lan) -> Vec<usize> {
 }
 
 #[test]
-fn updated_pi_serves_the_local_name_only_while_the_old_leader_is_down() {
+fn updated_pi_takes_over_the_mdns_name_while_the_leader_is_down() {
     let Some(mut lan) = Lan::create() else { return };
     lan.add(
         2,

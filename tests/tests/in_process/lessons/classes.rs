@@ -136,7 +136,7 @@ fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn device_approval_survives_class_closure_restart_and_restore() {
+fn private_class_remembers_the_devices_of_its_pupils() {
     let mut nodes = fresh_bramble();
     let class = Class::start(&mut nodes, true);
     let visitor = nodes.visitor(0);

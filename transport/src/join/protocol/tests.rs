@@ -226,7 +226,7 @@ fn host_rejects_its_own_proof_echoed_by_the_joiner() {
 }
 
 #[test]
-fn closing_message_requires_a_valid_proof() {
+fn closing_message_requires_proof_of_the_join_key() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let verified = joiner
@@ -267,7 +267,7 @@ fn host_certified_by_another_bramble_is_rejected() {
 }
 
 #[test]
-fn bramble_id_must_match_the_authority() {
+fn bramble_id_must_match_the_certificate_authority() {
     let world = World::new();
     let mut host = world.host(1, None);
     host.info.announcement.standing = Standing::Member {

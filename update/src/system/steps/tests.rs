@@ -177,7 +177,7 @@ fn power_cut_during_the_trial_boot_is_reported_as_power_loss() {
 }
 
 #[test]
-fn partly_written_slot_cannot_be_tried_or_committed() {
+fn partly_written_system_cannot_be_booted_or_made_the_default() {
     let mut pi = Pi::new(Slot::A, Some(4));
     assert_eq!(pi.handle(request("0.8.0")), None);
     for request in [Request::Try, Request::Commit] {

@@ -24,8 +24,8 @@ const MAX_BYTES: usize = 256 << 10;
 type Owner = (u32, u32);
 
 impl DockerEngine {
-    /// Returns a non-root owner for each path, if there is one. The candidates are the service's `user`, the image's
-    /// user, or the path's owner in the image.
+    /// Returns a non-root owner for each path, if there is one. This is the service's `user`, which defaults to the
+    /// image's user. If that is root or unknown, it is the path's owner in the image.
     pub(crate) async fn mount_owners(
         &self,
         copy: Generation,

@@ -69,8 +69,8 @@ impl ImageBuilder for DockerImageBuilder {
 }
 
 impl DockerImageBuilder {
-    /// Creates a builder that uses the same Docker daemon as `image_store`. `builtin_dir` contains the files of the
-    /// built-in images.
+    /// Creates a builder that uses the same Docker daemon as `image_store`. `builtin_dir` contains the built-in
+    /// functions.
     pub(crate) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
             images: Images::new(builtin_dir, image_store, sources),
@@ -165,8 +165,8 @@ impl Images {
         })
     }
 
-    /// Updates the last-use time of the images that a build used or created, and marks new images as fetched. Failures
-    /// are harmless: an image then looks older than it is, or stays until it is removed manually.
+    /// Updates the last-use time of the Bramble-managed images that a build used, and marks new images as fetched.
+    /// Failures are harmless: an image then looks older than it is, or stays until it is removed manually.
     async fn mark_used(&self, docker: &Docker, output: &Output) {
         let all = self.image_store.image_index.list_all(docker).await;
         for image in all.unwrap_or_default() {
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn request_is_split_into_build_order_and_context() {
+    async fn build_request_is_split_into_options_and_context() {
         let order = BuildOrder {
             name: "hello:latest".to_owned(),
             ..BuildOrder::default()

@@ -142,7 +142,7 @@ impl DockerImageStore {
         }
         if names.is_empty() {
             for id in ids {
-                // Remove the unnamed image that was just loaded, unless it already existed here under a name.
+                // Remove the unnamed image that was just loaded.
                 _ = untag(&docker, &id).await;
             }
             return Err(LoadError::Archive(message!(

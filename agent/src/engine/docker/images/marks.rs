@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn mark_is_stale_if_an_hour_old_or_dated_in_the_future() {
+    fn last_use_tag_is_fresh_for_one_hour() {
         let fresh = |used, now| {
             let mark = Mark {
                 origin: ImageOrigin::Copied,

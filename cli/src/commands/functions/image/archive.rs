@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn self_referencing_index_is_visited_once() {
+    fn oci_index_that_refers_to_itself_does_not_cause_an_endless_loop() {
         let index = json!({"manifests":[{"digest":"sha256:list"}]}).to_string();
         let file = file(
             &[("index.json", index.clone()), ("blobs/sha256/list", index)],

@@ -16,8 +16,8 @@ use crate::commands::{
     output::out::Out,
 };
 
-/// Returns the runtime for handlers written for `lang`, or `None` if a template in the working directory replaces that
-/// runtime.
+/// Returns the runtime that an image built from the template `lang` is based on. Returns `None` if there is none, for
+/// example because a template in the working directory uses another base image.
 pub(super) fn runtime_of_image(lang: &str) -> Option<Runtime> {
     let runtime = templates::nearest(lang)?.runtime?;
     let Some((folder, _)) = stack::source::template(lang) else {

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn non_source_files_become_data_files_unless_an_image_is_needed() {
+    fn binary_and_oversized_files_become_data_files() {
         let folder = tempfile::tempdir().unwrap();
         let long = vec![b'x'; MAX_SOURCE_BYTES];
         let mut files = write_files(
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_that_needed_an_image_in_0_7_is_still_built_as_an_image() {
+    fn function_that_relies_on_hidden_or_utf16_files_needs_an_image() {
         let rows: [(&str, &[u8], bool); 3] = [
             (".settings/key", b"1", true),
             ("utf-16.csv", b"\xff\xfe1\0", true),

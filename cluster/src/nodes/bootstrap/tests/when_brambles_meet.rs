@@ -144,7 +144,7 @@ fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
 }
 
 #[test]
-fn short_orphan_timeout_applies_only_to_new_non_controller_nodes() {
+fn newly_joined_node_leaves_an_unreachable_bramble_sooner() {
     let timings = BootstrapTimings::usual();
     let theirs = seen_bramble(2, Some(KEY), true);
     let switches = |ours, runs_controller| {

@@ -40,7 +40,7 @@ async fn recovered_member_is_unaffected_when_the_lost_members_return() {
         "{state:?}"
     );
 
-    // When a lost member is added again, it detects that its log is obsolete and starts a new log.
+    // When a lost member is added again, it detects that its log is obsolete. It can rejoin with a new log.
     bramble.member(survivor).add_learner(other).await.unwrap();
     wait::until_async("the member to detect the recovery", async || {
         bramble.member(other).is_left_behind()
@@ -69,7 +69,7 @@ async fn recovered_member_is_unaffected_when_the_lost_members_return() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn survey_reports_reachable_voters_and_members_with_longer_logs() {
+async fn member_can_find_out_which_voters_are_reachable() {
     let bramble = Bramble::of_three().await;
     let (leader, [behind, other]) = bramble.leader_and_followers().await;
     bramble.member(leader).propose(increment(1)).await.unwrap();

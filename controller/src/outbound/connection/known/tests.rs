@@ -69,7 +69,7 @@ impl Files {
 }
 
 #[tokio::test]
-async fn v1_certificate_must_be_trusted_and_match_the_server_key() {
+async fn x509_v1_certificates_are_verified() {
     let files = Files::new();
     for version in [&TLS12, &TLS13] {
         for trusted in ["broker.crt", "ca.crt"] {
@@ -81,7 +81,7 @@ async fn v1_certificate_must_be_trusted_and_match_the_server_key() {
 }
 
 #[test]
-fn only_directly_trusted_certificates_skip_name_and_date_checks() {
+fn only_pinned_certificates_skip_name_and_date_checks() {
     let files = Files::new();
     let now = UnixTime::now().as_secs();
     for (host, time) in [("elsewhere", now), ("broker", 0), ("broker", now + 2 * 86_400)] {

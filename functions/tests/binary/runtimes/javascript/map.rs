@@ -111,12 +111,12 @@ fn check_cases(mode: &str) {
 }
 
 #[test]
-fn exact_mode_returns_the_same_as_array_map_or_an_error() {
+fn exact_map_mode_matches_array_map_or_fails() {
     check_cases("exact");
 }
 
 #[test]
-fn plain_mode_converts_values_and_prints_a_notice() {
+fn plain_map_mode_converts_values_with_a_notice() {
     check_cases("plain");
 }
 

@@ -144,7 +144,7 @@ fn error_response_keeps_the_status_set_by_the_handler() {
 }
 
 #[test]
-fn only_classic_handlers_receive_the_body_instead_of_an_event() {
+fn handler_receives_the_body_or_an_event_depending_on_its_signature() {
     let functions = [UserFunction::javascript(""), with_template("node", "")];
     let cases = [
         (

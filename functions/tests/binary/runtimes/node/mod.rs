@@ -201,7 +201,7 @@ fn tz_variable_selects_the_time_zone() {
 }
 
 #[test]
-fn fetch_is_lenient_about_url_credentials_and_body_use() {
+fn fetch_is_more_lenient_than_the_standard() {
     let function = UserFunction::javascript(&format!(
         "module.exports = async () => {{
           const response = await fetch('http://ada:p%40ss@127.0.0.1:{}/echo', {{ body: 'sent with GET' }});

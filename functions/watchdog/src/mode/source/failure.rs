@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn i18n_header_is_ascii_json_of_limited_length() {
+    fn error_translation_header_is_ascii_json_of_limited_length() {
         let head =
             |status: &str| String::from_utf8(Failure::InvalidStatus(status.to_owned()).frame().head).unwrap();
         let json = r#"{"id":"watchdog.invalid-status","args":{"status":"\u0022\u00fc\ud83c\udf53\u000d"}}"#;

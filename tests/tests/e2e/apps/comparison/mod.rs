@@ -274,7 +274,7 @@ impl Comparison {
 }
 
 #[test]
-fn apps_run_as_under_docker_compose_but_cannot_spoof_ip_addresses() {
+fn apps_behave_as_they_do_under_docker_compose() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };

@@ -85,7 +85,7 @@ fn functions_can_call_each_other_up_to_a_depth_limit() {
 }
 
 #[test]
-fn function_can_publish_only_if_its_namespace_has_a_topic_prefix() {
+fn function_can_publish_only_to_topics_allowed_for_its_namespace() {
     let (demo, broker) = (start(), Broker::start(&[]));
     let client = demo.client();
     let source = ("python", "handler.py", HANDLER);

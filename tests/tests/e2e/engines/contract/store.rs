@@ -106,7 +106,7 @@ fn every_store_example_returns_its_documented_response() {
         if NEED_INTERNET.contains(&name) {
             continue;
         }
-        // Deploy the store entry as official clients do, but under a different name to avoid clashes with other tests.
+        // Deploy the store entry as official clients do, but under a different name, because `env` is already deployed.
         let service = format!("store-{name}");
         // Remove the `bramble.devices` annotation. Virtual Pis have no devices, so no node could run a function that
         // requests one.

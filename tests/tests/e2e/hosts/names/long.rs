@@ -102,7 +102,7 @@ fn new_bramble_avoids_an_mdns_name_that_another_computer_uses() {
 }
 
 #[test]
-fn configured_bramble_reports_a_name_conflict_until_renamed() {
+fn bramble_already_in_use_reports_an_mdns_name_conflict() {
     let Some(mut lan) = start_bramble(1) else { return };
     set_name(&lan, 0, "/api/v1/name", "Class 4b");
     lan.hosts[0].unplug();

@@ -68,7 +68,7 @@ fn mdns_name_is_published_only_on_the_configured_interfaces() {
 }
 
 #[test]
-fn restarted_node_publishes_changed_mdns_names_even_with_no_leader() {
+fn changed_mdns_names_survive_a_restart_without_a_leader() {
     let Some(mut lan) = start_bramble(2) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     let old = lan.hosts[1].name().unwrap();

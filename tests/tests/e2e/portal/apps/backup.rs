@@ -3,7 +3,7 @@
 use serde_json::json;
 
 #[test]
-fn app_backed_up_without_a_volume_can_be_restored_under_a_new_name() {
+fn volume_excluded_from_a_backup_is_restored_empty() {
     let visit = super::start(1);
     let (browser, admin) = (&visit.browser, visit.demo.client());
     let wait_for_text = |element: &str, text: &str| {
