@@ -29,8 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to retry an unresponsive node, which may itself be updating.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long to retry an unresponsive node during a system update. If the new system fails its trial, the node reboots
-/// twice.
+/// How long to retry an unresponsive node during a system update. It allows for a reboot, a failed trial of the new
+/// system, and a second reboot.
 const SYSTEM_UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Arguments of `update`.

@@ -10,7 +10,7 @@ use api::{
 
 use crate::engine::egress;
 
-/// The node that a container belongs to. The agent never touches containers without this label.
+/// The node that a container belongs to. Apps' containers have a separate label.
 pub const NODE: &str = "bramble.node";
 /// The bramble that the node belonged to when it created the container.
 pub const BRAMBLE: &str = "bramble.bramble";

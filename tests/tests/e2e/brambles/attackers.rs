@@ -160,7 +160,7 @@ fn every_node_rejects_and_reports_join_attempts_with_a_wrong_key() {
             .dial_with_protocol(other.node_port, b"h2")
             .await
             .unwrap();
-        assert_eq!(hear(&mut stream).await, None, "the connection is closed");
+        assert_eq!(receive(&mut stream).await, None, "the connection is closed");
     });
     wait_for_event(leader, "its certificate is not from this bramble");
     let event_count = activity(leader)

@@ -21,7 +21,7 @@ def handle(event, context):
 "#;
 
 /// Deploys a function with each `bramble.egress` value in turn, and checks whether the function can reach a Pi on the
-/// local network. The new rules must apply from the very first call after each deployment.
+/// local network. The new rules must apply to the first call that each new version serves.
 pub(super) fn assert_access(target: &Target, namespace: &str, rounds: &[(Option<&str>, &str)]) {
     let node = target.nodes().remove(0);
     let address = node["address"].as_str().unwrap().to_owned();
