@@ -51,10 +51,7 @@ fn folders_zipped_on_windows_and_macos_are_read() {
                 .into()
         );
         assert_eq!(data.keys().collect::<Vec<_>>(), ["Größe.png"]);
-        assert_eq!(
-            deployment.annotations.unwrap()[api::functions::spec::TASK],
-            "true"
-        );
+        assert_eq!(deployment.annotations.unwrap()[TASK], "true");
     }
 }
 
