@@ -227,7 +227,7 @@ async fn requests_unsupported_by_the_fast_path_fall_back_to_hyper() {
         "\u{16}\u{3}\u{1}",
     ] {
         let (hyper_client, hyper_server) = duplex(1 << 20);
-        tokio::spawn(serve_with_hyper(hyper_server));
+        tokio::spawn(serve_with_hyper(Escaping::new(hyper_server)));
         let first = "HTTP/1.1 200 OK|date: today|content-length: 0||";
         let expected = (
             format!("{first}{}", send_and_receive(hyper_client, other).await),
@@ -255,7 +255,7 @@ async fn mutated_requests_get_the_same_response_as_from_hyper() {
             mutations[random.usize(..mutations.len())],
         );
         let (hyper_client, hyper_server) = duplex(1 << 20);
-        tokio::spawn(serve_with_hyper(hyper_server));
+        tokio::spawn(serve_with_hyper(Escaping::new(hyper_server)));
         let (client, server) = connect(1 << 20, 10 * IDLE_TIMEOUT);
         assert_eq!(
             send_and_receive(client, &text).await,
