@@ -278,7 +278,9 @@ impl Host {
 
     /// Returns the CA certificate that identifies the host's bramble, or `None` if it is not in one.
     pub fn authority(&self) -> Option<Vec<u8>> {
-        fs::read(self.folder.join("state/identity/authority.pem")).ok()
+        let file = fs::read_to_string(self.folder.join("state/identity/authority.pem")).ok()?;
+        // Version 0.1 writes no checksum line.
+        api::encoding::checksum::check(&file).map(Vec::from)
     }
 
     /// Returns the number of bytes that the node has written to disk since it started.
