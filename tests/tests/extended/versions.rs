@@ -60,7 +60,8 @@ fn leader(table: &Table) -> usize {
 
 /// Waits until a function has a ready replica on every Pi and can be called through every Pi.
 fn wait_until_served_everywhere(table: &Table, name: &str) {
-    wait_for(&format!("{name} to be ready on every Pi"), || {
+    // A Pi that restarts slowly is marked as down, and its replicas then move back one at a time.
+    wait::Wait::up_to(5 * wait::LIMIT).until(&format!("{name} to be ready on every Pi"), || {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
         let response = table.pis[0].admin().try_send("GET", &path, "")?;
         let function: Value = (response.status == 200).then(|| response.json())?;
