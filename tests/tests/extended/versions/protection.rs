@@ -56,11 +56,10 @@ fn old_release_neither_serves_nor_restores_a_protected_function() {
             .admin()
             .with("x-bramble-passphrase", PASSPHRASE)
             .post("/api/v1/restore?confirmed=true", backup.body);
-        assert!(
-            response.status.is_client_error() && response.text().contains("newer"),
-            "{}",
-            response.text()
-        );
+        // Versions 0.6 and 0.7 word the refusal differently.
+        let text = response.text();
+        assert!(response.status.is_client_error(), "{text}");
+        assert!(text.contains("later version") || text.contains("newer"), "{text}");
         assert_eq!(pi.admin().get("/system/functions").json(), json!([]));
     }
 
