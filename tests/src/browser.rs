@@ -205,6 +205,8 @@ impl Browser {
         let capabilities = json!({
             "goog:chromeOptions": {"binary": PROGRAM, "args": args},
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
+            // On a busy machine, an accessibility check takes longer than the default of 30 s.
+            "timeouts": {"script": wait::LIMIT.as_secs() * 1000},
         });
         let browser = Self::connect(driver, port, &capabilities, Some(steady_network));
         browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
