@@ -2,11 +2,11 @@
 # Only on request: updates an earlier release's image, with an app and a class, to the release in the folder RELEASE.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
-# as_pupil METHOD PATH [JSON]: sends a request with the pupil's cookies, as the portal does.
+# as_pupil METHOD PATH [JSON]: sends a request with the pupil's cookies and session key, as the portal does.
 as_pupil() {
   local url=http://127.0.0.1:${portal_port[one]}
   curl -sS --fail-with-body -m 60 -b "$work/pupil.cookies" -c "$work/pupil.cookies" -H "Origin: $url" -X "$1" \
-    ${3:+-H "Content-Type: application/json" --data "$3"} "$url$2"
+    -H "x-bramble-session-key: pupil-browser" ${3:+-H "Content-Type: application/json" --data "$3"} "$url$2"
 }
 
 # create_class: creates a class with one pupil, who has a function and a stored value. Prints the pupil's namespace.
