@@ -72,5 +72,5 @@ part_upgrade() {
   user_data "$namespace" >"$work/after.txt"
   diff "$work"/{before,after}.txt || fail "a power cut after the update changed users' data"
   until_it "$patience" "the end of the boot" settled one
-  is_as_it_should one
+  check_system one
 }
