@@ -252,6 +252,15 @@ impl Nodes {
         }
     }
 
+    /// Waits for the effect of a schedule. Schedules follow the system clock, so this keeps simulated time from running
+    /// faster than real time. Otherwise a fast computer would reach the time limit before a run is due.
+    pub fn wait_for_schedule(&mut self, what: &str, mut check: impl FnMut(&mut Self) -> bool) {
+        self.wait(what, |nodes| {
+            std::thread::sleep(STEP * 10);
+            check(nodes).then_some(())
+        });
+    }
+
     fn last_lines(&self) -> String {
         self.nodes.iter().map(Node::last_lines).collect()
     }

@@ -179,8 +179,9 @@ fn protected_function_gets_the_caller_identity_but_no_credentials() {
         0,
         "PATCH",
         DOOR,
-        &json!({"annotations": {"schedule": "@every 5s"}}),
+        &json!({"annotations": {"schedule": "@every 1s"}}),
     );
+    nodes.wait_for_schedule("a scheduled call", |nodes| nodes.received().len() > next + 2);
     assert_eq!(received_caller(&mut nodes, next + 2), "trigger:cron");
 }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -173,11 +172,7 @@ fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
     nodes.change((leader + 1) % 3, "POST", "/system/functions", &bell);
     let deployed = Instant::now();
     let wait_for_runs = |nodes: &mut Nodes, count: usize| {
-        nodes.wait(&format!("{count} runs"), |nodes| {
-            // Schedules use the real system clock, which the test does not advance.
-            thread::sleep(Duration::from_millis(5));
-            (scheduled_runs(nodes) >= count).then_some(())
-        });
+        nodes.wait_for_schedule(&format!("{count} runs"), |nodes| scheduled_runs(nodes) >= count);
     };
     wait_for_runs(&mut nodes, 2);
     nodes.unplug(leader);
