@@ -56,7 +56,7 @@ impl Tag {
     pub(super) fn description(self) -> &'static str {
         match self {
             Self::Invocations => {
-                "Invoke functions immediately or through the queue. Invocations do not require signing in."
+                "Invoke functions immediately or through the queue. Only protected functions require credentials."
             }
             Self::Functions => {
                 "Deploy and monitor functions. Paths under /system are compatible with OpenFaaS."
