@@ -7,7 +7,7 @@ use std::{
 
 use agent::{
     engine::{Engine, docker::DockerEngine},
-    images::{Sources, clean::Disk, cleaner::make_room},
+    images::{ImageStore, LoadError, Sources, clean::Disk, cleaner::make_room},
 };
 use api::{
     NodeId, Timestamp,
@@ -20,7 +20,7 @@ use bollard::{
     query_parameters::{ImportImageOptions, RemoveImageOptions, TagImageOptionsBuilder},
 };
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use gateway::{Gateway, GatewayConfig};
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
@@ -302,5 +302,25 @@ fn copied_image_with_the_wrong_content_hash_is_discarded() {
         assert!(world.list().await.is_empty());
         assert_eq!(copy_of(world, &real).await, None);
         stop_serving.cancel();
+    });
+}
+
+#[test]
+fn rejected_unnamed_upload_keeps_an_existing_copy_of_the_image() {
+    with_docker(async |world| {
+        let mark = format!("unnamed-{}", world.config.node.tail());
+        let name = format!("bramble-test/{mark}:1");
+        let platform = world.engine_facts.platforms[0].to_string();
+        load(world, archive(Some(&name), &platform, &mark)).await;
+
+        let unnamed = stream::iter([Ok(Bytes::from(archive(None, &platform, &mark)))]);
+        let result = world.config.image_store.import(None, Box::pin(unnamed)).await;
+        assert!(matches!(result, Err(LoadError::Archive(_))), "{result:?}");
+
+        let removed = world
+            .docker
+            .remove_image(&name, None::<RemoveImageOptions>, None)
+            .await;
+        assert!(removed.is_ok(), "the upload deleted the image: {removed:?}");
     });
 }

@@ -142,8 +142,10 @@ impl DockerImageStore {
         }
         if names.is_empty() {
             for id in ids {
-                // Remove the unnamed image that was just loaded.
-                _ = untag(&docker, &id).await;
+                // Removing an id also removes its name, so keep an image that the node already had.
+                if before.iter().all(|image| image.id != id) {
+                    _ = untag(&docker, &id).await;
+                }
             }
             return Err(LoadError::Archive(message!(
                 "images.load-unnamed",
