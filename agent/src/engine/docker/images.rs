@@ -42,6 +42,9 @@ use api::{Platform, ToMessage, functions::source::Runtime, leader::sync::Desired
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
+/// An image without any files, into which the node's programs are mounted. It is not shown to users.
+pub(super) const HOST_IMAGE: &str = "bramble-internal/empty:1";
+
 /// The minimum interval between progress reports. Steps of less than 10% are not reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const PROGRESS_STEP: i64 = 10;

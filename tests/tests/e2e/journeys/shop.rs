@@ -72,6 +72,10 @@ pub(super) fn journey(target: &Target) {
     expect_products(target, 0);
     owner.succeeds("app rollback shop --yes");
     assert_stock(target);
+
+    // The rollback copied the volumes with an internal image, which users must not be offered.
+    let images = target.get("/api/v1/images").to_string();
+    assert!(!images.contains("bramble-internal"), "{images}");
 }
 
 /// Checks that the shop has all its products.

@@ -19,13 +19,15 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::{
-    super::{Connection, DockerEngine, client::ignore_statuses, images, labels},
+    super::{
+        Connection, DockerEngine,
+        client::ignore_statuses,
+        images::{self, HOST_IMAGE},
+        labels,
+    },
     Bind,
 };
 use crate::engine::EngineError;
-
-/// An image without any files, into which the node's programs are mounted.
-const HOST_IMAGE: &str = "bramble-internal/empty:1";
 
 /// The folders with the node's programs and libraries.
 const SYSTEM_DIRS: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];

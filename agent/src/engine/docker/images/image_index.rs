@@ -22,6 +22,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{client::status, health_check},
+    HOST_IMAGE,
     marks::{self, Mark},
 };
 
@@ -44,11 +45,12 @@ pub(in super::super) struct ImageIndex {
 }
 
 impl ImageIndex {
-    /// Lists the images that have a name or were added by Bramble.
+    /// Lists the images that have a name or were added by Bramble, except for [`HOST_IMAGE`].
     pub(in super::super) async fn list(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
         let mut images = self.list_all(docker).await?;
         images
             .retain(|image| !image.names.is_empty() || !image.digests.is_empty() || image.brought.is_some());
+        images.retain(|image| !image.names.contains(HOST_IMAGE));
         Ok(images)
     }
 
