@@ -124,7 +124,7 @@ impl Node {
     async fn supervise(
         &self,
         mut tasks: Tasks,
-        mut presence: JoinHandle<bool>,
+        mut presence: JoinHandle<()>,
         power: impl Future<Output = PowerAction>,
         stop: &CancellationToken,
     ) -> Result<MemberExit> {
@@ -136,7 +136,7 @@ impl Node {
                     .map(|()| MemberExit::Requested),
                 None => Ok(MemberExit::Requested),
             },
-            left = &mut presence => left.context("a node task crashed").map(|_| MemberExit::Left),
+            left = &mut presence => left.context("a node task crashed").map(|()| MemberExit::Left),
             () = self.shutdown.cancelled() => Ok(MemberExit::Requested),
             action = power => Ok(MemberExit::Power(action)),
         };

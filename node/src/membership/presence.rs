@@ -112,11 +112,11 @@ impl Presence {
         }
     }
 
-    /// Runs until `stop` is cancelled, or returns `true` when this node must leave its bramble.
-    pub(crate) async fn run(mut self, stop: CancellationToken) -> bool {
+    /// Runs until `stop` is cancelled, or until this node must leave its bramble.
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
         let ended = stop.run_until_cancelled(self.watch_membership()).await;
         self.names.withdraw().await;
-        let Some(alone) = ended else { return false };
+        let Some(alone) = ended else { return };
         if alone {
             // Nothing else stops the replicas when the node leaves on its own.
             self.leave.leave();
@@ -136,7 +136,7 @@ impl Presence {
         if controller.is_some_and(|controller| controller.state().nodes().len() > 1) {
             sleep(linger_time(&self.local_controller)).await;
         }
-        self.wait_for_replicas().await
+        self.wait_for_replicas().await;
     }
 
     /// Stops announcing this node as a leader, so that other brambles do not merge into a bramble that has been
@@ -149,11 +149,10 @@ impl Presence {
     }
 
     /// Waits until all local replicas have stopped, or until `REPLICA_STOP_TIMEOUT` has passed.
-    async fn wait_for_replicas(self) -> bool {
+    async fn wait_for_replicas(self) {
         if timeout(REPLICA_STOP_TIMEOUT, self.empty).await.is_err() {
             warn!("some replicas did not stop");
         }
-        true
     }
 
     /// Returns the current state of this node's bramble.
