@@ -25,7 +25,7 @@ use tests::{
 const FUNCTIONS: [(&str, u32); 4] = [("cows", 4), ("figlet", 3), ("guestbook", 1), ("nodeinfo", 4)];
 
 /// The functions that are called to generate activity.
-const INVOKED: [&str; 3] = ["cows", "figlet", "nodeinfo"];
+const INVOKED: [&str; 4] = ["cows", "env", "figlet", "nodeinfo"];
 
 fn main() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
