@@ -20,6 +20,7 @@ pub mod doctor;
 pub mod functions;
 pub mod gateway;
 pub mod history;
+pub mod human;
 pub mod ids;
 pub mod jobs;
 pub mod leader;
@@ -39,7 +40,6 @@ pub mod tasks;
 pub mod units;
 pub mod updates;
 pub mod v1;
-pub mod words;
 
 pub use access::namespaces::{Egress, Quota};
 pub use functions::spec::FunctionSpec;

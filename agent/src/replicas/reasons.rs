@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{Message, message, words::duration};
+use api::{Message, human::duration, message};
 
 use crate::engine::ExitInfo;
 

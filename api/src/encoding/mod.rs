@@ -1,7 +1,7 @@
 //! Encodings of stored and sent values.
 
 #[macro_use]
-pub mod written;
+pub mod string_ids;
 
 pub mod any_case;
 pub mod checksum;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use api::{
-    Message, message,
+    Message,
+    human::{bytes, duration},
+    message,
     nodes::sensors::{Card, CardKind, Link, Sensors},
     v1::{Fact, Node},
-    words::{bytes, duration},
 };
 
 /// Returns the known facts about `node`, in display order.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::Timestamp;
-pub(crate) use api::words::{bytes, duration};
+pub(crate) use api::human::{bytes, duration};
 
 /// Formats how long ago `time` (RFC 3339) was. An invalid time is returned unchanged.
 pub(crate) fn ago(time: &str, now: Timestamp) -> String {

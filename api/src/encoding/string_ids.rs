@@ -76,10 +76,10 @@ macro_rules! written_in_hexadecimal {
         }
 
         impl std::str::FromStr for $type {
-            type Err = $crate::encoding::written::InvalidHexId;
+            type Err = $crate::encoding::string_ids::InvalidHexId;
 
             fn from_str(text: &str) -> Result<Self, Self::Err> {
-                let refuse = || $crate::encoding::written::InvalidHexId {
+                let refuse = || $crate::encoding::string_ids::InvalidHexId {
                     text: text.chars().take(64).collect(),
                     digits: 2 * $bytes,
                 };
