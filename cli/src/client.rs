@@ -111,9 +111,7 @@ impl std::fmt::Debug for ApiClient {
 pub(crate) struct ApiResponse {
     /// The HTTP status.
     pub(crate) status: StatusCode,
-    /// The headers.
     pub(crate) headers: HeaderMap,
-    /// The body.
     pub(crate) body: Bytes,
     /// For invocations, the name of the node whose replica responded.
     pub(crate) node: Option<String>,

@@ -20,8 +20,8 @@ use transport::BoxError;
 
 use crate::drained_body::DrainedBody;
 
-/// The maximum number of bytes retained per body. It covers what a client sends at once, and 64 concurrent calls use at
-/// most 4 MiB.
+/// The maximum number of bytes of a body that are kept for a retry. This fits a client's first burst of data, while 64
+/// concurrent calls use at most 4 MiB.
 const MAX_RETAINED_BYTES: usize = 64 << 10;
 
 /// A request body that provides a new reader for each attempt.

@@ -57,7 +57,6 @@ impl CappedDemo {
 /// The control group of one node and its containers.
 #[derive(Debug)]
 pub struct MemoryGroup {
-    /// The node.
     pub node: NodeId,
     folder: PathBuf,
 }

@@ -18,9 +18,7 @@ use crate::{demo::STEP_TIMEOUT, http_client::runtime};
 /// A response that is read line by line in the background. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct StreamingResponse {
-    /// The status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
     lines: mpsc::Receiver<String>,
     /// The lines read so far, for the failure message if a wait times out.

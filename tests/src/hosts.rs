@@ -52,7 +52,6 @@ const LAPTOP: u8 = 254;
 /// A switch with hosts plugged into it.
 #[derive(Debug)]
 pub struct Lan {
-    /// The hosts.
     pub hosts: Vec<Host>,
     laptop: Laptop,
     switch: Machine,

@@ -42,11 +42,8 @@ pub struct Client {
 /// A complete response.
 #[derive(Debug)]
 pub struct TestResponse {
-    /// The status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub body: Bytes,
 }
 

@@ -94,7 +94,6 @@ impl UpdateKey {
 /// A verified manifest, with the bytes needed to verify it again.
 #[derive(Debug)]
 pub struct Signed {
-    /// The manifest.
     pub manifest: Manifest,
     /// The manifest's original bytes.
     pub text: Vec<u8>,

@@ -25,7 +25,6 @@ const WIFI: &str = include_str!("../../files/usr/lib/systemd/network/81-bramble-
 pub struct Assignment {
     /// The interface's name or MAC address.
     pub interface: String,
-    /// The address.
     pub address: FixedAddress,
 }
 

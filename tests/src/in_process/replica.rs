@@ -22,7 +22,6 @@ use tokio::{net::TcpListener, time::sleep};
 pub struct Invocation {
     /// Path and query.
     pub path: String,
-    /// The headers.
     pub headers: HeaderMap,
     /// The body, as text.
     pub body: String,

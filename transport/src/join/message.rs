@@ -180,9 +180,9 @@ pub enum Refusal {
     Removed,
     /// A user refused the node.
     ByPerson,
-    /// The host is busy, or cannot decide at the moment.
+    /// The host cannot accept or reject the request right now.
     Busy,
-    /// The request is inconsistent.
+    /// The message is malformed, is unexpected, or contradicts an earlier one.
     Damaged,
     /// A reason that was added in a newer version.
     #[serde(other)]

@@ -14,7 +14,7 @@ use crate::engine::egress;
 pub const NODE: &str = "bramble.node";
 /// The bramble that the node belonged to when it created the container.
 pub const BRAMBLE: &str = "bramble.bramble";
-/// The replica.
+/// The id of the replica that runs in the container.
 pub const REPLICA: &str = "bramble.replica";
 /// The function, as `name.namespace`.
 pub const FUNCTION: &str = "bramble.function";
@@ -44,7 +44,7 @@ pub const EARLIER_CPU_TIME: &str = "bramble.earlier-cpu-time";
 
 /// The node that an app's container or network belongs to.
 pub const APP_NODE: &str = "bramble.app-node";
-/// The app.
+/// The name of the app that a container or network belongs to.
 pub const APP: &str = "bramble.app";
 /// Identifies which copy of the app's volumes the container uses.
 pub const APP_COPY: &str = "bramble.app-copy";

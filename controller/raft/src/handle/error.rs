@@ -37,7 +37,6 @@ pub enum ProposeError {
     NoLeader,
     /// The leader did not respond. Whether the command was applied is unknown.
     Unreachable {
-        /// The leader.
         leader: NodeId,
         /// Why there was no response.
         #[source]

@@ -36,7 +36,6 @@ pub enum StoreError {
     },
     /// The data is intact, but was written by a newer version and cannot be read.
     Unreadable {
-        /// The file.
         file: String,
         /// The byte offset of the unreadable data.
         offset: usize,

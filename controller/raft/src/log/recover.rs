@@ -55,7 +55,6 @@ impl<C: RaftTypeConfig> std::fmt::Debug for Recovered<C> {
 /// An unfinished write, which was never acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornWrite {
-    /// The file.
     pub file: String,
     /// The offset at which the write starts.
     pub offset: usize,

@@ -124,7 +124,6 @@ pub enum RequestError {
     /// The peer was unreachable or refused the call.
     #[error("controller {peer} cannot be reached")]
     Unreachable {
-        /// The peer.
         peer: NodeId,
         /// The cause.
         #[source]
@@ -133,7 +132,6 @@ pub enum RequestError {
     /// The peer did not respond in time.
     #[error("controller {peer} did not respond within {patience:?}")]
     TimedOut {
-        /// The peer.
         peer: NodeId,
         /// The time limit.
         patience: Duration,
@@ -141,7 +139,6 @@ pub enum RequestError {
     /// The response is corrupt or from another version.
     #[error("failed to read the response from controller {peer}")]
     Unreadable {
-        /// The peer.
         peer: NodeId,
         /// The cause.
         #[source]

@@ -91,7 +91,6 @@ pub struct SnapshotRequest<M: Machine> {
     pub vote: VoteOf<Types<M>>,
     /// The last entry contained in the state, and the membership at that point.
     pub meta: SnapshotMetaOf<Types<M>>,
-    /// The state.
     pub state: Enveloped<M>,
 }
 

@@ -59,33 +59,26 @@ const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 pub(crate) enum RegistryError {
     /// The registry did not respond.
     Unreachable {
-        /// The registry.
         registry: String,
         /// A short reason.
         reason: Message,
     },
     /// The registry has no such image.
-    NotFound {
-        /// The registry.
-        registry: String,
-    },
+    NotFound { registry: String },
     /// The registry denied access.
     Denied {
-        /// The registry.
         registry: String,
         /// Whether credentials were sent.
         with_credentials: bool,
     },
     /// Too many requests.
     RateLimited {
-        /// The registry.
         registry: String,
         /// How long the registry asked clients to wait before retrying, if it said.
         pause: Option<Duration>,
     },
     /// The response is not a valid registry response.
     InvalidResponse {
-        /// The registry.
         registry: String,
         /// What is wrong with the response.
         what: Message,

@@ -188,7 +188,7 @@ impl Client<'_> {
                     if broker(queue).ok().flatten().as_ref() != Some(current_broker) {
                         break;
                     }
-                    // While the inbox is full, the broker's responses are not read.
+                    // Reading pauses while the inbox is full, so a missing response is not a timeout then.
                     let is_reading = !inbox.is_full();
                     connection.keep_alive(is_reading).await?;
                     if is_reading && !with_session(queue, |session, _| session.tick(!inbox.is_empty())) {

@@ -1,6 +1,9 @@
 //! Standard header names, and the names that this crate defines.
 
-#![cfg_attr(not(test), expect(missing_docs, reason = "each is what it says"))]
+#![cfg_attr(
+    not(test),
+    expect(missing_docs, reason = "the header names are self-explanatory")
+)]
 
 use super::Name;
 
