@@ -21,7 +21,7 @@ use std::error::Error;
 use std::fmt;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -206,7 +206,7 @@ struct Nginx {
 
 impl Nginx {
     fn start(upstream: SocketAddr, folder: &Path) -> Result<Self> {
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let address = SocketAddr::from(([127, 0, 0, 1], wait::free_port()));
         let config = format!(
             "master_process off; daemon off; pid pid; error_log stderr; events {{}}
              http {{
@@ -260,7 +260,7 @@ impl fmt::Display for Measurement {
 
 impl Watchdog {
     fn start(binary: &Path, scenario: &Scenario, folder: &Path) -> Result<Self> {
-        let upstream = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let upstream = SocketAddr::from(([127, 0, 0, 1], wait::free_port()));
         let fprocess = match scenario.mode {
             "http" => format!("{} function {upstream}", std::env::current_exe()?.display()),
             _ => "cat".to_owned(),

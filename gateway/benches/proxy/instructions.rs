@@ -124,7 +124,7 @@ fn print_rows(pi: &Pi, programs: &Path) -> Result<()> {
 
 /// Starts a watchdog in HTTP mode, in front of a function that is already running.
 fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result<(Process, SocketAddr)> {
-    let address = process::free_address()?;
+    let address = process::free_address();
     command
         .env("TMPDIR", folder)
         .env("mode", "http")

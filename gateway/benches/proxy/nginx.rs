@@ -32,7 +32,7 @@ pub(crate) fn start_with(
     tls: Tls<'_>,
 ) -> Result<(Process, SocketAddr)> {
     std::fs::create_dir(directory)?;
-    let address = process::free_address()?;
+    let address = process::free_address();
     let (listen, scheme) = match tls {
         Tls::None => (format!("{address}"), "http"),
         Tls::ToUpstream => (format!("{address}"), "https"),

@@ -2,7 +2,7 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     process::{Child, Command, Stdio},
     time::Duration,
 };
@@ -67,8 +67,8 @@ impl Process {
 }
 
 /// Returns a free address, for a program that cannot choose one itself.
-pub(crate) fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+pub(crate) fn free_address() -> SocketAddr {
+    ([127, 0, 0, 1], wait::free_port()).into()
 }
 
 /// Returns the user and system time of a process and its children, in 10 ms ticks.
