@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_problem_except_curly_quotes_is_passed_to_the_node() {
+    fn invalid_settings_are_reported_but_curly_quotes_are_tolerated() {
         let root = tempfile::tempdir().unwrap();
         let settings = "light = “disco”\n[card]\ncountry = \"England\"\n".into();
         let found = CardInput {

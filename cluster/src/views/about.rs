@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn board_facts_describe_the_hardware() {
+    fn node_details_list_the_hardware() {
         let facts = facts_with(|node| {
             node.board = "Raspberry Pi 3 Model B Plus".to_owned();
             node.serial = Some("00000000abcdef12".to_owned());

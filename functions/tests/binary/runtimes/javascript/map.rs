@@ -116,7 +116,7 @@ fn exact_map_mode_matches_array_map_or_fails() {
 }
 
 #[test]
-fn plain_map_mode_converts_values_with_a_notice() {
+fn map_in_plain_mode_warns_when_it_converts_values() {
     check_cases("plain");
 }
 
