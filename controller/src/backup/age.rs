@@ -149,6 +149,7 @@ impl Head {
             .and_then(|stanza| stanza.split_once(' '));
         let (salt, cost) = stanza.ok_or(BadBackup::Damaged)?;
         let cost = match cost.parse() {
+            _ if cost.starts_with(['0', '+']) => return Err(BadBackup::Damaged),
             Ok(cost @ 1..=MAX_COST) => cost,
             Ok(1..) => return Err(BadBackup::CostTooHigh),
             _ => return Err(BadBackup::Damaged),
@@ -198,5 +199,52 @@ impl Chunks {
         self.number += 1;
         chunk.truncate(length);
         Ok((chunk.freeze(), is_last))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use api::text::hex;
+    use ring::digest::{SHA256, digest};
+
+    use super::*;
+
+    /// The passphrase test vectors by The age Authors, from <https://c2sp.org/CCTV/age> (CC0 1.0). Each file has
+    /// `key: value` lines, a blank line and an age file.
+    const VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/age-vectors");
+
+    async fn decrypt_first_chunk(mut file: &[u8], passphrase: &str) -> Result<Bytes, BadBackup> {
+        let head = Head::read(&mut file)?;
+        let key = PassphraseKey {
+            salt: head.salt,
+            key: password::age_key(passphrase, &head.salt, head.cost)
+                .unwrap()
+                .into(),
+        };
+        let mut upload = Upload::new(file.to_vec().into());
+        Ok(head.open(&key)?.next_from(&mut upload).await?.0)
+    }
+
+    #[tokio::test]
+    async fn reader_accepts_only_the_valid_official_test_vectors() {
+        let entries = Vec::from_iter(fs::read_dir(VECTORS).unwrap());
+        assert_eq!(entries.len(), 25);
+        for entry in entries {
+            let path = entry.unwrap().path();
+            let vector = fs::read(&path).unwrap();
+            let blank_line = vector.windows(2).position(|pair| pair == b"\n\n").unwrap();
+            let (fields, file) = vector.split_at(blank_line + 2);
+            let fields = str::from_utf8(fields).unwrap();
+            let field = |key: &str| fields.lines().find_map(|line| line.strip_prefix(key)).unwrap();
+
+            let content = decrypt_first_chunk(file, field("passphrase: ")).await;
+            let hash = content
+                .ok()
+                .map(|content| hex(digest(&SHA256, &content).as_ref()));
+            let expected = (field("expect: ") == "success").then(|| field("payload: "));
+            assert_eq!(hash.as_deref(), expected, "{}", path.display());
+        }
     }
 }
