@@ -83,6 +83,15 @@ fn code(name: &str, text: &str, language: Language) -> String {
     code
 }
 
+fn env_vars(code: &str) -> BTreeMap<&'static str, &'static str> {
+    let mut variables = BTreeMap::from([("handler_template", "bramble"), ("map_mode", "exact")]);
+    if code.contains("bramble.map(") {
+        // On a slow node, one item of these jobs can take longer than the default limit of ten seconds.
+        variables.insert("exec_timeout", "60s");
+    }
+    variables
+}
+
 fn all(language: Language) -> Vec<Example> {
     let example = |&(runtime, name, text): &(Runtime, &'static str, &'static str)| Example {
         name,
@@ -100,7 +109,7 @@ fn all(language: Language) -> Vec<Example> {
             runtime,
             files: BTreeMap::from([(runtime.handler().to_owned(), code(name, text, language))]),
         },
-        env_vars: BTreeMap::from([("handler_template", "bramble"), ("map_mode", "exact")]),
+        env_vars: env_vars(text),
     };
     EXAMPLES.iter().map(example).collect()
 }
@@ -123,6 +132,14 @@ mod tests {
                 example.title
             );
         }
+    }
+
+    #[test]
+    fn only_job_examples_have_a_longer_time_limit() {
+        let mut examples = all(Language::default());
+        examples.retain(|example| example.env_vars.contains_key("exec_timeout"));
+        let names = Vec::from_iter(examples.iter().map(|example| example.name));
+        assert_eq!(names, ["mandelbrot", "pi", "primes", "password", "amdahl"]);
     }
 
     /// Returns the example comments that users see. Comments with indented text are skipped, because they contain code.
