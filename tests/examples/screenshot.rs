@@ -73,6 +73,8 @@ fn main() {
                 thread::sleep(Duration::from_millis(200));
             }
         });
+        // Let the graphs collect a few samples.
+        thread::sleep(Duration::from_mins(2));
         // Catch panics, so that the background calls are always stopped. Otherwise the thread scope would never end.
         let result = catch_unwind(AssertUnwindSafe(|| every_page(&demo, &browser, &pictures, &all)));
         done.store(true, Ordering::Relaxed);
