@@ -184,6 +184,7 @@ function follow(now) {
   if (!now && before === null && isDue) return;
   if (now && !before) prefill(now).finally(known);
   showSummary(now, before);
+  if (now && !$("graphs").hidden) drawGraphs(path);
   if (now && JSON.stringify(now) !== JSON.stringify(before)) details();
 }
 
