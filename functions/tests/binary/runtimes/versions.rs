@@ -168,6 +168,8 @@ fn new_code_version_clears_the_private_tmp_folder() {
     for folder in &preserved {
         fs::create_dir_all(folder).unwrap();
     }
+    // The watchdog accepts calls before it has written the lock file, which the handler deletes.
+    wait::until("the lock file", || tmp.path().join(".lock").exists());
     let response = private
         .running
         .request("POST", "", &[], outside.path().to_str().unwrap().as_bytes());
