@@ -2,12 +2,24 @@
 # The journeys of tests/tests/e2e/journeys, on two Pis with a cable between them.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
-# journey_power_on NAME: these options replace those of power_on_cabled. With one core each, both Pis fit on a two-core computer.
+# These options replace those of power_on_cabled. With one core each, both Pis fit on a two-core computer.
+journey_hardware=(-m 1G -smp 1)
+
+# Halves the speed of the Pis' clocks, by doubling the stated frequency of their 62.5 MHz timer. An emulated core is much slower than a
+# Pi's, so in real time, heartbeats can use so much of it that Docker times out. With even slower clocks, the portal would miss its pings.
+slow_down_clocks() {
+  local tree=$work/slow-clock.dtb
+  "$qemu" -M "virt,gic-version=2,dumpdtb=$tree" -cpu "$cpu" -nodefaults -display none "${journey_hardware[@]}"
+  fdtput -t u "$tree" /timer clock-frequency 125000000
+  journey_hardware+=(-dtb "$tree")
+}
+
+# journey_power_on NAME
 journey_power_on() {
   if [ "$1" = near ]; then
-    power_on_cabled near "$cable" $((cable + 1)) -m 1G -smp 1
+    power_on_cabled near "$cable" $((cable + 1)) "${journey_hardware[@]}"
   else
-    power_on_cabled far $((cable + 1)) "$cable" -m 1G -smp 1
+    power_on_cabled far $((cable + 1)) "$cable" "${journey_hardware[@]}"
   fi
 }
 
@@ -24,6 +36,7 @@ part_journeys() {
   local -A pi_of
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
+  slow_down_clocks
   for name in near far; do
     flash "$name" --join-key "green otter paper violet" --first-visit-code "$code" --time-zone Asia/Tokyo
     journey_power_on "$name"
