@@ -7,7 +7,11 @@ use super::{
     target::Target,
     teacher::{ANSWER, Codes, DRAFT},
 };
-use crate::portal::{beginner::paste, code::wait_for_code};
+use crate::portal::{
+    beginner::paste,
+    code::wait_for_code,
+    console::{reply_to_prompt, start, wait_for_exit},
+};
 
 /// Teaches a short lesson to Class 8a. That class's Zoë uses the same device as before, so the teacher does not need to
 /// approve her.
@@ -47,7 +51,11 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     wait_for_code(&tablet, DRAFT);
     tablet.wait_for_text("#instructions", "greets you");
     room.screenshot(&tablet, "pupil-finds-draft");
-    paste(&tablet, ANSWER);
+    // Run the program before checking it. An emulated Pi's only core is still busy starting the reopened class's
+    // sandboxes, so an immediate check could time out.
+    start(&tablet, ANSWER);
+    reply_to_prompt(&tablet, "Who are you? ", "Zoë");
+    wait_for_exit(&tablet, "Done");
     tablet.click("#check");
     room.wait_for_tile("zoe-b", "3 of 3 checks");
     drop(tablet);
