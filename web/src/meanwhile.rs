@@ -2,7 +2,7 @@
 //! too many Pis are off.
 //!
 //! Users cannot sign in here, so the pages show only information that is available to anyone on the network. The pages
-//! poll [`PATH`] until a controller responds.
+//! poll `PATH` until a controller responds.
 
 use std::{net::IpAddr, time::Duration};
 

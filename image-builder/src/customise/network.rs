@@ -30,6 +30,7 @@ pub struct NetworkChanges {
     pub dns_server: Vec<String>,
     /// HTTP proxy, such as http://proxy.example.org:3128; if it has a password, prefer the variable, which other users
     /// cannot see
+    #[allow(rustdoc::bare_urls, reason = "this comment is also the help text")]
     #[arg(long, value_name = "URL", env = "BRAMBLE_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
     /// Domain, address or network that bypasses the proxy; can be repeated

@@ -1,7 +1,7 @@
 //! Builds the self-test report from the measurements, without I/O.
 //!
 //! Each tested part, such as the card or the clock, has one function that describes what was measured. The node's
-//! regular [`warnings`] are then added to the parts that they concern.
+//! regular [`warnings()`] are then added to the parts that they concern.
 
 mod machine;
 mod services;
