@@ -168,7 +168,7 @@ impl FeatureAction for AccessAction {
         })
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::PutFirstVisitCode { .. }
             | Self::PutUser { .. }
@@ -177,25 +177,12 @@ impl FeatureAction for AccessAction {
             Self::SaveUser { .. }
             | Self::TakeCardPassword { .. }
             | Self::RemoveUser { .. }
-            | Self::PutToken { .. }
             | Self::RemoveTokens { .. }
-            | Self::PutNamespace { .. }
-            | Self::ChangeNamespace { .. }
             | Self::RemoveNamespace { .. } => Release::V0_6,
-        }
-    }
-
-    fn needs_version_2(&self) -> bool {
-        matches!(self, Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } if namespace.needs_0_7())
-    }
-
-    fn needs_version_3(&self) -> bool {
-        match self {
+            Self::PutToken { token, .. } => token.release(),
             Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
-                namespace.auth_required
+                namespace.release()
             }
-            Self::PutToken { token, .. } => !token.functions.is_empty(),
-            _ => false,
         }
     }
 

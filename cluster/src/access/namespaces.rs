@@ -13,7 +13,11 @@ use crate::{
     AccessAction, Action,
     access::shares::Shares,
     lessons::Pupil,
-    state::{State, command::Expect, versions::controllers_without},
+    state::{
+        State,
+        command::Expect,
+        versions::{Release, controllers_without},
+    },
 };
 
 /// The maximum number of namespaces, which is enough for one per pupil in a school.
@@ -70,9 +74,13 @@ impl Default for Namespace {
 }
 
 impl Namespace {
-    /// Whether the namespace has settings that controllers before 0.7 would lose.
-    pub(crate) fn needs_0_7(&self) -> bool {
-        !self.shares.is_empty() || !self.publish_prefixes.is_empty()
+    /// Returns the first release that can hold the namespace's settings.
+    pub(crate) fn release(&self) -> Release {
+        Release::newest([
+            Release::V0_6,
+            Release::V0_7.when(!self.shares.is_empty() || !self.publish_prefixes.is_empty()),
+            Release::V0_8.when(self.auth_required),
+        ])
     }
 
     /// Returns the most permissive egress rules that a function in this namespace can have.

@@ -138,7 +138,7 @@ impl FeatureAction for AppAction {
         Requirement::global(Permission::ChangeNodes)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::ChangeApp {
                 change: AppChange::Update(_),

@@ -8,22 +8,11 @@ use api::{
     message, v1,
 };
 
-use super::{App, Apps, Content, place::Nodes, ports};
+use super::{App, Content, place::Nodes, ports};
 use crate::{
     backup::Exclusions,
     state::{State, apply::Change, outcome::Refusal, versions::Release},
 };
-
-impl Apps {
-    /// Returns the oldest state format version that can store the apps' backup exclusions.
-    pub(crate) fn exclusions_version(&self) -> u32 {
-        if self.iter().all(|(_, app)| app.exclusions.is_empty()) {
-            1
-        } else {
-            7
-        }
-    }
-}
 
 /// Refuses a deployment that would start an app on volumes that were restored empty.
 pub(super) fn check_not_emptied(name: &str, app: &App) -> Result<(), Message> {

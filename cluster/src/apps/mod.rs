@@ -44,7 +44,12 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{backup::Exclusions, sealed::Sealed, state::State, time::Moment};
+use crate::{
+    backup::Exclusions,
+    sealed::Sealed,
+    state::{State, versions::Release},
+    time::Moment,
+};
 pub use action::{AppAction, AppChange};
 
 /// The replicated data about apps.
@@ -96,9 +101,14 @@ impl Apps {
         self.iter().find(|(_, app)| owns_copy(app)).map(|(name, _)| name)
     }
 
-    /// Whether any app has update or rollback state, which version 0.7 would lose.
-    pub(crate) fn have_updates(&self) -> bool {
-        self.apps.values().any(|app| !app.updates.is_unused())
+    /// Returns the first release that can hold the apps.
+    pub(crate) fn release(&self) -> Release {
+        let has_updates = self.apps.values().any(|app| !app.updates.is_unused());
+        let has_exclusions = self.apps.values().any(|app| !app.exclusions.is_empty());
+        Release::newest([
+            Release::V0_7.when(self.have_existed),
+            Release::V0_8.when(has_updates || has_exclusions),
+        ])
     }
 
     /// Returns the volumes that were kept when an app with this name was removed.

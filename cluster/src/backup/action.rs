@@ -107,23 +107,12 @@ impl FeatureAction for BackupAction {
         Requirement::global(Permission::ChangeNodes)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
-            Self::Restore { items, .. } => items
-                .iter()
-                .map(Item::first_release)
-                .fold(Release::V0_6, Release::max),
+            Self::Restore { items, .. } => items.iter().map(Item::release).fold(Release::V0_6, Release::max),
             Self::NoteBackup { .. } => Release::V0_6,
             Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => Release::V0_8,
         }
-    }
-
-    fn needs_version_2(&self) -> bool {
-        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::needs_version_2))
-    }
-
-    fn needs_version_3(&self) -> bool {
-        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::needs_version_3))
     }
 
     fn takes_space(&self) -> bool {

@@ -14,6 +14,7 @@ use crate::{
     functions::{
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
+        spec_release,
     },
     kv::Value,
     lessons::Lesson,
@@ -184,38 +185,35 @@ impl Item {
         }
     }
 
-    /// Returns the first release that can restore this kind of item.
-    pub(super) fn first_release(&self) -> Release {
-        match self {
-            Self::Setting(setting) => setting.first_release(),
+    /// Returns the first release that can restore this item.
+    pub(super) fn release(&self) -> Release {
+        let kind = match self {
+            Self::Setting(setting) => setting.release(),
+            Self::Namespace { .. }
+            | Self::Lesson { .. }
+            | Self::User { .. }
+            | Self::Secret { .. }
+            | Self::Function(_) => Release::V0_6,
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
             Self::FunctionWithData(_)
             | Self::ProtectedFunction(_)
             | Self::Class { .. }
             | Self::PupilNamespace { .. }
             | Self::ProtectedNamespace { .. } => Release::V0_8,
-            _ => Release::V0_6,
-        }
+        };
+        kind.max(self.contents_release())
     }
 
-    /// See [`crate::Action::needs_version_3`].
-    pub(super) fn needs_version_3(&self) -> bool {
+    /// Returns the first release that obeys the settings of this function or namespace.
+    pub(crate) fn contents_release(&self) -> Release {
         match self {
-            Self::ProtectedFunction(_) | Self::ProtectedNamespace { .. } => true,
-            // Earlier releases stored the annotations for protection and event triggers, but ignored them.
-            Self::Function(function) | Self::FunctionWithData(function) => {
-                function.spec.is_protected() || !function.spec.events.is_empty()
-            }
-            _ => false,
-        }
-    }
-
-    /// See [`crate::Action::needs_version_2`].
-    pub(super) fn needs_version_2(&self) -> bool {
-        match self {
-            Self::Namespace { namespace, .. } => namespace.needs_0_7(),
-            Self::Function(function) => function.spec.standalone_schedule,
-            _ => false,
+            // The protection may come from the function's namespace.
+            Self::ProtectedFunction(function) => spec_release(&function.spec).max(Release::V0_8),
+            Self::Function(function) | Self::FunctionWithData(function) => spec_release(&function.spec),
+            Self::Namespace { namespace, .. }
+            | Self::PupilNamespace { namespace, .. }
+            | Self::ProtectedNamespace { namespace, .. } => namespace.release(),
+            _ => Release::V0_1,
         }
     }
 }

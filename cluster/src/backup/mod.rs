@@ -20,7 +20,10 @@ pub use action::BackupAction;
 pub use exclusions::Exclusions;
 pub use item::{Item, SavedFunction};
 
-use crate::{lessons::Pupil, settings::SavedSetting, state::State};
+use crate::{
+    settings::SavedSetting,
+    state::{State, versions::Release},
+};
 
 /// One formatter per kind of backup item. Each turns a count into text such as "2 functions".
 const KINDS: [fn(usize) -> Message; 8] = [
@@ -75,7 +78,11 @@ pub fn items(state: &State) -> Vec<Item> {
         let (name, namespace) = (name.clone(), Arc::clone(namespace));
         if namespace.auth_required {
             Item::ProtectedNamespace { name, namespace }
-        } else if namespace.pupil.as_ref().is_some_and(Pupil::needs_0_8) {
+        } else if namespace
+            .pupil
+            .as_ref()
+            .is_some_and(|pupil| pupil.release() >= Release::V0_8)
+        {
             Item::PupilNamespace { name, namespace }
         } else {
             Item::Namespace { name, namespace }
@@ -83,7 +90,7 @@ pub fn items(state: &State) -> Vec<Item> {
     });
     let lessons = state.lessons.iter().map(|(code, lesson)| {
         let (code, lesson) = (code.clone(), Arc::clone(lesson));
-        if lesson.needs_0_8() {
+        if lesson.release() >= Release::V0_8 {
             Item::Class { code, lesson }
         } else {
             Item::Lesson { code, lesson }
@@ -100,7 +107,7 @@ pub fn items(state: &State) -> Vec<Item> {
     let functions = state.functions.iter().map(|(name, function)| {
         let item = if state.is_protected(&function.spec) {
             Item::ProtectedFunction
-        } else if function.source_needs_0_8() {
+        } else if function.source_release() >= Release::V0_8 {
             Item::FunctionWithData
         } else {
             Item::Function

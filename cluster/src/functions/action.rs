@@ -16,6 +16,7 @@ use crate::{
     functions::{
         data::FileChanges,
         secrets::{SecretName, is_global},
+        spec_release,
     },
     roles::{Permission, Requirement},
     sealed::Sealed,
@@ -203,10 +204,11 @@ impl FeatureAction for FunctionAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
-            Self::PutFunction { .. }
-            | Self::RemoveFunction { .. }
+            Self::PutFunction { spec, .. } => spec_release(spec),
+            Self::DeploySource { spec, .. } => spec_release(spec).max(Release::V0_6),
+            Self::RemoveFunction { .. }
             | Self::PutImageFacts { .. }
             | Self::PinImage { .. }
             | Self::PutImage { .. }
@@ -215,18 +217,9 @@ impl FeatureAction for FunctionAction {
             | Self::PutSecret { .. }
             | Self::RemoveSecret { .. }
             | Self::PutKey { .. } => Release::V0_1,
-            Self::DeploySource { .. } | Self::ChangeSource { .. } => Release::V0_6,
+            Self::ChangeSource { .. } => Release::V0_6,
             Self::ChangeFiles { .. } | Self::CompressSources { .. } => Release::V0_8,
         }
-    }
-
-    fn needs_version_2(&self) -> bool {
-        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if spec.standalone_schedule)
-    }
-
-    fn needs_version_3(&self) -> bool {
-        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. }
-            if spec.is_protected() || !spec.events.is_empty())
     }
 
     fn takes_space(&self) -> bool {

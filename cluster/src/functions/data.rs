@@ -124,7 +124,7 @@ impl State {
     pub fn uses_data_files(&self) -> bool {
         self.functions()
             .values()
-            .any(|function| function.source_needs_0_8())
+            .any(|function| function.source_release() >= Release::V0_8)
     }
 }
 

@@ -11,8 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     functions::source::{SourceVersion, earlier::EarlierSources},
-    state::State,
+    state::{State, versions::Release},
 };
+
+/// Returns the first release that obeys all of `spec`. Earlier releases store its annotations, but ignore them.
+pub(crate) fn spec_release(spec: &FunctionSpec) -> Release {
+    Release::newest([
+        Release::V0_7.when(spec.standalone_schedule),
+        Release::V0_8.when(spec.is_protected() || !spec.events.is_empty()),
+    ])
+}
 
 /// The desired state of one function.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -109,10 +117,10 @@ impl Function {
             || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
     }
 
-    /// Whether the function's source code has data that releases before 0.8 would lose.
-    pub(crate) fn source_needs_0_8(&self) -> bool {
-        let mut in_use = self.source.iter().chain(self.older_sources.values());
-        self.earlier_sources.needs_0_8() || in_use.any(|source| source.needs_0_8())
+    /// Returns the first release that can hold all versions of the function's source code.
+    pub(crate) fn source_release(&self) -> Release {
+        let in_use = self.source.iter().chain(self.older_sources.values());
+        Release::newest(in_use.map(|source| source.release())).max(self.earlier_sources.release())
     }
 
     /// Returns the size of all stored versions of the source code.

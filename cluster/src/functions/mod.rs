@@ -12,4 +12,5 @@ mod suspension;
 
 pub use action::FunctionAction;
 pub use function::Function;
+pub(crate) use function::spec_release;
 pub use mobility::Mobility;

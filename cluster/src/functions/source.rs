@@ -15,7 +15,7 @@ use similar::TextDiff;
 
 use crate::{
     functions::{Function, data::StoredFile},
-    state::{State, command::Actor},
+    state::{State, command::Actor, versions::Release},
 };
 
 /// The maximum number of stored versions of a function's source code. `apply` depends on this and the following limits,
@@ -84,9 +84,10 @@ impl SourceVersion {
             .collect()
     }
 
-    /// Whether this version has data that releases before 0.8 would lose.
-    pub fn needs_0_8(&self) -> bool {
-        !self.data.is_empty() || self.saved_as.is_some() || self.by_run
+    /// Returns the first release that can hold this version.
+    pub(crate) fn release(&self) -> Release {
+        let has_data = !self.data.is_empty() || self.saved_as.is_some() || self.by_run;
+        Release::V0_8.when(has_data).max(Release::V0_6)
     }
 }
 

@@ -48,7 +48,7 @@ impl FeatureAction for KvAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_6
     }
 

@@ -59,15 +59,11 @@ impl FeatureAction for LeaderAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::CheckpointTotals { .. } => Release::V0_1,
-            Self::Admitted { action, .. } => action.first_release().max(Release::V0_7),
+            Self::Admitted { action, .. } => action.release().max(Release::V0_7),
         }
-    }
-
-    fn needs_version_3(&self) -> bool {
-        matches!(self, Self::Admitted { action, .. } if action.needs_version_3())
     }
 
     fn takes_space(&self) -> bool {

@@ -107,7 +107,7 @@ impl LessonAction {
     /// Returns the action that starts `lesson`. Uses the older `StartLesson` variant unless the settings need version
     /// 0.8.
     pub fn start(code: String, lesson: Lesson) -> Self {
-        if lesson.needs_0_8() {
+        if lesson.release() >= Release::V0_8 {
             Self::StartClass { code, lesson }
         } else {
             Self::StartLesson { code, lesson }
@@ -159,13 +159,10 @@ impl FeatureAction for LessonAction {
         Requirement::global(Permission::Teach)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
-            Self::JoinLesson { pupil, .. } if pupil.needs_0_8() => Release::V0_8,
-            Self::StartLesson { .. }
-            | Self::JoinLesson { .. }
-            | Self::PauseLesson { .. }
-            | Self::EndLesson { .. } => Release::V0_6,
+            Self::JoinLesson { pupil, .. } => pupil.release(),
+            Self::StartLesson { .. } | Self::PauseLesson { .. } | Self::EndLesson { .. } => Release::V0_6,
             _ => Release::V0_8,
         }
     }

@@ -91,7 +91,7 @@ impl FeatureAction for DraftAction {
         Requirement::global(Permission::Teach)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_8
     }
 

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 pub use action::LessonAction;
 pub use settings::ClassChange;
 
-use crate::state::State;
+use crate::state::{State, versions::Release};
 use drafts::Draft;
 use progress::Progress;
 
@@ -71,9 +71,10 @@ pub struct Lesson {
 }
 
 impl Lesson {
-    /// Whether the lesson has data that releases before 0.8 would lose.
-    pub(crate) fn needs_0_8(&self) -> bool {
-        self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty()
+    /// Returns the first release that can hold the lesson.
+    pub(crate) fn release(&self) -> Release {
+        let is_class = self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty();
+        Release::V0_8.when(is_class).max(Release::V0_6)
     }
 }
 
@@ -103,12 +104,13 @@ pub struct Pupil {
 }
 
 impl Pupil {
-    /// Whether the pupil has data that releases before 0.8 would lose.
-    pub(crate) fn needs_0_8(&self) -> bool {
-        !self.devices.is_empty()
+    /// Returns the first release that can hold the pupil's data.
+    pub(crate) fn release(&self) -> Release {
+        let has_class_data = !self.devices.is_empty()
             || !self.drafts.is_empty()
             || !self.progress.is_empty()
-            || !self.tasks.is_empty()
+            || !self.tasks.is_empty();
+        Release::V0_8.when(has_class_data).max(Release::V0_6)
     }
 }
 
@@ -145,14 +147,5 @@ impl State {
     /// Whether the namespace `name` belongs to a closed class.
     pub fn is_in_closed_class(&self, name: &str) -> bool {
         self.lesson_of(name).is_some_and(|lesson| lesson.is_closed)
-    }
-
-    /// Whether any lesson or pupil has data that releases before 0.8 would lose.
-    pub fn lessons_need_0_8(&self) -> bool {
-        let mut pupils = self
-            .namespaces
-            .values()
-            .filter_map(|namespace| namespace.pupil.as_ref());
-        self.lessons.values().any(|lesson| lesson.needs_0_8()) || pupils.any(Pupil::needs_0_8)
     }
 }

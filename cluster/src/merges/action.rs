@@ -33,7 +33,7 @@ impl FeatureAction for MergeAction {
         Requirement::global(Permission::Teach)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_8
     }
 }

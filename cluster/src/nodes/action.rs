@@ -242,7 +242,7 @@ impl FeatureAction for NodeAction {
         Requirement::global(Permission::ChangeNodes)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::Found { .. }
             | Self::AdmitNode { .. }

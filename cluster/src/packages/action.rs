@@ -114,7 +114,7 @@ impl FeatureAction for PackageAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_7
     }
 

@@ -113,7 +113,7 @@ impl FeatureAction for PlacementAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::ScaleFunction { .. } | Self::Assign { .. } | Self::ReplicaPhases { .. } => Release::V0_1,
             Self::Rescale { .. } => Release::V0_6,

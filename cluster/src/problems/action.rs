@@ -100,7 +100,7 @@ impl FeatureAction for ProblemAction {
         Requirement::global(Permission::ChangeNodes)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_8
     }
 }

@@ -66,12 +66,6 @@ impl State {
                 .any(|function| function.spec.is_protected())
     }
 
-    /// Whether the state uses access restrictions that need version 0.8. An older controller would leave a function
-    /// unprotected, or give a limited token all of its user's rights.
-    pub(crate) fn protection_needs_0_8(&self) -> bool {
-        self.has_protection() || self.tokens.values().any(|token| !token.functions.is_empty())
-    }
-
     /// Returns the identity with which the user `name` calls functions.
     pub fn identity(&self, name: &str) -> Option<Identity> {
         let user = self.users.get(name)?;

@@ -121,7 +121,7 @@ impl FeatureAction for QueueAction {
         }
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::QueueCalls { .. } | Self::SettleCalls { .. } | Self::RetryCalls { .. } => Release::V0_6,
             Self::RecordMqtt { .. } => Release::V0_7,

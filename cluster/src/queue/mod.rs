@@ -105,6 +105,10 @@ impl QueuedCall {
 }
 
 impl Queue {
+    pub(crate) fn is_unused(&self) -> bool {
+        *self == Self::default()
+    }
+
     /// Returns the calls in order, each with its number and batch.
     pub fn calls(&self) -> impl Iterator<Item = (u64, &QueuedCall, &CallBatch)> {
         self.batches.values().flat_map(|batch| {

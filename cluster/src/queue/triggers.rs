@@ -24,14 +24,6 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// After a power cut, the clock may be a few minutes slow, and that must not repeat a run.
 const SET_BACK_THRESHOLD: Duration = Duration::from_secs(24 * 3600);
 
-impl State {
-    /// Whether the state has trigger data that controllers before 0.7 would lose.
-    pub(crate) fn has_new_triggers(&self) -> bool {
-        let mut functions = self.functions.values();
-        self.mqtt.is_some() || functions.any(|function| function.spec.standalone_schedule)
-    }
-}
-
 /// The scheduled runs that are due.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Due {

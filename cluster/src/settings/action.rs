@@ -111,7 +111,7 @@ impl FeatureAction for SettingsAction {
         })
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::SetLights { .. } => Release::V0_1,
             Self::SetSleep { .. }

@@ -18,7 +18,7 @@ pub use saved::SavedSetting;
 use serde::{Deserialize, Serialize};
 use sticks::StickBackups;
 
-use crate::state::State;
+use crate::state::{State, versions::Release};
 
 /// The stored settings.
 ///
@@ -60,24 +60,12 @@ fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
 }
 
 impl Settings {
-    /// Returns the oldest version of the state's format that can hold these settings.
-    pub(crate) fn format_version(&self) -> u32 {
-        let strings = [&self.portal_name, &self.time_zone, &self.show_code];
-        if self.local_name.is_some() || !is_default(&self.run_limits) {
-            7
-        } else if !is_default(&self.job_limits) {
-            6
-        } else if strings.iter().any(|string| string.is_some()) || !self.https.is_unused() {
-            5
-        } else if self.sticks.is_some() {
-            4
-        } else if !self.gateway.is_usual() {
-            3
-        } else if self.sleep_after_s.is_some() {
-            2
-        } else {
-            1
-        }
+    /// Returns the first release that can hold the settings that are newer than 0.6.
+    pub(crate) fn release(&self) -> Release {
+        Release::newest([
+            Release::V0_7.when(!is_default(&self.job_limits)),
+            Release::V0_8.when(self.local_name.is_some() || !is_default(&self.run_limits)),
+        ])
     }
 }
 

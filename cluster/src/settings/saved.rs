@@ -81,7 +81,7 @@ impl SavedSetting {
     }
 
     /// Returns the first release that can restore this setting.
-    pub(crate) fn first_release(&self) -> Release {
+    pub(crate) fn release(&self) -> Release {
         match self {
             Self::Gateway(_)
             | Self::Lights(_)

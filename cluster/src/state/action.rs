@@ -29,18 +29,8 @@ pub(crate) trait FeatureAction: fmt::Display {
     /// Returns the rights that a user needs for the action.
     fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a>;
 
-    /// Returns the first release whose controllers can read this kind of action.
-    fn first_release(&self) -> Release;
-
-    /// See [`Action::needs_version_2`].
-    fn needs_version_2(&self) -> bool {
-        false
-    }
-
-    /// See [`Action::needs_version_3`].
-    fn needs_version_3(&self) -> bool {
-        false
-    }
+    /// Returns the first release whose controllers can read this action, including every field that it uses.
+    fn release(&self) -> Release;
 
     /// See [`Action::takes_space`].
     fn takes_space(&self) -> bool {
@@ -135,18 +125,6 @@ actions! {
 }
 
 impl Action {
-    /// Whether the action has a field that controllers before 0.7 would silently drop: a namespace's resource shares,
-    /// or a schedule that is not paired with the `cron-function` topic.
-    pub fn needs_version_2(&self) -> bool {
-        self.feature().needs_version_2()
-    }
-
-    /// Whether the action has a setting that controllers before 0.8 would ignore: a protected function or namespace,
-    /// a limited token, or event triggers.
-    pub fn needs_version_3(&self) -> bool {
-        self.feature().needs_version_3()
-    }
-
     /// Whether the action adds permanent data. A controller with a full card refuses such actions, but still accepts
     /// actions that release space or keep the bramble running.
     pub fn takes_space(&self) -> bool {
@@ -154,15 +132,8 @@ impl Action {
     }
 
     /// Returns the first release whose controllers can read the whole action.
-    pub(crate) fn first_release(&self) -> Release {
-        let fields_release = if self.needs_version_3() {
-            Release::V0_8
-        } else if self.needs_version_2() {
-            Release::V0_7
-        } else {
-            Release::V0_1
-        };
-        self.feature().first_release().max(fields_release)
+    pub(crate) fn release(&self) -> Release {
+        self.feature().release()
     }
 
     pub(crate) fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {

@@ -8,7 +8,7 @@ use std::fmt;
 use api::{Timestamp, encoding::versioned::Versioned};
 use serde::{Deserialize, Serialize};
 
-use crate::Action;
+use crate::{Action, state::versions::Release};
 
 /// One change to the state, as it is stored in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,17 +24,11 @@ pub struct Command {
 impl Versioned for Command {
     const NAME: &'static str = "command";
     const VERSION: u32 = 1;
-    const NEWEST: u32 = 3;
+    const NEWEST: u32 = Release::CURRENT.command_version();
     const EXACT: bool = true;
 
     fn version(&self) -> u32 {
-        if self.action.needs_version_3() {
-            3
-        } else if self.action.needs_version_2() {
-            2
-        } else {
-            1
-        }
+        self.action.envelope_release().command_version()
     }
 }
 

@@ -9,6 +9,7 @@ pub mod activity;
 pub(crate) mod apply;
 pub mod command;
 pub(crate) mod flat_enum;
+mod format;
 pub(crate) mod limit;
 pub(crate) mod message_ids;
 pub mod outcome;
@@ -20,8 +21,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId, Revision, SessionId, Timestamp, encoding::versioned::Versioned,
-    functions::images::ImageFacts, leader::totals::FunctionTotals, nodes::join::BrambleId,
+    FunctionName, NodeId, Revision, SessionId, Timestamp, functions::images::ImageFacts,
+    leader::totals::FunctionTotals, nodes::join::BrambleId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +92,7 @@ pub struct State {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) identify: BTreeMap<NodeId, Timestamp>,
     pub(crate) totals: BTreeMap<FunctionName, Arc<FunctionTotals>>,
-    #[serde(default, skip_serializing_if = "is_unused")]
+    #[serde(default, skip_serializing_if = "Queue::is_unused")]
     pub(crate) queue: Arc<Queue>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mqtt: Option<Arc<topics::Record>>,
@@ -111,66 +112,6 @@ pub struct State {
     pub(crate) routes_revision: u64,
     #[serde(skip)]
     pub(crate) route_journal: RouteJournal,
-}
-
-impl Versioned for State {
-    const NAME: &'static str = "state";
-    const VERSION: u32 = 1;
-    const NEWEST: u32 = 7;
-    const EXACT: bool = true;
-
-    /// Returns the oldest format that can hold this state, so that earlier releases refuse data that they would ignore
-    /// and then lose.
-    ///
-    /// - 0.1 lacks queued calls and the sleep setting.
-    /// - 0.3 lacks source code, key-value data, gateway settings, namespaces and users' rights in them.
-    /// - 0.4 lacks power orders, drains, updates and backups to USB sticks.
-    /// - 0.5 lacks the portal's name, the time zone, the projector's link and HTTPS.
-    /// - 0.6 lacks shares, schedules without the cron topic, the MQTT session, topic prefixes, system updates, Python
-    ///   packages, job limits and apps.
-    /// - 0.7 lacks the `.local` name, app updates, excluded volumes, data files and classes.
-    fn version(&self) -> u32 {
-        let has_source =
-            |function: &Arc<Function>| function.source.is_some() || !function.earlier_sources.is_empty();
-        let has_access_data = !self.tokens.is_empty()
-            || !self.card_passwords.is_empty()
-            || !self.namespaces.is_empty()
-            || !self.lessons.is_empty()
-            || self.users.values().any(|user| user.namespaces.is_some());
-        let exclusions = self.apps.exclusions_version();
-        let has_orders = self.nodes.values().any(|node| node.is_evacuating());
-        let mut namespaces = self.namespaces.values();
-        let version = if self.apps.have_updates()
-            || self.problems.is_configured()
-            || self.uses_data_files()
-            || self.uses_event_triggers()
-            || self.protection_needs_0_8()
-            || self.exempt_from_pause.is_some()
-            || self.lessons_need_0_8()
-        {
-            7
-        } else if namespaces.any(|namespace| namespace.needs_0_7())
-            || self.has_new_triggers()
-            || self.updates.has_system()
-            || !self.packages.is_unused()
-            || !self.apps.is_unused()
-        {
-            6
-        } else if has_orders || !self.updates.is_unused() {
-            4
-        } else if has_access_data || !self.kv.is_empty() || self.functions.values().any(has_source) {
-            3
-        } else if !is_unused(&self.queue) {
-            2
-        } else {
-            1
-        };
-        version.max(exclusions).max(self.settings.format_version())
-    }
-}
-
-fn is_unused(queue: &Arc<Queue>) -> bool {
-    **queue == Queue::default()
 }
 
 impl State {

@@ -1,6 +1,10 @@
 //! Keeps the leader from writing anything that a controller cannot read (docs/internals/decisions/0023-versions-side-by-side.md).
 
-use crate::state::{State, action::Action};
+use crate::{
+    BackupAction, FunctionAction, LeaderAction,
+    backup::Item,
+    state::{State, action::Action},
+};
 
 /// A release of Bramble. Versions 0.2 to 0.5 were never released, and are treated like 0.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,9 +19,14 @@ pub enum Release {
     V0_7,
     /// Adds the `.local` name, data files, and app updates that can be rolled back.
     V0_8,
+    /// The release in development.
+    V0_9,
 }
 
 impl Release {
+    /// The release of this program.
+    pub(crate) const CURRENT: Self = Self::V0_9;
+
     /// Returns the latest release that a node with this version fully supports.
     pub fn of(version: &str) -> Self {
         let mut numbers = version.split('.').map(|part| part.parse::<u32>().unwrap_or(0));
@@ -25,7 +34,60 @@ impl Release {
             (0, ..6) => Self::V0_1,
             (0, 6) => Self::V0_6,
             (0, 7) => Self::V0_7,
-            _ => Self::V0_8,
+            (0, 8) => Self::V0_8,
+            _ => Self::V0_9,
+        }
+    }
+
+    /// Returns the release that a value needs: this one if the value uses its feature, and otherwise the first.
+    pub(crate) fn when(self, is_used: bool) -> Self {
+        if is_used { self } else { Self::V0_1 }
+    }
+
+    /// Returns the release that a value needs, given the releases that its parts need.
+    pub(crate) fn newest(parts: impl IntoIterator<Item = Self>) -> Self {
+        parts.into_iter().fold(Self::V0_1, Self::max)
+    }
+
+    /// Returns the envelope version of a command that earlier releases must refuse.
+    pub(super) const fn command_version(self) -> u32 {
+        match self {
+            Self::V0_1 | Self::V0_6 => 1,
+            Self::V0_7 => 2,
+            Self::V0_8 => 3,
+            Self::V0_9 => 4,
+        }
+    }
+
+    /// Returns the envelope version of a state that earlier releases must refuse. Release 0.6 also has versions 2 to 5.
+    pub(super) const fn state_version(self) -> u32 {
+        match self {
+            Self::V0_1 | Self::V0_6 => 1,
+            Self::V0_7 => 6,
+            Self::V0_8 => 7,
+            Self::V0_9 => 8,
+        }
+    }
+}
+
+impl Action {
+    /// Returns the release that the command's envelope names.
+    ///
+    /// From 0.9 on, this is the action's release. Releases 0.7 and 0.8 raised the version only for fields that an older
+    /// controller would have ignored, and those commands keep their stored form.
+    pub fn envelope_release(&self) -> Release {
+        let release = self.release();
+        match self {
+            _ if release > Release::V0_8 => release,
+            Self::Access(_)
+            | Self::Function(FunctionAction::PutFunction { .. } | FunctionAction::DeploySource { .. }) => {
+                release
+            }
+            Self::Backup(BackupAction::Restore { items, .. }) => {
+                Release::newest(items.iter().map(Item::contents_release))
+            }
+            Self::Leader(LeaderAction::Admitted { action, .. }) => action.envelope_release(),
+            _ => Release::V0_1,
         }
     }
 }
@@ -51,7 +113,7 @@ pub fn nodes_before(state: &State, first: Release) -> Vec<&str> {
 /// Returns the names of the controllers that are too old to read `action`. They would stop when they reached it in the
 /// log.
 pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str> {
-    controllers_before(state, action.first_release())
+    controllers_before(state, action.release())
 }
 
 #[cfg(test)]
@@ -59,7 +121,7 @@ mod tests {
     use api::Revision;
 
     use super::*;
-    use crate::{BackupAction, backup::Item, settings::SavedSetting, testing::bramble};
+    use crate::{settings::SavedSetting, testing::bramble};
 
     #[test]
     fn controllers_too_old_to_restore_a_backup_are_listed() {
@@ -92,8 +154,9 @@ mod tests {
         }
         assert_eq!(Release::of("0.6.2"), Release::V0_6);
         assert_eq!(Release::of("0.7.0"), Release::V0_7);
+        assert_eq!(Release::of("0.8.1"), Release::V0_8);
         for new in ["0.10.3", "1.0.0", env!("CARGO_PKG_VERSION")] {
-            assert_eq!(Release::of(new), Release::V0_8, "{new}");
+            assert_eq!(Release::of(new), Release::CURRENT, "{new}");
         }
     }
 }

@@ -70,7 +70,7 @@ impl FeatureAction for TaskAction {
         Requirement::global(Permission::Teach)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_8
     }
 

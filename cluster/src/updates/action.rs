@@ -34,7 +34,7 @@ impl FeatureAction for UpdateAction {
         Requirement::global(Permission::ChangeNodes)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         match self {
             Self::ChangeUpdate {
                 change: UpdateChange::StartSystem { .. },

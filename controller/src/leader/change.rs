@@ -54,16 +54,12 @@ impl Bramble {
         };
         let before = self.state();
         check_controllers(&before, &action)?;
-        if action.needs_version_2() && !self.all_controllers_have(Release::V0_7) {
+        // A controller that is being updated may still roll back to a release that refuses the command.
+        let needed = action.envelope_release();
+        if needed > Release::V0_6 && !self.all_controllers_have(needed) {
             return Err(ApiError::unavailable(message!(
                 "leader.update-in-progress",
-                "shares, topic prefixes and schedules without a topic cannot be saved during an update: try again when it has finished"
-            )));
-        }
-        if action.needs_version_3() && !self.all_controllers_have(Release::V0_8) {
-            return Err(ApiError::unavailable(message!(
-                "leader.protection-during-update",
-                "protected functions, limited tokens and event triggers cannot be saved during an update; try again when it has finished"
+                "this change cannot be saved during an update, because the previous version may not support it: try again when the update has finished"
             )));
         }
         let removes_functions = matches!(

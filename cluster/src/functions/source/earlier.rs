@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_VERSIONS_BYTES, SourceVersion, bytes};
 use crate::{
     FunctionAction,
-    state::{State, apply::Change},
+    state::{State, apply::Change, versions::Release},
 };
 
 /// The amount of source code that one command compresses, limited so that applying it does not stall a slow Pi.
@@ -88,11 +88,11 @@ impl EarlierSources {
         }
     }
 
-    /// Whether releases before 0.8 would lose any of this data.
-    pub(crate) fn needs_0_8(&self) -> bool {
+    /// Returns the first release that can hold these versions.
+    pub(crate) fn release(&self) -> Release {
         match self {
-            Self::Plain(versions) => versions.iter().any(|version| version.needs_0_8()),
-            Self::Compressed { .. } => true,
+            Self::Plain(versions) => Release::newest(versions.iter().map(|version| version.release())),
+            Self::Compressed { .. } => Release::V0_8,
         }
     }
 

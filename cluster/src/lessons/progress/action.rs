@@ -41,7 +41,7 @@ impl FeatureAction for ProgressAction {
         Requirement::global(Permission::Teach)
     }
 
-    fn first_release(&self) -> Release {
+    fn release(&self) -> Release {
         Release::V0_8
     }
 

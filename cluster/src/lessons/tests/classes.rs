@@ -281,12 +281,12 @@ fn restoring_private_classes_or_pupil_devices_requires_version_0_8() {
             items: backup::items(state),
         })
     };
-    assert_eq!(restore(&lesson().state).first_release(), Release::V0_6);
+    assert_eq!(restore(&lesson().state).release(), Release::V0_6);
     for world in [
         changed(lesson(), r#"{"private":true}"#),
         lesson().does(approve("tablet")),
     ] {
-        assert_eq!(restore(&world.state).first_release(), Release::V0_8);
+        assert_eq!(restore(&world.state).release(), Release::V0_8);
         let restored = bramble().does(restore(&world.state)).state;
         assert_eq!(restored.lessons(), world.state.lessons());
         assert_eq!(restored.pupil("zoe"), world.state.pupil("zoe"));

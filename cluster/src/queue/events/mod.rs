@@ -108,7 +108,7 @@ impl Event {
 }
 
 impl Outbox {
-    pub(super) fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.next == 0
     }
 
@@ -116,17 +116,6 @@ impl Outbox {
     fn prune(&mut self) {
         let first = self.cursors.values().copied().min().unwrap_or(self.next);
         self.pending.retain(|event| event.number >= first);
-    }
-}
-
-impl State {
-    /// Whether the state has event triggers, which controllers before 0.8 would lose.
-    pub(crate) fn uses_event_triggers(&self) -> bool {
-        !self.queue.events.is_unused()
-            || self
-                .functions
-                .values()
-                .any(|function| !function.spec.events.is_empty())
     }
 }
 

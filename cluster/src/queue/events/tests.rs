@@ -354,7 +354,7 @@ fn event_trigger_deployed_by_an_older_version_needs_a_redeploy() {
         })
         .deployed("env")
         .build();
-    assert!(!state.uses_event_triggers());
+    assert_eq!(api::encoding::versioned::Versioned::version(&state), 1);
     let clock = triggers::Clock {
         now: Timestamp::default(),
         zone: "UTC",
