@@ -13,7 +13,6 @@
 //! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
 //! | [`runs`] | hosts console runs |
 //! | [`apps`] | runs apps, moves their volumes and forwards their ports |
-//! | [`archive`] | packs and unpacks the tar archives of `bramble app cp` |
 //! | [`engine`] | runs replicas as containers or processes |
 //! | [`images`] | copies images between nodes, and removes unused ones |
 //! | [`files`] | provides replicas with secrets and source code |
@@ -34,7 +33,6 @@
 
 mod agent;
 pub mod apps;
-pub mod archive;
 pub mod backup;
 mod bounded;
 mod config;

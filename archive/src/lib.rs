@@ -15,9 +15,9 @@ use std::{
 
 use api::{Message, message};
 
-pub(crate) use pack::ExactReader;
+pub use pack::ExactReader;
 pub use pack::Source;
-pub(crate) use staging::{Attributes, Staging, is_mount};
+pub use staging::{Attributes, Staging, is_mount};
 pub use unpack::{Destination, Owners};
 
 /// The size of the buffers for a file's content.
@@ -38,7 +38,7 @@ pub enum FileError {
 }
 
 /// Returns a closure that converts an I/O error into a `FileError` that names `path`.
-pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> FileError {
+pub fn at(path: &Path) -> impl Fn(io::Error) -> FileError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => FileError::Missing(message!(
             "files.missing",
@@ -55,7 +55,7 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> FileError {
 }
 
 /// Returns the error for a stream that ended early or is not a valid archive.
-pub(crate) fn interrupted(error: io::Error) -> FileError {
+pub fn interrupted(error: io::Error) -> FileError {
     FileError::Failed(message!(
         "files.incomplete",
         "the copy is incomplete: {error}",
@@ -63,7 +63,7 @@ pub(crate) fn interrupted(error: io::Error) -> FileError {
     ))
 }
 
-pub(crate) fn is_a_folder(path: &Path) -> FileError {
+pub fn is_a_folder(path: &Path) -> FileError {
     FileError::Failed(message!(
         "files.is-a-folder",
         "{path} is a folder, so a file cannot replace it; delete it, or choose another destination",
@@ -83,7 +83,7 @@ impl Boundary {
 
     /// Returns a boundary at the first volume that `path` leads into, directly or through a symbolic link in the image.
     /// Paths outside all `volumes` are unrestricted.
-    pub(crate) fn of(path: &Path, volumes: &[PathBuf]) -> Self {
+    pub fn of(path: &Path, volumes: &[PathBuf]) -> Self {
         let volumes = Vec::from_iter(volumes.iter().flat_map(fs::canonicalize));
         let ancestors = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));
         let entered = ancestors.iter().rev().find_map(|ancestor| {
@@ -94,7 +94,7 @@ impl Boundary {
     }
 
     /// Resolves the links in `path`. The last component need not exist unless `follow_last` is set.
-    pub(crate) fn resolve(&self, path: &Path, follow_last: bool) -> Result<PathBuf, FileError> {
+    pub fn resolve(&self, path: &Path, follow_last: bool) -> Result<PathBuf, FileError> {
         let resolved = match path.parent().zip(path.file_name()).filter(|_| !follow_last) {
             Some((parent, name)) => fs::canonicalize(Path::new(".").join(parent))
                 .map_err(at(parent))?
@@ -113,7 +113,7 @@ impl Boundary {
     }
 
     /// Resolves a path that is about to be written, following links. Also returns the metadata of any existing entry.
-    pub(crate) fn resolve_new(&self, path: &Path) -> Result<(PathBuf, Option<fs::Metadata>), FileError> {
+    pub fn resolve_new(&self, path: &Path) -> Result<(PathBuf, Option<fs::Metadata>), FileError> {
         let unfollowed = self.resolve(path, false)?;
         if unfollowed.symlink_metadata().is_err() {
             return Ok((unfollowed, None));
@@ -125,7 +125,7 @@ impl Boundary {
 }
 
 /// Whether `path` ends in `/` or `/.`, and so must be a folder.
-pub(crate) fn names_folder(path: &Path) -> bool {
+pub fn names_folder(path: &Path) -> bool {
     let text = path.as_os_str().as_encoded_bytes();
     text.ends_with(b"/") || text.ends_with(b"/.")
 }

@@ -42,7 +42,7 @@ impl Source {
 
     /// Opens a regular file. Uses non-blocking mode, because opening would hang if the file had been replaced by a
     /// pipe.
-    pub(crate) fn open(path: &Path) -> Result<(File, Metadata), FileError> {
+    pub fn open(path: &Path) -> Result<(File, Metadata), FileError> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
         let file = File::from(file);
@@ -134,7 +134,7 @@ fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError
 
 /// A reader that fails with `UnexpectedEof` if its source ends before the limit.
 #[derive(Debug)]
-pub(crate) struct ExactReader<R>(pub(crate) io::Take<R>);
+pub struct ExactReader<R>(pub io::Take<R>);
 
 impl<R: Read> Read for ExactReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

@@ -26,20 +26,20 @@ const MAX_MOUNTED_MIB: u64 = 16;
 
 /// The owner, mode and time to give a file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Attributes {
-    pub(crate) owner: Option<(u32, u32)>,
-    pub(crate) mode: u32,
-    pub(crate) modified: Option<SystemTime>,
+pub struct Attributes {
+    pub owner: Option<(u32, u32)>,
+    pub mode: u32,
+    pub modified: Option<SystemTime>,
 }
 
 impl Attributes {
     /// Returns the owner of the file at `path`, or else of its folder.
-    pub(crate) fn inherited_owner(path: &Path) -> Option<(u32, u32)> {
+    pub fn inherited_owner(path: &Path) -> Option<(u32, u32)> {
         let metadata = path.ancestors().find_map(|path| path.symlink_metadata().ok())?;
         Some((metadata.uid(), metadata.gid()))
     }
 
-    pub(super) fn apply(self, file: &File) -> io::Result<()> {
+    pub(crate) fn apply(self, file: &File) -> io::Result<()> {
         // Change the owner before the mode, because `chown` clears the set-user-id bit.
         if let Some((user, group)) = self.owner {
             fchown(file, Some(user), Some(group))?;
@@ -55,13 +55,13 @@ impl Attributes {
 }
 
 /// Whether something is mounted at `path`.
-pub(crate) fn is_mount(path: &Path) -> bool {
+pub fn is_mount(path: &Path) -> bool {
     rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
         .is_ok_and(|stat| stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Returns the temporary path for `target`. The path is deterministic, so a retry reuses any file left by a power cut.
-pub(super) fn temporary_path(target: &Path) -> PathBuf {
+pub(crate) fn temporary_path(target: &Path) -> PathBuf {
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     target.with_file_name(format!(".bramble-part-{}", hex(&Sha256::digest(name)[..8])))
 }
@@ -75,14 +75,14 @@ struct Staged {
 
 /// A batch of uncommitted files, which are deleted on drop.
 #[derive(Debug, Default)]
-pub(crate) struct Staging {
+pub struct Staging {
     files: Vec<Staged>,
     bytes: u64,
 }
 
 impl Staging {
     /// Stages a file, and returns whether it is time to commit. `target` must not be a folder.
-    pub(crate) fn add(
+    pub fn add(
         &mut self,
         target: &Path,
         content: &mut dyn Read,
@@ -106,7 +106,7 @@ impl Staging {
     }
 
     /// Commits the batch if it includes `target`.
-    pub(super) fn commit_if_staged(&mut self, target: &Path) -> Result<(), FileError> {
+    pub(crate) fn commit_if_staged(&mut self, target: &Path) -> Result<(), FileError> {
         if self
             .files
             .iter()
@@ -119,7 +119,7 @@ impl Staging {
     }
 
     /// Syncs the staged files and renames them into place. The caller must sync again to make the renames durable.
-    pub(crate) fn commit(&mut self) -> Result<(), FileError> {
+    pub fn commit(&mut self) -> Result<(), FileError> {
         let mut devices = BTreeSet::new();
         for Staged { file, target } in &self.files {
             if devices.insert(file.metadata().map_err(at(target))?.dev()) {

@@ -1,13 +1,12 @@
 //! The `bramble` program: runs a node, runs a demo, and operates a running bramble.
 //!
 //! [`mod@node`] runs one node (the `node` crate) in the version that [`launch`] starts. [`demo`] runs several
-//! virtual Pis on this computer. [`commands`] are the operator's commands, which reach a bramble through
-//! [`client`]. [`builtin`] locates the files of the built-in functions.
+//! virtual Pis on this computer. The operator's commands are in the `client` crate, and [`doctor`] lets them test
+//! this machine. [`builtin`] locates the files of the built-in functions.
 
 mod builtin;
-mod client;
-mod commands;
 mod demo;
+mod doctor;
 mod launch;
 mod node;
 
@@ -17,7 +16,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 /// Turns a handful of Raspberry Pis into one serverless computer.
 #[derive(Debug, Parser)]
-#[command(name = "bramble", version, about, max_term_width = 100, after_help = commands::EXIT_CODES)]
+#[command(name = "bramble", version, about, max_term_width = 100, after_help = client::EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -30,7 +29,7 @@ enum Command {
     /// Run a bramble of virtual Pis on this computer
     Demo(demo::DemoArgs),
     #[command(flatten)]
-    Operate(commands::Command),
+    Operate(client::Command),
 }
 
 /// An internal first argument that makes this program enter a sandbox and then run the rest of the command line. The
@@ -50,7 +49,7 @@ fn main() -> ExitCode {
     let outcome = match Cli::parse().command {
         Command::Node(args) => node::run(args),
         Command::Demo(args) => block_on(demo::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Operate(command) => return operate(command),
+        Command::Operate(command) => return client::run(command, Cli::command(), doctor::open),
     };
     outcome.unwrap_or_else(|error| {
         print_error(&error);
@@ -61,23 +60,6 @@ fn main() -> ExitCode {
 #[expect(clippy::print_stderr, reason = "errors belong on standard error")]
 fn print_error(error: &anyhow::Error) {
     eprintln!("bramble: {error:#}");
-}
-
-/// Runs a command on a single-threaded runtime. The runtime shuts down without waiting for its tasks, because a blocked
-/// read from the terminal cannot be cancelled.
-fn operate(command: commands::Command) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime {
-        Ok(runtime) => {
-            let exit = runtime.block_on(commands::run(command, Cli::command()));
-            runtime.shutdown_background();
-            exit
-        }
-        Err(error) => {
-            print_error(&error.into());
-            ExitCode::FAILURE
-        }
-    }
 }
 
 fn block_on<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {

@@ -31,7 +31,7 @@ use super::{
     output::{human, out::Out},
     passwords,
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 const SETTINGS: &str = "/api/v1/backup/settings";
 

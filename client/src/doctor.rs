@@ -1,7 +1,7 @@
 //! `bramble doctor`: runs the self-test through a bramble, or directly on this machine.
 
 use std::{
-    env, fs,
+    fs,
     io::{self, IsTerminal as _},
     path::{Path, PathBuf},
     time::Duration,
@@ -12,8 +12,8 @@ use api::{
     v1::{Leader, Node},
 };
 use clap::Args;
+use futures_util::future::LocalBoxFuture;
 use http::{HeaderMap, Method};
-use node::doctor::LocalNode;
 use serde::Serialize;
 use tokio::{task::spawn_blocking, time::timeout};
 
@@ -22,19 +22,43 @@ use super::{
     failure::{Exit, Failure},
     output::out::Out,
 };
-use crate::{builtin, client::full_body};
+use crate::api_client::full_body;
 
 /// The default folder for a node's data.
 const STATE: &str = "/var/lib/bramble";
-
-/// The settings file that a node on the SD card image uses. It is generated at boot.
-const CARD_SETTINGS: &str = "/run/bramble/bramble.toml";
 
 /// The time limit for finding out whether the bramble has a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time limit for one node's self-test. It is longer than the controller's own time limit for that test.
 const TEST_TIMEOUT: Duration = Duration::from_secs(450);
+
+/// The node on this machine, whether it is running or not. The program that contains the node implements this.
+pub trait LocalNode {
+    /// Returns the node's name.
+    fn name(&self) -> String;
+
+    /// Runs the self-test. `ask` asks the user whether the status light is blinking, and is awaited only if the test
+    /// cannot tell.
+    fn test<'a>(
+        &'a self,
+        ask: LocalBoxFuture<'a, Option<bool>>,
+    ) -> LocalBoxFuture<'a, Result<Report, String>>;
+}
+
+/// The locations of the local node's files.
+#[derive(Debug)]
+pub struct LocalPaths {
+    /// The node's data folder.
+    pub state: PathBuf,
+    /// The settings file, if the user named one.
+    pub settings: Option<PathBuf>,
+    /// The root folder of the kernel's board and sensor files.
+    pub root: PathBuf,
+}
+
+/// Returns the local node with these files.
+pub type OpenLocalNode = fn(LocalPaths) -> Box<dyn LocalNode>;
 
 /// Arguments of `doctor`.
 #[derive(Args, Debug)]
@@ -145,14 +169,14 @@ impl Results {
 }
 
 /// Runs the self-test, and prints and saves the report.
-pub(crate) async fn doctor(args: DoctorArgs, out: &Out) -> Result<(), Failure> {
+pub(crate) async fn doctor(args: DoctorArgs, open: OpenLocalNode, out: &Out) -> Result<(), Failure> {
     let results = if args.local {
         Results {
-            reports: vec![test_locally(&args, out).await?],
+            reports: vec![test_locally(&args, open, out).await?],
             ..Results::default()
         }
     } else {
-        test_bramble(&args, out).await?
+        test_bramble(&args, open, out).await?
     };
     let text = if args.json {
         serde_json::to_string_pretty(&results).expect("reports can be serialised") + "\n"
@@ -172,7 +196,7 @@ pub(crate) async fn doctor(args: DoctorArgs, out: &Out) -> Result<(), Failure> {
     results.exit().map_or(Ok(()), |exit| Err(Failure::new(exit, "")))
 }
 
-async fn test_bramble(args: &DoctorArgs, out: &Out) -> Result<Results, Failure> {
+async fn test_bramble(args: &DoctorArgs, open: OpenLocalNode, out: &Out) -> Result<Results, Failure> {
     let api = args.target.connect(None).await?;
     let listed = async {
         find_leader(&api).await?;
@@ -180,7 +204,7 @@ async fn test_bramble(args: &DoctorArgs, out: &Out) -> Result<Results, Failure> 
     };
     let nodes = match listed.await {
         Ok(nodes) => nodes,
-        Err(failure) => return fall_back(args, failure, out).await,
+        Err(failure) => return fall_back(args, open, failure, out).await,
     };
     if args.state.is_some() || args.settings.is_some() {
         out.note(
@@ -234,11 +258,16 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
 
 /// Tests this machine directly if `failure` means that the bramble is unreachable or the user is not signed in, unless
 /// the user selected other nodes.
-async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
+async fn fall_back(
+    args: &DoctorArgs,
+    open: OpenLocalNode,
+    failure: Failure,
+    out: &Out,
+) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
     let selects_this_machine = match &args.nodes[..] {
         [] => !args.all,
-        [name] => state.exists() && local_node(args, state).is_ok_and(|node| node.name() == *name),
+        [name] => state.exists() && local_node(args, open, state).is_ok_and(|node| node.name() == *name),
         _ => false,
     };
     // Fall back after "not signed in" only on a node, where root usually has no saved login. On other computers, the
@@ -259,7 +288,7 @@ async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Res
         reason: "it did not respond or has no leader, so only this machine was tested".to_owned(),
     });
     Ok(Results {
-        reports: vec![test_locally(args, out).await?],
+        reports: vec![test_locally(args, open, out).await?],
         untested: untested.into_iter().collect(),
     })
 }
@@ -309,27 +338,19 @@ async fn test_node(
     }))
 }
 
-fn local_node(args: &DoctorArgs, state: &Path) -> Result<LocalNode, Failure> {
+fn local_node(args: &DoctorArgs, open: OpenLocalNode, state: &Path) -> Result<Box<dyn LocalNode>, Failure> {
     if let Some(file) = &args.settings {
         fs::read(file)
             .map_err(|error| Failure::not_found(format!("cannot read {}: {error}", file.display())))?;
     }
-    let prepared = Some(PathBuf::from(CARD_SETTINGS)).filter(|file| file.exists());
-    // Missing built-in functions are not an error here, because the self-test's Docker check reports them.
-    let builtin_dir = env::current_exe()
-        .ok()
-        .and_then(|program| builtin::dir(&program).ok());
-    let (settings, settings_problems) = node::card::read(args.settings.clone().or(prepared));
-    Ok(LocalNode {
+    Ok(open(LocalPaths {
         state: state.to_owned(),
-        settings,
-        settings_problems,
+        settings: args.settings.clone(),
         root: args.root.clone(),
-        builtin_dir: builtin_dir.unwrap_or_else(|| "/usr/lib/bramble".into()),
-    })
+    }))
 }
 
-async fn test_locally(args: &DoctorArgs, out: &Out) -> Result<Report, Failure> {
+async fn test_locally(args: &DoctorArgs, open: OpenLocalNode, out: &Out) -> Result<Report, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
     let substitute =
         match fs::read_dir(state) {
@@ -353,13 +374,14 @@ async fn test_locally(args: &DoctorArgs, out: &Out) -> Result<Report, Failure> {
                 )));
             }
         };
-    let node = local_node(args, substitute.as_ref().map_or(state, |folder| folder.path()))?;
-    let test = node
-        .test()
-        .await
-        .map_err(|error| Failure::new(Exit::Unreachable, error.to_string()))?;
-    let blinked = ask_about_light(test.is_light_unconfirmed(), &node.name(), args, out).await;
-    Ok(test.finish(blinked).await)
+    let node = local_node(
+        args,
+        open,
+        substitute.as_ref().map_or(state, |folder| folder.path()),
+    )?;
+    let name = node.name();
+    let report = node.test(Box::pin(ask_about_light(true, &name, args, out))).await;
+    report.map_err(|reason| Failure::new(Exit::Unreachable, reason))
 }
 
 /// Asks the user whether the status light is blinking, if `is_needed` is set and there is a terminal. Returns `None` if

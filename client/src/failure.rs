@@ -4,7 +4,7 @@ use std::io;
 
 use http::StatusCode;
 
-use crate::client::ClientError;
+use crate::api_client::ClientError;
 
 /// Exit codes, as `--help` and the documentation list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

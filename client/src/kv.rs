@@ -19,7 +19,7 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 /// Maximum number of bytes read from standard input. The bramble enforces a lower limit on values, and states that
 /// limit in its error.

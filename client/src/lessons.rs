@@ -19,7 +19,7 @@ use super::{
         table::{Column, Table, plain},
     },
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 const LESSONS: &str = "/api/v1/lessons";
 

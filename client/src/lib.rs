@@ -1,6 +1,7 @@
 //! The operator's commands, run from a Pi or a laptop. They use the HTTP API of any node.
 //!
 //! ```text
+//!   api_client/       the HTTP client
 //!   connection/       choosing the gateway and the credentials
 //!   output/           formatting output
 //!   failure           error messages and exit codes
@@ -9,9 +10,11 @@
 //!
 //! Decisions and formatting are pure and tested here. The commands only send requests and print results.
 //!
-//! The HTTP client is in [`crate::client`]. [`crate::node`] and [`crate::demo`] run nodes.
+//! This crate does not depend on the node, so it compiles beside it. The `bramble` program adds the commands that run
+//! nodes.
 
 mod access;
+mod api_client;
 mod apps;
 mod backup;
 mod clocks;
@@ -40,11 +43,13 @@ use std::process::ExitCode;
 use api::{encoding::yaml, nodes::power::PowerAction, suggest};
 use clap::Subcommand;
 
+pub use api_client::{ApiClient, ApiResponse, ClientError};
+pub use doctor::{LocalNode, LocalPaths, OpenLocalNode};
 use failure::Failure;
 use output::out::Out;
 
 /// The meaning of exit codes, for `--help`.
-pub(crate) const EXIT_CODES: &str = "Exit codes:
+pub const EXIT_CODES: &str = "Exit codes:
   0 success   1 refused or failed   2 invalid usage   3 no response   4 not signed in   5 not found
 
 Tables go to standard output. Progress, warnings and errors go to standard error. Terminal output is
@@ -52,7 +57,8 @@ coloured unless NO_COLOR is set. Run `bramble COMMAND --help` for examples.";
 
 /// The commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+#[expect(private_interfaces, reason = "only clap creates the arguments")]
+pub enum Command {
     /// Sign in to a bramble
     Login(access::login::LoginArgs),
     /// Sign out of a bramble
@@ -175,9 +181,19 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
 }
 
 /// Runs a command, prints any error and returns the exit code. `parser` is the top-level parser, used for completions.
-pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
+pub fn run(command: Command, parser: clap::Command, local_node: OpenLocalNode) -> ExitCode {
     let out = Out::detect();
-    match dispatch(command, parser, &out).await {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let outcome = match runtime {
+        Ok(runtime) => {
+            let outcome = runtime.block_on(dispatch(command, parser, local_node, &out));
+            // Do not wait for tasks, because a blocked read from the terminal cannot be cancelled.
+            runtime.shutdown_background();
+            outcome
+        }
+        Err(error) => Err(Failure::failed(error.to_string())),
+    };
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { exit, message }) => {
             if !message.is_empty() {
@@ -188,7 +204,12 @@ pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
     }
 }
 
-async fn dispatch(command: Command, parser: clap::Command, out: &Out) -> Result<(), Failure> {
+async fn dispatch(
+    command: Command,
+    parser: clap::Command,
+    local_node: OpenLocalNode,
+    out: &Out,
+) -> Result<(), Failure> {
     match command {
         Command::Login(args) => access::login::login(args, out).await,
         Command::Logout(args) => access::login::logout(args, out).await,
@@ -202,7 +223,7 @@ async fn dispatch(command: Command, parser: clap::Command, out: &Out) -> Result<
         Command::Reboot(args) => nodes::power::power(args, PowerAction::Reboot, out).await,
         Command::Recover(args) => nodes::recover::recover(args, out).await,
         Command::Identify(args) => nodes::lights::identify(args, out).await,
-        Command::Doctor(args) => doctor::doctor(args, out).await,
+        Command::Doctor(args) => doctor::doctor(args, local_node, out).await,
         Command::Lights(args) => nodes::lights::lights(args, out).await,
         Command::Functions(args) => functions::list::functions(args, out).await,
         Command::Describe(args) => functions::describe::describe(args, out).await,

@@ -18,7 +18,7 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 const WHEELS: &str = "/api/v1/packages/wheels";
 const INDEX: &str = "/api/v1/packages/index";

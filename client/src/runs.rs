@@ -31,7 +31,7 @@ use super::{
     output::{human, out::Out},
     terminal::{self, Attachment, RawMode},
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 const LIMITS: &str = "/api/v1/run-limits";
 

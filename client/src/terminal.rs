@@ -20,7 +20,7 @@ use super::{
     connection::connect::Api,
     failure::{Exit, Failure},
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 /// Maximum number of bytes per read from standard input.
 pub(super) const CHUNK_SIZE: usize = 60 << 10;

@@ -18,7 +18,7 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::full_body;
+use crate::api_client::full_body;
 
 /// The API's path for updates.
 const PATH: &str = "/api/v1/updates";

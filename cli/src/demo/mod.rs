@@ -25,10 +25,10 @@ use std::{io::IsTerminal, net::SocketAddr, path::PathBuf, time::Duration};
 use anyhow::{Context, Result, bail};
 use api::nodes::facts::EngineKind;
 use clap::{Args, Subcommand, ValueEnum};
+use client::ApiClient;
 use tokio::{net::TcpListener, signal::unix::SignalKind, task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::client::ApiClient;
 use cpu_caps::CpuCaps;
 use cpu_shares::CpuShares;
 use layout::Layout;

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use api::{leader::sync::Phase, v1};
+use client::ApiClient;
 use http::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{layout::Layout, plugs, supervisor::VirtualPi};
-use crate::client::ApiClient;
 
 /// How long a step may take before the tour reports a failure.
 const STEP_TIMEOUT: Duration = Duration::from_secs(90);

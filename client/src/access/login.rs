@@ -9,13 +9,11 @@ use clap::Args;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 
 use crate::{
-    client::ApiClient,
-    commands::{
-        connection::{connect::Target, gateway, logins::LoginFile},
-        failure::{Exit, Failure},
-        output::out::Out,
-        passwords,
-    },
+    api_client::ApiClient,
+    connection::{connect::Target, gateway, logins::LoginFile},
+    failure::{Exit, Failure},
+    output::out::Out,
+    passwords,
 };
 
 /// Timeout for checking a password.

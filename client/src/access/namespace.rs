@@ -18,7 +18,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 
 use super::shares::{self, SharesArgs};
-use crate::commands::{
+use crate::{
     connection::connect::{Api, Listing, Target},
     failure::{Exit, Failure},
     output::{

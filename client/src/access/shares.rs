@@ -6,7 +6,7 @@ use api::{
 };
 use clap::Args;
 
-use crate::commands::{
+use crate::{
     connection::connect::Target,
     failure::Failure,
     output::{

@@ -7,7 +7,7 @@ use api::{
 use clap::{Args, Subcommand};
 use http::Method;
 
-use crate::commands::{
+use crate::{
     connection::connect::{self, Listing, Target},
     failure::Failure,
     output::{

@@ -9,7 +9,7 @@ use api::{
 use clap::{Args, Subcommand};
 use http::Method;
 
-use crate::commands::{
+use crate::{
     connection::{
         connect::{Listing, Target},
         logins::LoginFile,

@@ -4,7 +4,7 @@
 //! A client is bound to one URL and never sends its credentials anywhere else, so it does not follow
 //! redirects.
 //!
-//! [`crate::commands`] chooses the URL and the credentials, and turns status codes into messages.
+//! `crate::connection` chooses the URL and the credentials, and turns status codes into messages.
 
 mod tls;
 
@@ -45,7 +45,7 @@ pub(crate) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The reason a request failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ClientError {
+pub enum ClientError {
     /// The URL is invalid.
     #[error("{url} is not a valid URL")]
     InvalidUrl {
@@ -91,7 +91,7 @@ pub(crate) enum ClientError {
 
 /// A client for one bramble.
 #[derive(Clone)]
-pub(crate) struct ApiClient {
+pub struct ApiClient {
     base: String,
     authorization: Option<HeaderValue>,
     client: Client<HttpsConnector<HttpConnector>, RequestBody>,
@@ -108,18 +108,18 @@ impl std::fmt::Debug for ApiClient {
 
 /// A response whose body has been read into memory.
 #[derive(Clone, Debug)]
-pub(crate) struct ApiResponse {
+pub struct ApiResponse {
     /// The HTTP status.
-    pub(crate) status: StatusCode,
+    pub status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
     /// For invocations, the name of the node whose replica responded.
-    pub(crate) node: Option<String>,
+    pub node: Option<String>,
 }
 
 impl ApiResponse {
     /// Returns the body as text.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
@@ -173,7 +173,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// [`ClientError::NoRoots`] if TLS is needed and the system has no trusted certificates.
-    pub(crate) fn new(base: &str, user: &str, password: &str) -> Result<Self, ClientError> {
+    pub fn new(base: &str, user: &str, password: &str) -> Result<Self, ClientError> {
         let token = STANDARD.encode(format!("{user}:{password}"));
         Self::with_token(base, Some(&token), Trust::System)
     }
@@ -280,7 +280,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// [`ClientError`] if there is no response.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         method: Method,
         path: &str,
@@ -318,7 +318,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// [`ClientError`], with the bramble's message if the status is not a success.
-    pub(crate) async fn send_json(
+    pub async fn send_json(
         &self,
         method: Method,
         path: &str,
@@ -363,7 +363,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// [`ClientError`] if the request fails or the response is not the expected JSON.
-    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.get_response(path)
             .await?
             .json(&format!("{}{path}", self.base))

@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use agent::archive::{Boundary, Destination, FileError, Owners, Source};
 use api::apps::files::TOTAL_BYTES;
+use archive::{Boundary, Destination, FileError, Owners, Source};
 use bytes::Bytes;
 use clap::Args;
 use flate2::bufread::MultiGzDecoder;
@@ -24,12 +24,10 @@ use tokio::{sync::mpsc, task::spawn_blocking, time::timeout};
 
 use super::files::Remote;
 use crate::{
-    client::full_body,
-    commands::{
-        connection::connect::{Api, Target},
-        failure::Failure,
-        output::{human, out::Out, table},
-    },
+    api_client::full_body,
+    connection::connect::{Api, Target},
+    failure::Failure,
+    output::{human, out::Out, table},
 };
 
 /// The size of each chunk, and the number of chunks that the channel can buffer.

@@ -10,7 +10,7 @@ use api::apps::exec::Exec;
 use clap::Args;
 
 use super::{Named, path};
-use crate::commands::{
+use crate::{
     failure::Failure,
     terminal::{self, Attachment},
 };

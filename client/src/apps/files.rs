@@ -10,15 +10,13 @@ use http::{HeaderMap, Method};
 
 use super::{manage::encoded, path};
 use crate::{
-    client::full_body,
-    commands::{
-        connection::connect,
-        failure::Failure,
-        output::{
-            human,
-            out::Out,
-            table::{self, Column, Table},
-        },
+    api_client::full_body,
+    connection::connect,
+    failure::Failure,
+    output::{
+        human,
+        out::Out,
+        table::{self, Column, Table},
     },
 };
 

@@ -13,11 +13,9 @@ use tokio_util::io::StreamReader;
 
 use super::{Named, manage::encoded, path};
 use crate::{
-    client::full_body,
-    commands::{
-        failure::{Exit, Failure},
-        output::{out::Out, table},
-    },
+    api_client::full_body,
+    failure::{Exit, Failure},
+    output::{out::Out, table},
 };
 
 /// Arguments of `app logs`.

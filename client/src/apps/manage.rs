@@ -12,7 +12,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
 use super::{Named, Place, path, up};
-use crate::commands::{
+use crate::{
     connection::connect::{Api, Target},
     failure::{Exit, Failure},
     output::{human, out::Out, table},

@@ -7,7 +7,7 @@ use super::{
     path,
     project::{Loaded, name_of},
 };
-use crate::commands::{connection::connect::Api, failure::Failure, output::out::Out};
+use crate::{connection::connect::Api, failure::Failure, output::out::Out};
 
 const MARK: &str = "BRAMBLE_HONOURS_PROJECT_NAME";
 

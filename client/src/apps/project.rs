@@ -15,7 +15,7 @@ use api::{
 use clap::Args;
 use compose::NAME_VARIABLE;
 
-use crate::commands::{
+use crate::{
     failure::Failure,
     output::{out::Out, table},
 };

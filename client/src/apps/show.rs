@@ -10,7 +10,7 @@ use clap::Args;
 use http::Method;
 
 use super::manage::encoded;
-use crate::commands::{
+use crate::{
     connection::connect::Listing,
     failure::Failure,
     output::{

@@ -15,7 +15,7 @@ use clap::Args;
 use http::Method;
 
 use super::{Place, manage, path, previous, project::Source, show, update};
-use crate::commands::{
+use crate::{
     backup::confirm,
     connection::connect::{Api, Target},
     failure::Failure,

@@ -10,7 +10,7 @@ use clap::Args;
 use http::Method;
 
 use super::{Named, manage, path, show, up};
-use crate::commands::{
+use crate::{
     backup::confirm,
     connection::connect::Api,
     failure::Failure,

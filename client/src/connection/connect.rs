@@ -20,12 +20,10 @@ use super::{
     logins::{LoginFile, Logins},
 };
 use crate::{
-    client::{ApiClient, ApiResponse, ClientError, RequestBody, Trust},
-    commands::{
-        failure::Failure,
-        output::{human, out::Out},
-        suggest,
-    },
+    api_client::{ApiClient, ApiResponse, ClientError, RequestBody, Trust},
+    failure::Failure,
+    output::{human, out::Out},
+    suggest,
 };
 
 /// Timeout for resolving `bramble.local`.
@@ -273,7 +271,7 @@ impl Api {
 
     /// If `failure` means that the function `name` does not exist, adds a similar function name as a suggestion.
     pub(crate) async fn with_suggestion(&self, failure: Failure, name: &FunctionName) -> Failure {
-        if failure.exit != crate::commands::failure::Exit::NotFound {
+        if failure.exit != crate::failure::Exit::NotFound {
             return failure;
         }
         let path = format!("/system/functions?namespace={}", name.namespace());

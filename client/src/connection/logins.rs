@@ -23,7 +23,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 
 use super::gateway;
-use crate::commands::{failure::Failure, yaml};
+use crate::{failure::Failure, yaml};
 
 /// The `auth` value of entries that hold a user name and password.
 const BASIC: &str = "basic";
@@ -231,7 +231,7 @@ mod tests {
           value: 'x: y'
 ";
 
-    const WRITTEN_BY_US: &str = include_str!("../../../tests/golden/config.yml");
+    const WRITTEN_BY_US: &str = include_str!("../../tests/golden/config.yml");
 
     #[test]
     fn entries_from_other_tools_are_read_and_preserved() {

@@ -11,7 +11,7 @@ use super::{
     stack::{Selection, source},
     wait,
 };
-use crate::commands::{
+use crate::{
     connection::connect::{self, Target},
     failure::Failure,
     output::out::Out,

@@ -15,7 +15,7 @@ use super::{
     stack::{Selection, StackFunction, StringMap, source},
     wait,
 };
-use crate::commands::{
+use crate::{
     connection::connect::{self, Api, Target},
     failure::{Exit, Failure},
     output::out::Out,

@@ -9,7 +9,7 @@ use api::functions::openfaas::FunctionDeployment;
 use clap::Args;
 
 use super::stack::{StackFunction, StackResources, StringMap};
-use crate::commands::failure::Failure;
+use crate::failure::Failure;
 
 /// Flags for every deployed function.
 #[derive(Args, Clone, Debug, Default)]
@@ -149,7 +149,7 @@ mod tests {
     use api::{FunctionSpec, functions::spec::SpecError};
 
     use super::*;
-    use crate::commands::functions::stack::Stack;
+    use crate::functions::stack::Stack;
 
     fn owned(list: &[&str]) -> Vec<String> {
         list.iter().map(|text| (*text).to_owned()).collect()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::{functions::openfaas::FunctionResources, leader::sync::Phase, v1};
 use clap::Args;
 
-use crate::commands::{
+use crate::{
     connection::connect::{self, Api, Named},
     failure::Failure,
     output::{

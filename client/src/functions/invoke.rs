@@ -20,16 +20,14 @@ use tokio_util::io::ReaderStream;
 
 use super::deployment::pairs;
 use crate::{
-    client::{RequestBody, full_body, responding_node},
-    commands::{
-        connection::{
-            connect::{self, Api, Named},
-            logins::LoginFile,
-        },
-        failure::{Exit, Failure},
-        output::{human, out::Out},
-        protection,
+    api_client::{RequestBody, full_body, responding_node},
+    connection::{
+        connect::{self, Api, Named},
+        logins::LoginFile,
     },
+    failure::{Exit, Failure},
+    output::{human, out::Out},
+    protection,
 };
 
 /// A body up to this size is buffered, so that the function receives a `Content-Length`.

@@ -3,7 +3,7 @@
 use api::v1::{FunctionPhase, FunctionSummary};
 use clap::Args;
 
-use crate::commands::{
+use crate::{
     connection::connect::{Target, format_name},
     failure::Failure,
     output::{

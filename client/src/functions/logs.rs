@@ -12,12 +12,10 @@ use tokio::io::AsyncBufReadExt;
 use tokio_util::io::StreamReader;
 
 use crate::{
-    client::full_body,
-    commands::{
-        connection::connect::{self, Named},
-        failure::{Exit, Failure},
-        output::{human, out::Out},
-    },
+    api_client::full_body,
+    connection::connect::{self, Named},
+    failure::{Exit, Failure},
+    output::{human, out::Out},
 };
 
 /// Colours assigned to replicas in rotation.

@@ -9,7 +9,7 @@ use api::{
 use clap::Args;
 
 use super::stack::{Stack, source};
-use crate::commands::{
+use crate::{
     connection::gateway,
     failure::Failure,
     output::{

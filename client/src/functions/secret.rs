@@ -11,7 +11,7 @@ use clap::{ArgAction, Args, Subcommand};
 use http::Method;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::{
+use crate::{
     connection::connect::{Listing, Target},
     failure::{Exit, Failure},
     output::{
@@ -207,11 +207,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     }
 }
 
-async fn with_nearest(
-    failure: Failure,
-    api: &crate::commands::connection::connect::Api,
-    secret: &Secret,
-) -> Failure {
+async fn with_nearest(failure: Failure, api: &crate::connection::connect::Api, secret: &Secret) -> Failure {
     if failure.exit != Exit::NotFound {
         return failure;
     }

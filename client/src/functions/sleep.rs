@@ -6,7 +6,7 @@ use api::{text::duration, v1::Sleep};
 use clap::Args;
 use http::Method;
 
-use crate::commands::{
+use crate::{
     connection::connect::Target,
     failure::Failure,
     output::{human, out::Out},

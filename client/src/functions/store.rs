@@ -13,7 +13,7 @@ use super::{
     deployment::{self, SpecFlags},
     stack::{StackFunction, StackResources, StringMap},
 };
-use crate::commands::{
+use crate::{
     connection::connect::{Api, Target, download},
     failure::Failure,
     output::{

@@ -6,7 +6,7 @@ use api::{FunctionName, leader::sync::Phase, v1};
 use tokio::time::{Instant, sleep};
 
 use super::describe;
-use crate::commands::{
+use crate::{
     connection::connect::{self, Api},
     failure::{Exit, Failure},
     output::out::Out,

@@ -18,7 +18,7 @@ use super::{
     input::{self, Format, InputResult},
     progress::Progress,
 };
-use crate::commands::{
+use crate::{
     connection::connect::{self, Named},
     failure::{Exit, Failure},
     output::out::Out,

@@ -4,7 +4,7 @@
 use api::v1::{AdmitListed, AdmittedNodes, Identify, WaitingNode};
 use http::Method;
 
-use crate::commands::{
+use crate::{
     backup::confirm,
     connection::connect::Api,
     failure::{Exit, Failure},

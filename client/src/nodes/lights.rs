@@ -12,7 +12,7 @@ use http::Method;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::pick;
-use crate::commands::{
+use crate::{
     connection::connect::{Api, Target},
     failure::{Exit, Failure},
     output::out::Out,

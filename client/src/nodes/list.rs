@@ -8,7 +8,7 @@ use api::{
 };
 use clap::Args;
 
-use crate::commands::{
+use crate::{
     connection::connect::Target,
     failure::Failure,
     output::{

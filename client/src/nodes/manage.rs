@@ -1,12 +1,12 @@
 //! `bramble nodes rename`, `controller`, `cordon`, `uncordon` and `controllers`: settings of member nodes.
 //!
-//! Admission and removal are in [`crate::commands::nodes`].
+//! Admission and removal are in [`crate::nodes`].
 
 use api::v1::{Controllers, NewControllerPreference, NewName, Node};
 use clap::{Args, ValueEnum};
 use http::Method;
 
-use crate::commands::{connection::connect::Target, failure::Failure, output::out::Out};
+use crate::{connection::connect::Target, failure::Failure, output::out::Out};
 
 /// Arguments of `nodes rename`.
 #[derive(Args, Debug)]

@@ -4,7 +4,7 @@ use api::{nodes::power::PowerAction, v1::Power};
 use clap::{ArgGroup, Args};
 use http::Method;
 
-use crate::commands::{connection::connect::Target, failure::Failure, output::out::Out};
+use crate::{connection::connect::Target, failure::Failure, output::out::Out};
 
 /// Arguments of `shutdown` and `reboot`.
 #[derive(Args, Debug)]

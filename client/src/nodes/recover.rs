@@ -10,7 +10,7 @@ use clap::Args;
 use http::Method;
 use tokio::time::{Instant, sleep};
 
-use crate::commands::{connection::connect::Target, failure::Failure, output::out::Out};
+use crate::{connection::connect::Target, failure::Failure, output::out::Out};
 
 /// How long to wait for a new leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);

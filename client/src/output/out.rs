@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use super::table::{Table, Tone};
-use crate::commands::failure::Failure;
+use crate::failure::Failure;
 
 /// The output of a command.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use api::problems::{NewHeartbeat, NewReceiver, NotificationFormat, Notifications
 use clap::Args;
 use http::Method;
 
-use crate::commands::{
+use crate::{
     connection::connect::Target,
     failure::Failure,
     output::{out::Out, table::plain},

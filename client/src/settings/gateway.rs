@@ -10,7 +10,7 @@ use api::{
 use clap::Args;
 use http::Method;
 
-use crate::commands::{
+use crate::{
     connection::connect::Target,
     failure::Failure,
     output::{human, out::Out},

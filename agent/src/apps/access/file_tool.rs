@@ -21,12 +21,11 @@ use api::{
     message,
     streams::{Exit, HEADER_BYTES, Kind, MAX_PAYLOAD},
 };
-use serde::{Deserialize, Serialize};
-
-use crate::archive::{
+use archive::{
     Attributes, Boundary, Destination, ExactReader, FileError, Owners, Source, Staging, at, interrupted,
     is_a_folder, is_mount, names_folder,
 };
+use serde::{Deserialize, Serialize};
 
 /// The argument that makes the `bramble` program call [`main`].
 pub const ARGUMENT: &str = "file-tool";

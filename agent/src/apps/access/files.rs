@@ -25,6 +25,7 @@ use api::{
     message,
     streams::{Exit, Kind},
 };
+use archive::Boundary;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use gateway::Body;
@@ -51,7 +52,6 @@ use super::{
 };
 use crate::{
     apps::{Shared, forbidden, storage::Storage},
-    archive::Boundary,
     engine::docker::apps::{Bind, Tool},
     files::in_memory,
 };

@@ -19,7 +19,7 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use tokio::sync::mpsc;
 
-use crate::commands::{
+use crate::{
     connection::connect::{Api, Listing, Target},
     failure::Failure,
     output::{
@@ -145,7 +145,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
             Method::DELETE,
             &path,
             HeaderMap::new(),
-            crate::client::full_body(Bytes::new()),
+            crate::api_client::full_body(Bytes::new()),
         )
         .await?;
     if !response.status().is_success() {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) use api::functions::stack::{BuildOption, Stack, StackFunction, StackResources, StringMap};
 use api::{functions::stack::NO_FUNCTIONS, text::glob};
 
-use crate::commands::failure::Failure;
+use crate::failure::Failure;
 
 /// The selected functions of a stack file.
 #[derive(Clone, Debug)]

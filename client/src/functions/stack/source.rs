@@ -11,7 +11,7 @@ use api::{
     text,
 };
 
-use crate::commands::{connection::connect::download, failure::Failure, output::out::Out};
+use crate::{connection::connect::download, failure::Failure, output::out::Out};
 
 /// The default names of a stack file.
 pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];

@@ -21,13 +21,11 @@ use super::{
     source,
 };
 use crate::{
-    client::full_body,
-    commands::{
-        connection::connect::Api,
-        failure::{Exit, Failure},
-        functions::stack::{self, BuildOption, StackFunction},
-        output::{human, out::Out, table},
-    },
+    api_client::full_body,
+    connection::connect::Api,
+    failure::{Exit, Failure},
+    functions::stack::{self, BuildOption, StackFunction},
+    output::{human, out::Out, table},
 };
 
 /// The Dockerfile build argument that lists additional packages.
@@ -38,7 +36,7 @@ const WAITING_NOTICE_DELAY: Duration = Duration::from_secs(10);
 
 /// The build context of an image.
 #[derive(Debug)]
-pub(in crate::commands) struct Context {
+pub(crate) struct Context {
     files: BTreeMap<String, Content>,
     arguments: BTreeMap<String, String>,
 }
@@ -103,7 +101,7 @@ impl Context {
     }
 
     /// Combines a folder's files with `dockerfile`, which replaces any existing Dockerfile.
-    pub(in crate::commands) fn with_dockerfile(
+    pub(crate) fn with_dockerfile(
         folder_files: Files,
         dockerfile: String,
         arguments: BTreeMap<String, String>,
@@ -155,7 +153,7 @@ impl Context {
     }
 
     /// Builds `image` on the bramble and prints the log.
-    pub(in crate::commands) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
+    pub(crate) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
         let request = self.pack(image);
         let request = request.map_err(|error| Failure::failed(format!("cannot send {image}: {error}")))?;
         let headers = HeaderMap::from_iter([

@@ -9,7 +9,7 @@ use api::functions::{
     templates::{self, HANDLER_TEMPLATE},
 };
 
-use crate::commands::{
+use crate::{
     connection::connect::{self, Api},
     failure::Failure,
     functions::stack,

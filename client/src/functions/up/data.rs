@@ -7,12 +7,10 @@ use http::{HeaderMap, Method};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::{
-    client::full_body,
-    commands::{
-        connection::connect::Api,
-        failure::Failure,
-        output::{human, out::Out, table},
-    },
+    api_client::full_body,
+    connection::connect::Api,
+    failure::Failure,
+    output::{human, out::Out, table},
 };
 
 /// The contents of data files, by path.

@@ -8,7 +8,7 @@ use std::{
 
 use api::text::{self, ignored::IgnoreRules};
 
-use crate::commands::{failure::Failure, output::out::Out};
+use crate::{failure::Failure, output::out::Out};
 
 /// Maximum total size of the files, the same as the bramble's limit for a build.
 const MAX_BYTES: u64 = 64 << 20;
@@ -17,7 +17,7 @@ const MAX_BYTES: u64 = 64 << 20;
 const MAX_LISTED: usize = 3;
 
 /// Maps each file's `/`-separated relative path to its location on this computer.
-pub(in crate::commands) type Files = BTreeMap<String, PathBuf>;
+pub(crate) type Files = BTreeMap<String, PathBuf>;
 
 #[derive(Default)]
 struct Walk {
@@ -33,7 +33,7 @@ struct Walk {
 ///
 /// # Errors
 /// [`Failure`] that names the folder.
-pub(in crate::commands) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
+pub(crate) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
     let shown = folder.display();
     if !folder.is_dir() {
         return Err(Failure::not_found(format!("folder {shown} does not exist")));

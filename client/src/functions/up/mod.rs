@@ -36,7 +36,7 @@ use super::{
     stack::{self, Selection, Stack, StackFunction},
     wait,
 };
-use crate::commands::{
+use crate::{
     connection::{
         connect::{self, Target},
         logins::LoginFile,

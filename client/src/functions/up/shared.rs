@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::folder::{self, Files};
-use crate::commands::{failure::Failure, output::out::Out};
+use crate::{failure::Failure, output::out::Out};
 
 /// Collects the file or folder at `path`. Files are keyed by their paths relative to `project`.
 ///
