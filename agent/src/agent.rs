@@ -367,7 +367,7 @@ impl Agent {
                     packages_dir: packages::home(&config.state_dir),
                     app_logs_dir: config.state_dir.join("app-logs"),
                     root: config.root.clone(),
-                    mock_pins: config.virtual_board.is_some(),
+                    is_virtual: config.virtual_board.is_some(),
                     image_store: self
                         .image_store
                         .clone()

@@ -305,7 +305,7 @@ pub struct EngineFacts {
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
     pub gateway: Option<IpAddr>,
-    /// Whether network restrictions are not enforced, so that every replica can reach everything that this node can.
+    /// Whether the engine has no means of restricting the network, so that every replica can reach everything that this node can.
     pub is_open: bool,
 }
 

@@ -166,7 +166,7 @@ pub enum EngineKind {
     /// In Docker containers.
     #[default]
     Docker,
-    /// As child processes, for built-in functions only.
+    /// As child processes, for built-in functions and source code.
     Process,
     /// Replicas are only simulated.
     Fake,

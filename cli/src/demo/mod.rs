@@ -4,13 +4,14 @@
 //! [`provision`] creates keys and settings, [`supervisor`] runs the node processes, [`plugs`] implements `plug` and
 //! `unplug`, [`power`] simulates a power cut, [`registry`] lists running demos, [`proxy`] stands in for
 //! `bramble.local`, and [`tour`] is the guided tour. [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`]
-//! enforces the shares.
+//! enforces the shares. [`engine`] chooses between Docker and child processes.
 
 #![expect(clippy::print_stdout, reason = "the demo's purpose is to print")]
 
 mod boards;
 mod cpu_caps;
 mod cpu_shares;
+mod engine;
 mod layout;
 mod plugs;
 mod power;
@@ -24,13 +25,14 @@ use std::{io::IsTerminal, net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use api::nodes::facts::EngineKind;
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use client::ApiClient;
 use tokio::{net::TcpListener, signal::unix::SignalKind, task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use cpu_caps::CpuCaps;
 use cpu_shares::CpuShares;
+use engine::EngineChoice;
 use layout::Layout;
 pub(crate) use plugs::plugs_in;
 use power::PowerStrip;
@@ -102,16 +104,6 @@ enum Plug {
     Plug(plugs::PlugArgs),
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum EngineChoice {
-    /// Docker if it is running, otherwise child processes
-    Auto,
-    /// Docker containers on this computer
-    Docker,
-    /// Child processes; built-in functions only
-    Process,
-}
-
 /// Parses the number of controllers. Even numbers are rejected, because they tolerate no more failures than the next
 /// lower odd number.
 fn controllers(text: &str) -> Result<u8, String> {
@@ -153,8 +145,9 @@ async fn start(args: DemoArgs) -> Result<()> {
         None => None,
     };
 
-    let docker_socket = std::env::var("DOCKER_HOST").ok().or_else(context_socket);
-    let (engine, engine_description) = choose_engine(args.engine, docker_socket.as_deref()).await?;
+    let docker_socket = engine::docker_socket();
+    let chosen = engine::choose(args.engine, docker_socket.as_deref()).await?;
+    let engine = chosen.kind;
     let power = match engine {
         EngineKind::Docker => PowerStrip::with_docker(docker_socket.as_deref()).await?,
         _ => PowerStrip::without_docker(),
@@ -190,7 +183,10 @@ async fn start(args: DemoArgs) -> Result<()> {
     println!("Portal: {portal}");
     println!("User: {USER}");
     println!("Password: {password}");
-    println!("Engine: {engine_description}");
+    println!("Engine: {}", chosen.description);
+    if let Some(missing) = &chosen.missing_rules {
+        println!("Network rules: not enforced, so {missing}");
+    }
     match &caps {
         Ok(caps) => println!("CPU: {}", cpu_shares::describe(&caps.shares)),
         Err(reason) => {
@@ -233,6 +229,7 @@ async fn start(args: DemoArgs) -> Result<()> {
             if !std::io::stdout().is_terminal() {
                 return Ok(());
             }
+            println!("Deploy your own functions at {portal}");
         }
         println!("Press Ctrl-C to stop the demo.");
         std::future::pending().await
@@ -254,45 +251,6 @@ async fn start(args: DemoArgs) -> Result<()> {
     }
     drop(registration);
     outcome
-}
-
-/// Returns the socket of the current Docker context. Rootless Docker and Docker Desktop use a context to point to their
-/// socket.
-fn context_socket() -> Option<String> {
-    let output = std::process::Command::new("docker")
-        .args(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"])
-        .output();
-    let host = String::from_utf8(output.ok()?.stdout).ok()?;
-    host.starts_with("unix://").then(|| host.trim().to_owned())
-}
-
-/// Selects the nodes' engine, and returns it with a description to print.
-async fn choose_engine(choice: EngineChoice, socket: Option<&str>) -> Result<(EngineKind, String)> {
-    let process = || {
-        (
-            EngineKind::Process,
-            "process (replicas are child processes; built-in functions only)".to_owned(),
-        )
-    };
-    let docker = match choice {
-        EngineChoice::Process => return Ok(process()),
-        EngineChoice::Auto | EngineChoice::Docker => docker_version(socket).await,
-    };
-    match (choice, docker) {
-        (_, Ok(version)) => Ok((EngineKind::Docker, format!("docker ({version})"))),
-        (EngineChoice::Docker, Err(error)) => {
-            Err(error).context("Docker is not responding: start it, set DOCKER_HOST, or use --engine process")
-        }
-        (_, Err(_)) => Ok(process()),
-    }
-}
-
-async fn docker_version(socket: Option<&str>) -> Result<String> {
-    let docker = agent::engine::docker::connect(socket).await?;
-    let version = tokio::time::timeout(Duration::from_secs(3), docker.version())
-        .await
-        .context("no response within 3 s")??;
-    Ok(version.version.unwrap_or_else(|| "unknown version".to_owned()))
 }
 
 /// Returns how many voting controllers to expect when `up` nodes are running. The result is always odd.

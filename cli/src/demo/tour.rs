@@ -84,7 +84,7 @@ pub(super) async fn run(
         .await
         .context("failed to plug the Pi in again")?;
     tour.wait_until_up(&victim.name).await?;
-    println!("\nThat is the end of the tour. Deploy your own functions at {portal}");
+    println!("\nThat is the end of the tour.");
     Ok(())
 }
 

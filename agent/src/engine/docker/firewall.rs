@@ -1,7 +1,7 @@
 //! Installs the firewall rules that restrict outgoing traffic from closed networks. The rules go in this node's own
 //! chain, and are installed with the same iptables programs that Docker uses. [`super::rules`] generates them.
 
-use std::{fs, io, net::IpAddr, process::Stdio, time::Duration};
+use std::{env, fs, io, net::IpAddr, process::Stdio, time::Duration};
 
 use api::{Message, NodeId, message};
 use if_addrs::IfAddr;
@@ -21,6 +21,17 @@ const BRIDGE_FILTER_SYSCTL: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables
 pub(super) async fn remove_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
     _ = Firewall::nat_of(node).set(Vec::new()).await;
+}
+
+/// Checks that this process may change the firewall, and that the firewall sees the traffic between containers.
+///
+/// # Errors
+/// Returns the cause of the failure and its fix.
+pub(super) async fn probe() -> Result<(), Message> {
+    // Reading the rules needs the same capability as changing them. There is no time limit, so that a busy machine is
+    // not mistaken for one without that capability.
+    run(Duration::MAX, "iptables-save", &["-t", "filter"], "").await?;
+    check_bridge_filter()
 }
 
 /// This node's iptables chain.
@@ -64,7 +75,13 @@ impl Firewall {
             return Ok(());
         }
         if let Some(transaction) = transaction(&self.chain, &rules, &listed) {
-            run("iptables-restore", &["--noflush", "--wait"], &transaction).await?;
+            run(
+                COMMAND_TIMEOUT,
+                "iptables-restore",
+                &["--noflush", "--wait"],
+                &transaction,
+            )
+            .await?;
         }
         let listed = list(self.table).await?;
         let current: Vec<_> = chain_rules(&self.chain, &listed).map(str::to_owned).collect();
@@ -122,26 +139,34 @@ impl HostNetwork {
     /// If the packets bypass the firewall. The message gives the cause and a fix.
     pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
         self.check_local(interfaces)?;
-        let are_filtered = fs::read_to_string(BRIDGE_FILTER_SYSCTL);
-        if !are_filtered.is_ok_and(|value| value.trim() == "1") {
-            return Err(message!(
-                "engine.bridges-unfiltered",
-                "traffic between containers bypasses the firewall; run `modprobe br_netfilter` and `sysctl \
-                 net.bridge.bridge-nf-call-iptables=1` as root"
-            ));
-        }
-        Ok(())
+        check_bridge_filter()
     }
 }
 
+fn check_bridge_filter() -> Result<(), Message> {
+    let are_filtered = fs::read_to_string(BRIDGE_FILTER_SYSCTL);
+    if !are_filtered.is_ok_and(|value| value.trim() == "1") {
+        return Err(message!(
+            "engine.bridges-unfiltered",
+            "traffic between containers bypasses the firewall; run `modprobe br_netfilter` and `sysctl \
+             net.bridge.bridge-nf-call-iptables=1` as root"
+        ));
+    }
+    Ok(())
+}
+
 async fn list(table: &str) -> Result<String, Message> {
-    run("iptables-save", &["-t", table], "").await
+    run(COMMAND_TIMEOUT, "iptables-save", &["-t", table], "").await
 }
 
 /// Runs a program with `input` on stdin, and returns its output.
-async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
+async fn run(limit: Duration, program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
+    // An ordinary user's PATH lacks the folders of these programs.
+    let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
+    path.push(":/usr/sbin:/sbin");
     let execute = async {
         let mut child = Command::new(program)
+            .env("PATH", path)
             .args(arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -155,7 +180,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, M
         }
         child.wait_with_output().await
     };
-    let output = timeout(COMMAND_TIMEOUT, execute)
+    let output = timeout(limit, execute)
         .await
         .unwrap_or(Err(io::ErrorKind::TimedOut.into()));
     match output {

@@ -17,6 +17,7 @@
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
 //! | `apps` | the containers of apps |
 //! | `self_test` | the self-test's containers |
+//! | `probe` | whether this machine's Docker suits a node |
 //! | `host` | cleanup after a node has stopped |
 
 pub(crate) mod apps;
@@ -38,6 +39,7 @@ mod log_shares;
 mod logs;
 mod network;
 mod priority;
+mod probe;
 mod rules;
 mod sandboxes;
 pub(crate) mod self_test;
@@ -87,6 +89,7 @@ pub use images::image_store::DockerImageStore;
 use listing::Listing;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
+pub use probe::{Flaw, NoDocker, Probed, probe};
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
 use turns::StartQueue;
@@ -118,8 +121,9 @@ pub struct DockerConfig {
     pub app_logs_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
-    /// Whether gpiozero simulates its pins, as on a virtual Pi.
-    pub mock_pins: bool,
+    /// Whether this is a virtual Pi. gpiozero then simulates its pins, and restricted functions run with a warning if
+    /// the firewall cannot be used.
+    pub is_virtual: bool,
     /// Docker's local image store.
     pub image_store: DockerImageStore,
     /// The other sources of images.
@@ -259,6 +263,18 @@ impl Engine for DockerEngine {
                 "engine.no-cpu-limits",
                 "limits.cpu has no effect: this kernel does not limit CPU time"
             ));
+        }
+        if self.config.is_virtual {
+            let problem = firewall::probe().await.err();
+            warnings.extend(problem.clone().map(|reason| {
+                message!(
+                    "engine.rules-not-enforced",
+                    "Network rules are not enforced: restricted functions can reach the whole network, and \
+                     functions cannot connect to apps. Run the demo with sudo to fix both ({reason})",
+                    reason
+                )
+            }));
+            self.networks.lock().await.waive_rules(problem);
         }
         self.remove_foreign_containers(&docker).await?;
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;

@@ -202,6 +202,8 @@ pub(super) struct Networks {
     /// The last problem with the firewall rules. The same problem is not logged twice in a row, because logs are
     /// written to the card.
     last_problem: Option<Message>,
+    /// The reason why this virtual Pi runs without any rules, if it does.
+    waived: Option<Message>,
 }
 
 impl Networks {
@@ -219,7 +221,13 @@ impl Networks {
             checked_at: Instant::now(),
             confirmed_at: None,
             last_problem: None,
+            waived: None,
         }
+    }
+
+    /// Lets restricted functions run without their rules, if there is a `reason`. Only virtual Pis may do this.
+    pub(super) fn waive_rules(&mut self, reason: Option<Message>) {
+        self.waived = reason;
     }
 
     /// Creates the open network if necessary, and returns its bridge address.
@@ -275,6 +283,9 @@ impl Networks {
     pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
         *self.published.0.lock() = Some(self.closed.keys().cloned().collect());
+        if self.waived.is_some() {
+            return Ok(());
+        }
         let host = HostNetwork::detect(self.gateway());
         if !self.closed.is_empty() {
             host.check(self.closed.keys())?;
@@ -295,6 +306,9 @@ impl Networks {
 
     /// Enables the redirect rules for apps, and installs all rules.
     pub(super) async fn link_apps(&mut self) -> Result<(), Message> {
+        if let Some(reason) = &self.waived {
+            return Err(reason.clone());
+        }
         self.nat.get_or_insert_with(|| Firewall::nat_of(self.node));
         self.enforce().await
     }
@@ -386,11 +400,7 @@ impl Networks {
         let is_closed = !egress.is_all();
         if is_closed {
             labels.insert(labels::EGRESS.to_owned(), egress.to_string());
-            // Containers on this network cannot reach each other.
-            options.insert(
-                "com.docker.network.bridge.enable_icc".to_owned(),
-                "false".to_owned(),
-            );
+            options.extend([no_container_traffic()]);
         }
         let request = NetworkCreateRequest {
             name: name(self.node, egress),
@@ -422,7 +432,19 @@ async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Network>, Error
     Ok(found)
 }
 
-/// Returns the name that Docker gives this network's interface on the node.
+/// Returns the option that stops the containers on a network from reaching each other.
+pub(super) fn no_container_traffic() -> (String, String) {
+    (
+        "com.docker.network.bridge.enable_icc".to_owned(),
+        "false".to_owned(),
+    )
+}
+
 fn interface(network: &Network) -> Option<String> {
-    Some(format!("br-{}", network.id.as_ref()?.get(..12)?))
+    bridge(network.id.as_ref()?)
+}
+
+/// Returns the name that Docker gives the interface of the network with this id.
+pub(super) fn bridge(id: &str) -> Option<String> {
+    Some(format!("br-{}", id.get(..12)?))
 }

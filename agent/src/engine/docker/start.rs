@@ -142,7 +142,7 @@ impl DockerEngine {
             // gpiozero needs the board's revision, and Docker hides the device tree.
             let board = has_devices.then(|| hardware::board::read(&self.config.root));
             let revision = board.and_then(|board| Some(board.revision?.code));
-            create::mount_kit(body, &kit, self.config.mock_pins, revision);
+            create::mount_kit(body, &kit, self.config.is_virtual, revision);
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! Runs replicas as child processes, on machines without Docker. Only built-in functions are supported.
+//! Runs replicas as child processes, on machines without Docker. It runs built-in functions and source code, but no
+//! other images.
 //!
 //! Each replica has its own process group, `/tmp`, environment and resource limits. If the kernel allows it, the
 //! replica also gets separate mount, UTS and IPC namespaces. If the node runs as root, the replica runs as an
@@ -455,11 +456,12 @@ impl Engine for ProcessEngine {
                 ),
                 source: source.into(),
             })?;
-        let is_root = rustix::process::geteuid().is_root();
-        let user = is_root.then_some(USER);
-        let isolation = self.try_isolation(user);
+        // Root in an unprivileged container cannot create namespaces directly, but may be able to do so as other users
+        // do, inside a user namespace.
+        let isolate_as = |user| self.try_isolation(user).map(|()| user);
+        let isolation = isolate_as(Some(USER)).or_else(|_| isolate_as(None));
         let warning = match &isolation {
-            Ok(()) => message!(
+            Ok(_) => message!(
                 "engine.plain-processes",
                 "Replicas run as plain processes, without Docker: memory is limited per process instead of \
                  per replica, and CPU and network are not limited"
@@ -478,7 +480,7 @@ impl Engine for ProcessEngine {
             isolates: isolation.is_ok(),
             // Switch users only if replicas have a separate root directory. Otherwise the unprivileged user could not
             // access the program.
-            user: user.filter(|_| isolation.is_ok()),
+            user: isolation.unwrap_or_default(),
         });
         Ok(EngineFacts {
             platforms: vec![platform],

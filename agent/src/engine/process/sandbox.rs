@@ -21,6 +21,7 @@ use rustix::{
     thread::UnshareFlags,
 };
 
+use super::USER;
 use crate::engine::{OOM_SCORE, cpu_group::CpuGroup};
 
 /// Devices that programs expect.
@@ -235,8 +236,9 @@ fn confine(settings: &Settings) -> io::Result<()> {
 fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     let (user, group) = (getuid(), getgid());
     let mut namespaces = UnshareFlags::NEWNS | UnshareFlags::NEWUTS | UnshareFlags::NEWIPC;
-    if !user.is_root() {
-        // A non-root user can create the other namespaces only inside a new user namespace.
+    let is_unprivileged = settings.user.is_none();
+    if is_unprivileged {
+        // Without privileges, the other namespaces can be created only inside a new user namespace.
         namespaces |= UnshareFlags::NEWUSER;
     }
     #[expect(
@@ -244,10 +246,12 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
         reason = "unsafe only for file descriptor tables, which stay shared"
     )]
     rustix::thread::unshare(namespaces)?;
-    if !user.is_root() {
+    if is_unprivileged {
+        // Root gets another id inside, because it would otherwise keep the capabilities to leave its root directory.
+        let map = |id| format!("{} {id} 1", if id == 0 { USER } else { id });
         fs::write("/proc/self/setgroups", "deny")?;
-        fs::write("/proc/self/uid_map", format!("{0} {0} 1", user.as_raw()))?;
-        fs::write("/proc/self/gid_map", format!("{0} {0} 1", group.as_raw()))?;
+        fs::write("/proc/self/uid_map", map(user.as_raw()))?;
+        fs::write("/proc/self/gid_map", map(group.as_raw()))?;
     }
     mount_change("/", MountPropagationFlags::REC | MountPropagationFlags::PRIVATE)?;
     mount_bind_recursive("/proc", root.join("proc"))?;

@@ -404,7 +404,7 @@ fn python_function_can_import_the_preinstalled_libraries() {
         let sources = tempfile::tempdir().unwrap();
         source_code::write_with(sources.path(), "kit.openfaas-fn", source_code::KIT);
         world.config.sources_dir = sources.path().to_owned();
-        world.config.mock_pins = true;
+        world.config.is_virtual = true;
         world.restart_agent().await;
         let mut kit = desired("kit", "bramble/python:latest", source_code::KIT_SETTINGS);
         kit.source = Some(1);
@@ -492,7 +492,7 @@ fn unreachable_docker_is_reported_with_its_address() {
         sources_dir: std::env::temp_dir().join("bramble-test-sources"),
         packages_dir: std::env::temp_dir().join("bramble-test-packages"),
         app_logs_dir: std::env::temp_dir().join("bramble-test-app-logs"),
-        mock_pins: false,
+        is_virtual: false,
         root: "/".into(),
         image_store: agent::engine::docker::DockerImageStore::new(Some(
             "/nonexistent/docker.sock".to_owned(),

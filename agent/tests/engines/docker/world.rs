@@ -110,7 +110,7 @@ impl World {
             packages_dir: std::env::temp_dir().join("bramble-test-packages"),
             app_logs_dir: std::env::temp_dir().join("bramble-test-app-logs"),
             sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
-            mock_pins: false,
+            is_virtual: false,
             root: "/".into(),
             image_store: docker::DockerImageStore::new(None),
             sources: Sources::none(),

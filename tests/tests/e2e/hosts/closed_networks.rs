@@ -82,7 +82,7 @@ fn with_host(networks: u8, test: impl AsyncFnOnce(&mut Fixture) + Send) {
         packages_dir: host.folder().join("packages"),
         app_logs_dir: host.folder().join("app-logs"),
         sandboxes_dir: host.folder().join("sandboxes"),
-        mock_pins: false,
+        is_virtual: false,
         root: "/".into(),
         image_store: DockerImageStore::new(place),
         sources: Sources::none(),

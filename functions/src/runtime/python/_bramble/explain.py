@@ -299,7 +299,10 @@ def explain_system(error: "Any", site: Site) -> "Mistake | None":
         if site.is_within("subprocess", "_execute_child") and file != str(site.below[-1].f_locals.get("cwd")):
             return Mistake("missing-program", name=file)
         if file.startswith(("/var/openfaas/secrets/", "/run/secrets/")):
-            return Mistake("missing-secret", name=os.path.basename(file))
+            name, folder = os.path.basename(file), os.environ.get("secret_mount_path")
+            if folder and os.path.exists(os.path.join(folder, name)):
+                return Mistake("moved-secret", name=name)
+            return Mistake("missing-secret", name=name)
         return Mistake("missing-file", file=file)
     if file.startswith(("/dev/", "/sys/", "/proc/")):
         return None

@@ -124,6 +124,7 @@ TEXTS = {
     "not-text": "the data is not UTF-8 text. Keep it as bytes, or specify its encoding.",
     "missing-file": "the file `{file}` does not exist.",
     "missing-program": "the program `{name}` does not exist. Use a Python module instead, or build an image that contains the program.",
+    "moved-secret": "on this computer, the secret `{name}` is in another folder. Open it with `open(os.environ['secret_mount_path'] + '/{name}')`.",
     "missing-secret": "the secret `{name}` is not attached to this function. Add it in the function's settings.",
     "not-writable": "`{file}` is not writable. Use /tmp for temporary files, or `from bramble import kv` to store data. To show a picture, return it or call `.show()`.",
     "no-space": "there is no space left for files. Files in /tmp can use up to half of the function's memory limit.",
