@@ -41,6 +41,21 @@ pub mod units;
 pub mod updates;
 pub mod v1;
 
+/// Compiles the codecs of the largest messages once; see [`encoding::versioned::precompile`].
+#[doc(hidden)]
+#[inline(never)]
+pub fn precompile() {
+    use encoding::versioned::precompile;
+    precompile::<apps::Definition>();
+    precompile::<apps::sync::AppSyncResponse>();
+    precompile::<apps::sync::Report>();
+    precompile::<doctor::Report>();
+    precompile::<jobs::protocol::Start>();
+    precompile::<jobs::protocol::Ticket>();
+    precompile::<leader::sync::SyncRequest>();
+    precompile::<leader::sync::SyncResponse>();
+}
+
 pub use access::namespaces::{Egress, Quota};
 pub use functions::spec::FunctionSpec;
 pub use ids::{FunctionName, Generation, NodeId, ReplicaId, Revision, SessionId};

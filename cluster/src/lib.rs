@@ -96,3 +96,12 @@ pub use state::outcome::{Outcome, Refusal};
 pub use tasks::TaskAction;
 pub use time::Moment;
 pub use updates::UpdateAction;
+
+/// Compiles the codecs of the state and its commands once; see [`api::encoding::versioned::precompile`].
+#[doc(hidden)]
+#[inline(never)]
+pub fn precompile() {
+    use api::encoding::versioned::precompile;
+    precompile::<Command>();
+    precompile::<State>();
+}

@@ -165,6 +165,10 @@ fn remove(json: &mut Value, path: &[Step], unreadable: &Value) {
     }
 }
 
+/// The error for a value that should be a list or an object. Passing the value on to `serde_json` would give the same
+/// result, but would compile every visitor once more.
+const WRONG_SHAPE: Unreadable = Unreadable::new(false);
+
 /// Deserialises a value like `serde_json`, but records the path of any failure.
 struct Reader<'de>(&'de Value);
 
@@ -193,14 +197,14 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
         match self.0 {
             Value::Array(items) => visitor.visit_seq(Items::new(items, true)),
-            _ => self.deserialize_any(visitor),
+            _ => Err(WRONG_SHAPE),
         }
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Unreadable> {
         match self.0 {
             Value::Array(items) => visitor.visit_seq(Items::new(items, false)),
-            _ => self.deserialize_any(visitor),
+            _ => Err(WRONG_SHAPE),
         }
     }
 
@@ -216,7 +220,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
         match self.0 {
             Value::Object(entries) => visitor.visit_map(Entries::new(entries, true)),
-            _ => self.deserialize_any(visitor),
+            _ => Err(WRONG_SHAPE),
         }
     }
 
@@ -228,7 +232,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     ) -> Result<V::Value, Unreadable> {
         match self.0 {
             Value::Object(fields) => visitor.visit_map(Entries::new(fields, false)),
-            _ => self.deserialize_any(visitor),
+            _ => Err(WRONG_SHAPE),
         }
     }
 

@@ -171,6 +171,12 @@ pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeErr
     })
 }
 
+/// Makes the calling crate compile the encoder and the decoder of `T`. Crates that depend on it then reuse that code,
+/// instead of each compiling their own copy, and another for their unit tests. Calling this has no effect at run time.
+pub fn precompile<T: Versioned>() {
+    _ = std::hint::black_box((encode::<T> as fn(&T) -> _, decode::<T> as fn(&[u8]) -> _));
+}
+
 fn malformed<T: Versioned>(source: serde_json::Error) -> DecodeError {
     DecodeError::Malformed {
         name: T::NAME,
