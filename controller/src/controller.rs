@@ -70,7 +70,7 @@ impl Controller {
     /// [`ControllerError`] if the bramble cannot be founded, or the controller can no longer run.
     pub fn run(&self, stop: CancellationToken) -> BoxFuture<'_, Result<(), ControllerError>> {
         Box::pin(async move {
-            let Bramble { raft, closing, .. } = self.bramble();
+            let (raft, closing) = (&self.bramble().raft, &self.bramble().closing);
             let result = tokio::select! {
                 result = self.features.run(&stop) => result,
                 reason = raft.outdated() => Err(ControllerError::Outdated(reason)),

@@ -3,13 +3,17 @@
 //! Each file with handlers lists its routes in a `routes` function. The feature then attaches its state to those routes
 //! with [`bind`]. The tests compare all routes with `tests/golden/routes.txt`.
 
+use std::{fmt, sync::Arc};
+
 use axum::{
     Router,
-    extract::DefaultBodyLimit,
+    extract::{DefaultBodyLimit, Request},
     handler::Handler,
     middleware::from_fn_with_state,
-    routing::{self, MethodRouter},
+    response::Response,
+    routing,
 };
+use futures_util::future::BoxFuture;
 use http::Method;
 
 use super::{
@@ -43,11 +47,18 @@ pub(crate) struct Endpoint {
 }
 
 /// A route whose handler needs a state of type `S`. [`bind`] supplies that state and returns a `Route<()>`.
-#[derive(Debug)]
 pub(crate) struct Route<S = ()> {
     pub(crate) endpoint: Endpoint,
-    /// Boxed, because a list of unboxed handlers would overflow the small stack of a node's thread.
-    handler: Box<MethodRouter<S>>,
+    handler: ErasedHandler<S>,
+}
+
+/// A handler without its type. axum's routing is then compiled once, and not again for each of hundreds of handlers.
+type ErasedHandler<S> = Arc<dyn Fn(Request, S) -> BoxFuture<'static, Response> + Send + Sync>;
+
+impl<S> fmt::Debug for Route<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.endpoint.fmt(f)
+    }
 }
 
 /// Defines a function, such as `get`, that creates routes for one HTTP method.
@@ -70,7 +81,8 @@ macro_rules! constructor {
                 from_types: H::describe,
                 details: |operation| operation,
             };
-            let handler = Box::new(routing::$name(handler));
+            let handler: ErasedHandler<S> =
+                Arc::new(move |request, state| Box::pin(handler.clone().call(request, state)));
             Route { endpoint, handler }
         }
     };
@@ -111,7 +123,13 @@ impl<S> Route<S> {
 impl Route {
     /// Adds the route to `router`, with middleware that limits the body size and checks the permission.
     pub(super) fn add_to<A: Authenticator>(self, router: Router, auth: &A) -> Router {
-        let limited = self.handler.layer(DefaultBodyLimit::max(self.endpoint.max_body));
+        let method = self
+            .endpoint
+            .method
+            .try_into()
+            .expect("routes have standard methods");
+        let handler = routing::on(method, move |request| (self.handler)(request, ()));
+        let limited = handler.layer(DefaultBodyLimit::max(self.endpoint.max_body));
         let guarded = match self.endpoint.allow {
             Allow::Public => limited,
             allow => limited.route_layer(from_fn_with_state((auth.clone(), allow), guard::<A>)),
@@ -122,8 +140,8 @@ impl Route {
     /// Replaces the handler with one that only returns `status`.
     #[cfg(test)]
     pub(crate) fn stubbed(mut self, status: http::StatusCode) -> Self {
-        let method = self.endpoint.method.clone().try_into().unwrap();
-        *self.handler = routing::on(method, move || async move { status });
+        use axum::response::IntoResponse as _;
+        self.handler = Arc::new(move |_, ()| Box::pin(async move { status.into_response() }));
         self
     }
 }
@@ -133,14 +151,14 @@ pub(crate) fn bind<S: Clone + Send + Sync + 'static>(
     state: &S,
     routes: impl IntoIterator<Item = Vec<Route<S>>>,
 ) -> Vec<Route> {
-    let bound = routes
-        .into_iter()
-        .flatten()
-        .map(|Route { endpoint, handler }| Route {
+    let bind = |Route { endpoint, handler }: Route<S>| {
+        let state = state.clone();
+        Route {
             endpoint,
-            handler: Box::new(handler.with_state(state.clone())),
-        });
-    bound.collect()
+            handler: Arc::new(move |request, ()| handler(request, state.clone())),
+        }
+    };
+    routes.into_iter().flatten().map(bind).collect()
 }
 
 /// Lets handlers extract these fields of a feature's state with `State<Handle>`.

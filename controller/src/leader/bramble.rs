@@ -1,6 +1,6 @@
 //! [`Bramble`], the handle through which features read and change the replicated state.
 
-use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, net::SocketAddr, ops::Deref, sync::Arc, time::Duration};
 
 use api::NodeId;
 use cluster::{
@@ -24,8 +24,29 @@ use super::{
 /// This controller's view of the bramble: the replicated state, the leadership and the leader's memory. Clones share everything.
 ///
 /// The methods for changes that users request are in [`super::change`].
-#[derive(Clone, Debug)]
-pub(crate) struct Bramble {
+///
+/// The trait object hides the handles from the compiler. It would otherwise prove that Raft and the whole state are
+/// `Send` again for every handler and task, which takes a third of this crate's build.
+#[derive(Clone)]
+pub(crate) struct Bramble(Arc<dyn std::borrow::Borrow<Handles> + Send + Sync>);
+
+impl Deref for Bramble {
+    type Target = Handles;
+
+    fn deref(&self) -> &Handles {
+        (*self.0).borrow()
+    }
+}
+
+impl fmt::Debug for Bramble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (**self).fmt(f)
+    }
+}
+
+/// The contents of a [`Bramble`].
+#[derive(Debug)]
+pub(crate) struct Handles {
     /// The node that this controller runs on.
     pub(crate) id: NodeId,
     pub(crate) raft: Raft,
@@ -46,14 +67,14 @@ pub(crate) struct Bramble {
     pub(super) user_changes: Arc<tokio::sync::RwLock<()>>,
     state: watch::Receiver<Arc<State>>,
     leadership: watch::Receiver<Leadership>,
-    memory: Arc<Mutex<LeaderMemory>>,
+    memory: Mutex<LeaderMemory>,
 }
 
 impl Bramble {
     pub(crate) fn new(raft: Raft, clock: Clock) -> Self {
         let state = raft.watch();
         let memory = LeaderMemory::new(&state.borrow(), clock.now());
-        Self {
+        Self(Arc::new(Handles {
             id: raft.id(),
             clock,
             standstill: StandstillMonitor::new(clock.now()),
@@ -67,9 +88,9 @@ impl Bramble {
             user_changes: Arc::default(),
             state,
             leadership: raft.leadership(),
-            memory: Arc::new(Mutex::new(memory)),
+            memory: Mutex::new(memory),
             raft,
-        }
+        }))
     }
 
     /// Returns the state that this controller has applied. Drop the `Arc` before proposing a command, or applying the
