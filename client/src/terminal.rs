@@ -124,9 +124,12 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
     let mut resizes = signal(SignalKind::window_change())
         .ok()
         .filter(|_| attachment.terminal);
+    // The terminal may have been resized since the request, before the signal was being caught.
+    let mut is_size_known = false;
     loop {
         let resized = async {
             match &mut resizes {
+                Some(_) if !is_size_known => Some(()),
                 Some(resizes) => resizes.recv().await,
                 None => pending().await,
             }
@@ -141,6 +144,7 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
                 Err(error) => return Failure::failed(format!("cannot read standard input: {error}")),
             },
             _ = resized => {
+                is_size_known = true;
                 let json = serde_json::to_vec(&size()).expect("a size is two numbers");
                 frames::write(&mut writer, Kind::Resize, &json).await
             }
