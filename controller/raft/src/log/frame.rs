@@ -113,7 +113,7 @@ pub(crate) fn read_at(file: &[u8], offset: usize) -> ReadResult<'_> {
     if let Some((payload, next)) = intact_frame(file, offset) {
         return ReadResult::Frame { payload, next };
     }
-    if file[offset..].iter().all(|&byte| byte == 0) {
+    if used_length(&file[offset..]) == 0 {
         return ReadResult::LogEnd;
     }
     let later_offsets = offset + 1..file.len();
@@ -155,6 +155,18 @@ fn intact_frame(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
     let payload = rest.get(..usize::try_from(u32::from_le_bytes(length)).ok()?)?;
     (checksum(length, payload) == u32::from_le_bytes(sum))
         .then_some((payload, offset + HEADER_BYTES + payload.len()))
+}
+
+/// Returns the length of `content` without its trailing zeros.
+pub(super) fn used_length(mut content: &[u8]) -> usize {
+    // Most of a segment is usually unused, so compare whole pages first.
+    while let Some(rest) = content.strip_suffix(&[0; 4096]) {
+        content = rest;
+    }
+    content
+        .iter()
+        .rposition(|&byte| byte != 0)
+        .map_or(0, |last| last + 1)
 }
 
 #[cfg(test)]

@@ -147,10 +147,7 @@ fn discard_tail(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Resul
             .sync_dir()
             .map_err(StoreError::disk("sync the directory of", name));
     }
-    let end = content
-        .iter()
-        .rposition(|&byte| byte != 0)
-        .map_or(at, |last| last + 1);
+    let end = frame::used_length(content).max(at);
     let mut file = disk.open(name).map_err(StoreError::disk("open", name))?;
     write_zeros(&mut *file, &mut (at as u64), end as u64).map_err(StoreError::disk("cut", name))?;
     file.sync().map_err(StoreError::disk("sync", name))
