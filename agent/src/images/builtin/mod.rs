@@ -29,6 +29,7 @@ use api::{
     message,
     text::hex,
 };
+use ring::digest;
 use sha2::{Digest, Sha256};
 
 pub use archive::Archive;
@@ -129,7 +130,9 @@ impl Builtins {
     /// # Errors
     /// Returns a [`BuiltinError`] that includes the fix.
     pub fn load(directory: &Path) -> Result<Self, BuiltinError> {
-        let mut hash = Sha256::new_with_prefix([FORMAT]);
+        // ring is twice as fast as sha2 on processors without SHA instructions.
+        let mut hash = digest::Context::new(&digest::SHA256);
+        hash.update(&[FORMAT]);
         let mut platform = None;
         let mut size = 0;
         for path in [directory.join("fwatchdog"), directory.join("functions")] {
@@ -139,7 +142,7 @@ impl Builtins {
             })?;
             let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             size += length;
-            hash.update(length.to_le_bytes());
+            hash.update(&length.to_le_bytes());
             hash.update(&bytes);
             let target = elf::check_static(&bytes).map_err(|source| BuiltinError::NotStatic {
                 path: path.clone(),
@@ -148,12 +151,12 @@ impl Builtins {
             platform = Some(target);
         }
         let table = Self::read_table(&directory.join("functions"))?;
-        hash.update(format!("{table:?}"));
+        hash.update(format!("{table:?}").as_bytes());
         Ok(Self {
             directory: directory.to_owned(),
             table,
             platform: platform.expect("two files were read"),
-            hash: hex(&hash.finalize()),
+            hash: hex(hash.finish().as_ref()),
             bytes: size,
         })
     }
