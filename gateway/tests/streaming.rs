@@ -1,4 +1,4 @@
-//! Tests that the gateway streams a gigabyte using little memory.
+//! Tests that the gateway streams a large body using little memory.
 //!
 //! This is a separate test binary because it measures the whole process, including the client, gateways and replica.
 
@@ -14,7 +14,8 @@ use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 
 const CHUNK_BYTES: usize = 64 << 10;
-const GIGABYTE: usize = 1 << 30;
+/// Sixteen times the memory that the process may gain. `make test-all` streams a gigabyte through real nodes.
+const BODY_BYTES: usize = 128 << 20;
 
 /// Returns this process's resident memory, in bytes.
 fn resident() -> u64 {
@@ -62,7 +63,7 @@ async fn round_trip(bramble: &Bramble, node: usize, chunks: &Arc<Vec<Bytes>>, to
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn echoing_a_gigabyte_uses_less_than_8_mib() {
+async fn echoing_128_mib_uses_less_than_8_mib() {
     let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -74,7 +75,7 @@ async fn echoing_a_gigabyte_uses_less_than_8_mib() {
     for node in [1, 0] {
         // Open the persistent connections before measuring.
         assert_eq!(bramble.get(node, "/function/env/name").await.text(), "r1");
-        let grown = round_trip(&bramble, node, &chunks, GIGABYTE).await;
+        let grown = round_trip(&bramble, node, &chunks, BODY_BYTES).await;
         println!("node {node}: memory grew by {} KiB", grown >> 10);
         assert!(grown < 8 << 20, "node {node}: memory grew by {grown} bytes");
     }
