@@ -2,7 +2,7 @@
 //!
 //! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and
 //! passwords. The JSON file beside it records the responses of the 0.6 API for that data, without the values that
-//! change at run time. These files never change. The 0.7 data extends the 0.6 data, so both use the same JSON file.
+//! change at run time. These files never change. The 0.7 and 0.8 data extend the 0.6 data, and use its JSON file.
 
 use std::{fs, path::Path, process::Command};
 
@@ -25,7 +25,7 @@ fn unpack(release: &str) -> (TempDir, Value) {
         .current_dir(&folder)
         .status();
     assert!(unpacked.unwrap().success());
-    let recorded = release.replace("982c826a", "869adf19");
+    let recorded = if release == "4e2c220" { release } else { "869adf19" };
     let record = fs::read(format!("{FOLDER}/{recorded}.json")).unwrap();
     (folder, serde_json::from_slice(&record).unwrap())
 }
@@ -218,4 +218,85 @@ fn backup_from_version_0_7_is_restored_without_loss() {
     restore(&demo, &folder.path().join("982c826a.bramble"));
     assert_responses(&demo, &record, &[&NOT_RESTORED[..], &[FUNCTIONS]].concat());
     assert_contents_of_0_7_work(&demo);
+}
+
+/// The lists that the 0.8 data extends.
+const EXTENDED_IN_0_8: [&str; 4] = [
+    FUNCTIONS,
+    "/api/v1/lessons",
+    "/api/v1/namespaces",
+    "/api/v1/users",
+];
+
+/// Checks the data file, protected function, event trigger, webhook, class and app from version 0.8. They are in both
+/// the data folder and the backup. The app's images are not in the archive, so the app cannot start.
+fn assert_contents_of_0_8_work(demo: &Demo) {
+    let admin = demo.client();
+    let get = |path: &str| admin.get(&format!("/api/v1/{path}")).json();
+    assert_eq!(get("notifications")["format"], "webhook");
+    // Remove the webhook, so that the app's problem is not sent anywhere.
+    change(&admin, "DELETE", "/api/v1/notifications/receiver", &Value::Null);
+
+    assert_contents_of_0_7_work(demo);
+    assert_eq!(call(demo, "diary", "tuesday"), "monday tuesday\n");
+
+    let door = admin.get("/system/function/door").json();
+    assert_eq!(door["annotations"]["bramble.events"], "node.lost");
+    assert_eq!(call(demo, "door", ""), "open\n");
+    let visitor = Client::new(&demo.portal);
+    assert_eq!(visitor.get("/function/door").status, 401);
+    assert_eq!(
+        visitor
+            .signed_in("zoe", "zoe-password-1")
+            .get("/function/door")
+            .text(),
+        "open\n"
+    );
+
+    let class = json!({"closed": true, "private": true, "tasks": ["double.openfaas-fn"], "pupils": {"iris": {"name": "Iris"}}});
+    assert!(
+        includes(&get("lessons/wavy-bison"), &class, &[]),
+        "{}",
+        get("lessons")
+    );
+    let checks = &get("lessons/wavy-bison/progress")["iris"]["double"]["checks"];
+    assert_eq!([&checks["passed"], &checks["total"]], [1, 2]);
+    assert_eq!(
+        get("drafts/iris")[0]["source"]["files"]["handler.py"],
+        "# unsaved thought\n"
+    );
+
+    demo.wait("the app's file", || {
+        let text = admin.get("/api/v1/apps/notes/file?path=data/version").text();
+        (text == "2\n").then_some(()).ok_or(text)
+    });
+}
+
+#[test]
+fn data_from_version_0_8_opens_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("e162c446");
+    let demo = Demo::builder().data(&folder.path().join("data"));
+    let demo = demo.nodes(4).controllers(3).engine("docker").start();
+    assert_responses(&demo, &record, &EXTENDED_IN_0_8);
+    assert_contents_of_0_8_work(&demo);
+
+    // Rolling back needs the images, so check only that the earlier copy is offered and intact.
+    let app = demo.client().get("/api/v1/apps/notes").json();
+    assert_eq!(app["updates"]["rollback"]["volumes"], "1.142", "{app}");
+    let copy = "apps/fc04d2fe24e938f4f74959e9cc56cf58/notes-1.142/volumes/data/version";
+    assert_eq!(
+        fs::read_to_string(demo.node_file("pi-3b-d271", copy)).unwrap(),
+        "1\n"
+    );
+}
+
+#[test]
+fn backup_from_version_0_8_is_restored_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("e162c446");
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    restore(&demo, &folder.path().join("e162c446.bramble"));
+    assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
+    assert_contents_of_0_8_work(&demo);
 }
