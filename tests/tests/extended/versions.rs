@@ -11,6 +11,7 @@ mod protection;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
+use cluster::state::versions::Release;
 use serde_json::{Value, json};
 use tests::{
     demo::{program, wait_for},
@@ -25,18 +26,16 @@ fn released() -> PathBuf {
         .into()
 }
 
+fn release() -> Release {
+    let version = Command::new(released()).arg("--version").output().unwrap();
+    assert!(version.status.success(), "{version:?}");
+    Release::of(String::from_utf8_lossy(&version.stdout).trim_start_matches("bramble "))
+}
+
 /// Returns whether the released binary is the first release (commit 4e2c220), which cannot deploy source code and has
 /// no key-value store or queue.
 fn is_first_release() -> bool {
-    let version = Command::new(released()).arg("--version").output().unwrap();
-    assert!(version.status.success(), "{version:?}");
-    String::from_utf8_lossy(&version.stdout).contains(" 0.1.")
-}
-
-/// Returns whether the released binary can run apps.
-fn has_apps() -> bool {
-    let help = Command::new(released()).args(["app", "--help"]).output();
-    help.unwrap().status.success()
+    release() == Release::V0_1
 }
 
 /// Waits until every Pi runs a voting controller and reports the same leader. Returns the leader's index.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tests::{apps::Bramble, demo::program, hosts::Lan};
 
-use super::{has_apps, released};
+use super::{Release, release, released};
 
 const FILE: &str = "/api/v1/apps/diary/file?path=/data/entries";
 
@@ -45,7 +45,7 @@ fn write(bramble: &Bramble, entry: &str) {
 
 #[test]
 fn an_app_keeps_its_data_while_the_pis_are_updated() {
-    if !has_apps() {
+    if release() < Release::V0_7 {
         println!("omitted: this release has no apps");
         return;
     }
@@ -63,8 +63,12 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
     update(&mut bramble, 0);
     write(&bramble, "new-leader");
     assert_eq!(bramble.containers("diary"), containers);
-    let refused = bramble.lan.hosts[0].client().get(FILE).text();
-    assert!(refused.contains("need version 0.8"), "{refused}");
+    let response = bramble.lan.hosts[0].client().get(FILE).text();
+    if release() < Release::V0_8 {
+        assert!(response.contains("need version 0.8"), "{response}");
+    } else {
+        assert_eq!(response, "released\nnew-leader\n");
+    }
     deploy(&bramble, "second");
     write(&bramble, "edited");
     for (host, entry) in [(0, "moved"), (1, "moved-back")] {

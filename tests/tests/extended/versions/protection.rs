@@ -1,4 +1,4 @@
-//! An earlier release never serves or restores a protected function.
+//! A release before 0.8 never serves or restores a protected function, and a later one enforces the protection.
 
 use serde_json::json;
 use tests::{
@@ -6,7 +6,10 @@ use tests::{
     table::{KEY, Table},
 };
 
-use super::{is_first_release, mixed_bramble, released, wait_until_served, wait_until_served_everywhere};
+use super::{
+    Release, is_first_release, mixed_bramble, release, released, wait_until_served,
+    wait_until_served_everywhere,
+};
 
 const PASSPHRASE: &str = "green-otter-paper-violet";
 
@@ -21,6 +24,16 @@ fn old_release_neither_serves_nor_restores_a_protected_function() {
 
     door["annotations"] = json!({"bramble.auth": "required"});
     let protect = || admin.send("PUT", "/system/functions", door.to_string());
+    if release() >= Release::V0_8 {
+        assert_eq!(protect().status, 202);
+        for pi in &table.pis {
+            wait_for("the Pi to admit only the admin", || {
+                pi.client().get("/function/door").status == 401
+                    && pi.admin().get("/function/door").status == 200
+            });
+        }
+        return;
+    }
     assert!(protect().text().contains("until these controllers are updated"));
     for node in table.pis[0].nodes().iter().filter(|node| node["leader"] != true) {
         let path = format!("/api/v1/nodes/{}/controller", node["name"].as_str().unwrap());
