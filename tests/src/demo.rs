@@ -53,6 +53,13 @@ pub fn program() -> PathBuf {
     path
 }
 
+/// Returns a command that runs `bramble` as it would run on `host`, one of the computers that `scripts/as-host` imitates.
+pub fn program_on(host: &str) -> Command {
+    let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/as-host"));
+    command.arg(host).arg(program());
+    command
+}
+
 /// Starts and stops a demo in `data`, and returns its node folders. Files added with [`write_machine_files`] take
 /// effect when the demo restarts.
 pub fn node_folders(data: &Path, nodes: u16) -> Vec<PathBuf> {
@@ -95,7 +102,7 @@ pub struct DemoBuilder {
     password: Option<String>,
     nodes: Option<u16>,
     engine: Option<&'static str>,
-    program: Option<PathBuf>,
+    command: Option<Command>,
     controllers: Option<u8>,
     pub(crate) cpu: Option<String>,
     env: Vec<(&'static str, OsString)>,
@@ -121,8 +128,13 @@ impl DemoBuilder {
     }
 
     /// Runs the given `bramble` program instead of this build's.
-    pub fn program(mut self, program: &Path) -> Self {
-        self.program = Some(program.to_owned());
+    pub fn program(self, program: &Path) -> Self {
+        self.command(Command::new(program))
+    }
+
+    /// Runs the given command instead of this build's `bramble`.
+    pub fn command(mut self, command: Command) -> Self {
+        self.command = Some(command);
         self
     }
 
@@ -160,7 +172,7 @@ impl DemoBuilder {
         let data = self
             .data
             .unwrap_or_else(|| temporary.as_ref().expect("made above").path().to_owned());
-        let mut command = Command::new(self.program.unwrap_or_else(program));
+        let mut command = self.command.unwrap_or_else(|| Command::new(program()));
         command
             .args([
                 "demo",

@@ -8,6 +8,7 @@ mod console;
 pub(crate) mod contract;
 mod demo_command;
 mod demo_cpu;
+mod demo_hosts;
 mod log_floods;
 mod out_of_memory;
 pub(crate) mod packages;
