@@ -217,29 +217,6 @@ fn failed_customisation_leaves_no_files_behind() {
 }
 
 #[test]
-fn existing_settings_are_kept_if_the_boot_partition_is_full() {
-    let original = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
-    // Try with no free space, then with just enough for the example file.
-    for left in [0, overlay::settings().len().next_multiple_of(1024)] {
-        let folder = folder();
-        image(&folder.path().join("mine.img"), original);
-        fill(&folder, "mine.img", left);
-        let stderr = expect_failure(&customise(&folder, "mine.img --out mine.img --country GB"));
-        assert!(
-            stderr.contains("cannot write the settings to the first partition"),
-            "{stderr}"
-        );
-        assert_eq!(read_settings(&folder, "mine.img"), original);
-        let remaining = files(&folder, "mine.img");
-        assert!(
-            !remaining.iter().any(|name| name.contains("new")),
-            "{remaining:?}"
-        );
-        assert_eq!(remaining.len(), if left == 0 { 2 } else { 3 }, "{remaining:?}");
-    }
-}
-
-#[test]
 fn leftover_partial_image_is_removed_unless_it_is_locked() {
     let folder = folder();
     let part = folder.path().join(".class.img.part");
@@ -484,5 +461,32 @@ fn update_key_is_stored_only_if_it_is_a_public_key() {
         let output = customise(&folder, "bramble.img --out wrong.img --update-key key.pub");
         assert!(String::from_utf8_lossy(&output.stderr).contains("Ed25519 public key"));
         assert!(!folder.path().join("wrong.img").exists());
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn existing_settings_are_kept_if_the_boot_partition_is_full() {
+        let original = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
+        // Try with no free space, then with just enough for the example file.
+        for left in [0, overlay::settings().len().next_multiple_of(1024)] {
+            let folder = folder();
+            image(&folder.path().join("mine.img"), original);
+            fill(&folder, "mine.img", left);
+            let stderr = expect_failure(&customise(&folder, "mine.img --out mine.img --country GB"));
+            assert!(
+                stderr.contains("cannot write the settings to the first partition"),
+                "{stderr}"
+            );
+            assert_eq!(read_settings(&folder, "mine.img"), original);
+            let remaining = files(&folder, "mine.img");
+            assert!(
+                !remaining.iter().any(|name| name.contains("new")),
+                "{remaining:?}"
+            );
+            assert_eq!(remaining.len(), if left == 0 { 2 } else { 3 }, "{remaining:?}");
+        }
     }
 }

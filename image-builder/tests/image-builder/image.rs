@@ -93,64 +93,6 @@ fn build_writes_metadata_files_beside_the_image() {
 }
 
 #[test]
-fn customised_image_is_intact_and_has_the_requested_settings() {
-    let (bench, image) = bench::image();
-    let class = bench.path().join("class.img");
-    let output = bramble_image(&[
-        "customise",
-        text(&image),
-        "--out",
-        text(&class),
-        "--bramble",
-        "class-4b",
-        "--wifi",
-        "School",
-        "--wifi-password",
-        "correct horse",
-        "--country",
-        "gb",
-    ]);
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let shown = String::from_utf8(bramble_image(&["inspect", text(&class)]).stdout).unwrap();
-    for line in [
-        "bramble       class-4b",
-        "join key      set",
-        "Wi-Fi         School",
-        "country       GB",
-        "ssh           off",
-    ] {
-        assert!(
-            shown.lines().any(|shown| shown == line),
-            "no `{line}` in:\n{shown}"
-        );
-    }
-    assert!(!shown.contains("correct horse"));
-    let checked = bramble_image(&["check", text(&class)]);
-    assert!(
-        checked.status.success(),
-        "{}",
-        String::from_utf8_lossy(&checked.stdout)
-    );
-    assert!(
-        fs::read_to_string(bench.path().join("class.svg"))
-            .unwrap()
-            .contains("http://class-4b.local/")
-    );
-    // The source image is unchanged.
-    let before = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
-    assert!(before.contains("join key      none") && before.contains("system (read only)\n"));
-    // With only two partitions, the image looks like one from pi-gen.
-    let file = fs::File::options().write(true).open(&image).unwrap();
-    file.write_all_at(&[0; 32], 446 + 2 * 16).unwrap();
-    let written = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
-    assert!(written.contains("system\n"), "{written}");
-}
-
-#[test]
 fn password_from_stdin_is_stored_only_as_a_hash() {
     let (_bench, image) = bench::image();
     let customise = |password: &str| {
@@ -311,4 +253,66 @@ fn unsupported_compression_suffix_is_refused() {
     let output = try_build(&bench, &out, &[]);
     assert!(!output.status.success() && !out.exists());
     assert!(String::from_utf8_lossy(&output.stderr).contains(".img.xz"));
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn customised_image_is_intact_and_has_the_requested_settings() {
+        let (bench, image) = bench::image();
+        let class = bench.path().join("class.img");
+        let output = bramble_image(&[
+            "customise",
+            text(&image),
+            "--out",
+            text(&class),
+            "--bramble",
+            "class-4b",
+            "--wifi",
+            "School",
+            "--wifi-password",
+            "correct horse",
+            "--country",
+            "gb",
+        ]);
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let shown = String::from_utf8(bramble_image(&["inspect", text(&class)]).stdout).unwrap();
+        for line in [
+            "bramble       class-4b",
+            "join key      set",
+            "Wi-Fi         School",
+            "country       GB",
+            "ssh           off",
+        ] {
+            assert!(
+                shown.lines().any(|shown| shown == line),
+                "no `{line}` in:\n{shown}"
+            );
+        }
+        assert!(!shown.contains("correct horse"));
+        let checked = bramble_image(&["check", text(&class)]);
+        assert!(
+            checked.status.success(),
+            "{}",
+            String::from_utf8_lossy(&checked.stdout)
+        );
+        assert!(
+            fs::read_to_string(bench.path().join("class.svg"))
+                .unwrap()
+                .contains("http://class-4b.local/")
+        );
+        // The source image is unchanged.
+        let before = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
+        assert!(before.contains("join key      none") && before.contains("system (read only)\n"));
+        // With only two partitions, the image looks like one from pi-gen.
+        let file = fs::File::options().write(true).open(&image).unwrap();
+        file.write_all_at(&[0; 32], 446 + 2 * 16).unwrap();
+        let written = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
+        assert!(written.contains("system\n"), "{written}");
+    }
 }

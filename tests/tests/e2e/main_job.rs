@@ -28,58 +28,6 @@ fn replicas_per_node(function: &Value) -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn built_in_functions_handle_text_and_large_binary_bodies() {
-    let demo = Demo::start();
-    let client = demo.client();
-
-    demo.deploy(json!({"service": "shasum", "image": "bramble/shasum:latest"}));
-    for body in [b"text".to_vec(), binary()] {
-        let response = client.post("/function/shasum", body.clone());
-        assert_eq!(response.status, 200);
-        assert!(
-            response.text().starts_with(&hex(&Sha512::digest(&body))),
-            "{}",
-            response.text()
-        );
-    }
-
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"COLOUR": "green"}}));
-    for body in [b"text".to_vec(), binary()] {
-        let response = client.post("/function/env/a/path?q=1", body);
-        assert_eq!(response.status, 200);
-        for expected in [
-            "COLOUR=green",
-            "Http_Path=/a/path",
-            "Http_Query=q=1",
-            "Http_Method=POST",
-        ] {
-            assert!(
-                response.text().lines().any(|line| line == expected),
-                "{expected} in {}",
-                response.text()
-            );
-        }
-    }
-
-    demo.deploy(
-        json!({"service": "sleep", "image": "bramble/sleep:latest", "envVars": {"sleep_duration": "100ms"}}),
-    );
-    for body in [b"text".to_vec(), binary()] {
-        assert_eq!(client.post("/function/sleep", body).status, 200);
-    }
-
-    demo.deploy(
-        json!({"service": "sh", "image": "bramble/sh:latest", "envProcess": "cat | rev | tr a-z A-Z"}),
-    );
-    assert_eq!(client.post("/function/sh", "elbmarb\n").text(), "BRAMBLE\n");
-    demo.deploy(json!({"service": "cat", "image": "bramble/sh:latest", "envProcess": "cat"}));
-    assert!(
-        client.post("/function/cat", binary()).body == binary(),
-        "a binary body comes back intact"
-    );
-}
-
-#[test]
 fn replicas_spread_evenly_and_placement_failures_are_explained() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
@@ -231,4 +179,60 @@ fn acknowledged_changes_survive_killing_the_only_controller() {
     assert_eq!(after["labels"]["kept"], "yes");
     assert_eq!(after["createdAt"], before["createdAt"]);
     demo.wait_for_ready("last", 1);
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn built_in_functions_handle_text_and_large_binary_bodies() {
+        let demo = Demo::start();
+        let client = demo.client();
+
+        demo.deploy(json!({"service": "shasum", "image": "bramble/shasum:latest"}));
+        for body in [b"text".to_vec(), binary()] {
+            let response = client.post("/function/shasum", body.clone());
+            assert_eq!(response.status, 200);
+            assert!(
+                response.text().starts_with(&hex(&Sha512::digest(&body))),
+                "{}",
+                response.text()
+            );
+        }
+
+        demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"COLOUR": "green"}}));
+        for body in [b"text".to_vec(), binary()] {
+            let response = client.post("/function/env/a/path?q=1", body);
+            assert_eq!(response.status, 200);
+            for expected in [
+                "COLOUR=green",
+                "Http_Path=/a/path",
+                "Http_Query=q=1",
+                "Http_Method=POST",
+            ] {
+                assert!(
+                    response.text().lines().any(|line| line == expected),
+                    "{expected} in {}",
+                    response.text()
+                );
+            }
+        }
+
+        demo.deploy(
+        json!({"service": "sleep", "image": "bramble/sleep:latest", "envVars": {"sleep_duration": "100ms"}}),
+    );
+        for body in [b"text".to_vec(), binary()] {
+            assert_eq!(client.post("/function/sleep", body).status, 200);
+        }
+
+        demo.deploy(
+            json!({"service": "sh", "image": "bramble/sh:latest", "envProcess": "cat | rev | tr a-z A-Z"}),
+        );
+        assert_eq!(client.post("/function/sh", "elbmarb\n").text(), "BRAMBLE\n");
+        demo.deploy(json!({"service": "cat", "image": "bramble/sh:latest", "envProcess": "cat"}));
+        assert!(
+            client.post("/function/cat", binary()).body == binary(),
+            "a binary body comes back intact"
+        );
+    }
 }

@@ -4,88 +4,6 @@ use super::operator::{Operator, two_nodes};
 use crate::engines::packages::{set_index, wheel, wheel_file_name};
 
 #[test]
-fn up_command_deploys_and_updates_source_code_without_docker() {
-    let demo = two_nodes();
-    let operator = Operator::new();
-    operator.log_in(&demo);
-    assert!(operator.succeeds("new --list").contains("python3-http"));
-    let out = operator.succeeds("new loud --lang shell");
-    assert!(
-        out.contains("loud/handler.sh") && out.contains("stack.yaml"),
-        "{out}"
-    );
-    let taken = operator.run("new loud --lang shell");
-    assert!(
-        taken.code == 1 && taken.err.contains("choose another name"),
-        "{taken:?}"
-    );
-
-    let out = operator.succeeds("up");
-    for expected in [
-        "Deploying loud as source code",
-        "Deploying: loud.",
-        "loud is ready after",
-    ] {
-        assert!(out.contains(expected), "no {expected:?} in\n{out}");
-    }
-    assert_eq!(operator.run_with_input(&["invoke", "loud"], "hello").out, "HELLO");
-
-    // As soon as `bramble up` reports that the function is ready, the existing replica must be running the new version.
-    for (script, expected) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
-        operator.write_file("loud/handler.sh", script);
-        operator.succeeds("up loud");
-        let result = operator.run_with_input(&["invoke", "loud"], "hello");
-        assert!(result.out.contains(expected), "{script}: {result:?}");
-    }
-    demo.wait("the error in the log", || {
-        let log = operator.succeeds("logs loud --tail=false");
-        log.contains("cat: nothing").then_some(())
-    });
-
-    // `configuration.copy` adds shared files to the function's folder.
-    for folder in ["project/common", "project/cc"] {
-        std::fs::create_dir_all(operator.home.path().join(folder)).unwrap();
-    }
-    operator.write_file("project/common/util.py", "GREETING = 'hello from common'\n");
-    operator.write_file(
-        "project/cc/handler.py",
-        "from .common import util\ndef handle(event, context):\n    return util.GREETING\n",
-    );
-    operator.write_file(
-        "project/stack.yaml",
-        "provider: {name: openfaas}\nconfiguration: {copy: [./common]}\n\
-         functions: {cc: {lang: python3-http, handler: ./cc}}\n",
-    );
-    assert!(operator.succeeds("up project").contains("as source code"));
-    assert_eq!(
-        operator.run_with_input(&["invoke", "cc"], "").out,
-        "hello from common"
-    );
-
-    // Without a stack file, the function has no handler template. Setting `lang` selects a template, and the command
-    // reports that change.
-    std::fs::create_dir(operator.home.path().join("classic")).unwrap();
-    operator.write_file(
-        "classic/handler.py",
-        "def handle(req):\n    print('Hello ' + req)\n",
-    );
-    operator.succeeds("up classic");
-    assert_eq!(operator.run_with_input(&["invoke", "classic"], "Ada").out, "");
-    operator.write_file(
-        "classic.yaml",
-        "provider: {name: openfaas}\nfunctions: {classic: {lang: python3, handler: ./classic}}\n",
-    );
-    let result = operator.run("up classic.yaml");
-    assert!(
-        result.code == 0 && result.err.contains("conventions of the template python3"),
-        "{result:?}"
-    );
-    demo.wait("the classic response", || {
-        (operator.run_with_input(&["invoke", "classic"], "Ada").out == "Hello Ada\n").then_some(())
-    });
-}
-
-#[test]
 fn data_files_are_deployed_together_with_packages() {
     let demo = two_nodes();
     set_index(&demo, &[]);
@@ -160,5 +78,91 @@ fn invalid_project_is_rejected_before_contacting_the_bramble() {
         let result = operator.run(line);
         assert_eq!(result.code, code, "bramble {line}: {result:?}");
         assert!(result.err.contains(message), "bramble {line}: {result:?}");
+    }
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn up_command_deploys_and_updates_source_code_without_docker() {
+        let demo = two_nodes();
+        let operator = Operator::new();
+        operator.log_in(&demo);
+        assert!(operator.succeeds("new --list").contains("python3-http"));
+        let out = operator.succeeds("new loud --lang shell");
+        assert!(
+            out.contains("loud/handler.sh") && out.contains("stack.yaml"),
+            "{out}"
+        );
+        let taken = operator.run("new loud --lang shell");
+        assert!(
+            taken.code == 1 && taken.err.contains("choose another name"),
+            "{taken:?}"
+        );
+
+        let out = operator.succeeds("up");
+        for expected in [
+            "Deploying loud as source code",
+            "Deploying: loud.",
+            "loud is ready after",
+        ] {
+            assert!(out.contains(expected), "no {expected:?} in\n{out}");
+        }
+        assert_eq!(operator.run_with_input(&["invoke", "loud"], "hello").out, "HELLO");
+
+        // As soon as `bramble up` reports that the function is ready, the existing replica must be running the new version.
+        for (script, expected) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
+            operator.write_file("loud/handler.sh", script);
+            operator.succeeds("up loud");
+            let result = operator.run_with_input(&["invoke", "loud"], "hello");
+            assert!(result.out.contains(expected), "{script}: {result:?}");
+        }
+        demo.wait("the error in the log", || {
+            let log = operator.succeeds("logs loud --tail=false");
+            log.contains("cat: nothing").then_some(())
+        });
+
+        // `configuration.copy` adds shared files to the function's folder.
+        for folder in ["project/common", "project/cc"] {
+            std::fs::create_dir_all(operator.home.path().join(folder)).unwrap();
+        }
+        operator.write_file("project/common/util.py", "GREETING = 'hello from common'\n");
+        operator.write_file(
+            "project/cc/handler.py",
+            "from .common import util\ndef handle(event, context):\n    return util.GREETING\n",
+        );
+        operator.write_file(
+            "project/stack.yaml",
+            "provider: {name: openfaas}\nconfiguration: {copy: [./common]}\n\
+         functions: {cc: {lang: python3-http, handler: ./cc}}\n",
+        );
+        assert!(operator.succeeds("up project").contains("as source code"));
+        assert_eq!(
+            operator.run_with_input(&["invoke", "cc"], "").out,
+            "hello from common"
+        );
+
+        // Without a stack file, the function has no handler template. Setting `lang` selects a template, and the command
+        // reports that change.
+        std::fs::create_dir(operator.home.path().join("classic")).unwrap();
+        operator.write_file(
+            "classic/handler.py",
+            "def handle(req):\n    print('Hello ' + req)\n",
+        );
+        operator.succeeds("up classic");
+        assert_eq!(operator.run_with_input(&["invoke", "classic"], "Ada").out, "");
+        operator.write_file(
+            "classic.yaml",
+            "provider: {name: openfaas}\nfunctions: {classic: {lang: python3, handler: ./classic}}\n",
+        );
+        let result = operator.run("up classic.yaml");
+        assert!(
+            result.code == 0 && result.err.contains("conventions of the template python3"),
+            "{result:?}"
+        );
+        demo.wait("the classic response", || {
+            (operator.run_with_input(&["invoke", "classic"], "Ada").out == "Hello Ada\n").then_some(())
+        });
     }
 }

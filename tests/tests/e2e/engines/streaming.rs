@@ -61,35 +61,39 @@ fn memory(pid: i32, key: &str) -> u64 {
         * 1024
 }
 
-#[test]
-fn streaming_a_gigabyte_uses_less_than_eight_megabytes() {
-    let demo = Demo::builder().nodes(2).start();
-    demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
-    let host = demo.function("echo")["placements"][0]["node"]
-        .as_str()
-        .unwrap()
-        .to_owned();
-    for name in demo.node_names() {
-        let route = if name == host {
-            "local replica"
-        } else {
-            "remote replica"
-        };
-        let address = std::fs::read_to_string(demo.node_file(&name, "http")).unwrap();
-        let address = address.trim().trim_start_matches("http://").to_owned();
-        assert_eq!(send_and_count(&address, "/function/echo", MEGABYTE), MEGABYTE);
+mod long {
+    use super::*;
 
-        let pids: Vec<_> = demo.node_names().iter().map(|node| demo.pid(node)).collect();
-        for pid in &pids {
-            // Reset the peak memory use (see `clear_refs` in proc(5)), which the initial password check has inflated.
-            std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
-        }
-        let before: Vec<_> = pids.iter().map(|pid| memory(*pid, "RssAnon")).collect();
-        assert_eq!(send_and_count(&address, "/function/echo", GIGABYTE), GIGABYTE);
-        for (pid, before) in pids.iter().zip(before) {
-            // Exclude file-backed pages, because the second node may be starting its controller and paging in code.
-            let growth = memory(*pid, "VmHWM").saturating_sub(before + memory(*pid, "RssFile"));
-            assert!(growth < 8 * MEGABYTE, "{route}: grew by {} KiB", growth >> 10);
+    #[test]
+    fn streaming_a_gigabyte_uses_less_than_eight_megabytes() {
+        let demo = Demo::builder().nodes(2).start();
+        demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
+        let host = demo.function("echo")["placements"][0]["node"]
+            .as_str()
+            .unwrap()
+            .to_owned();
+        for name in demo.node_names() {
+            let route = if name == host {
+                "local replica"
+            } else {
+                "remote replica"
+            };
+            let address = std::fs::read_to_string(demo.node_file(&name, "http")).unwrap();
+            let address = address.trim().trim_start_matches("http://").to_owned();
+            assert_eq!(send_and_count(&address, "/function/echo", MEGABYTE), MEGABYTE);
+
+            let pids: Vec<_> = demo.node_names().iter().map(|node| demo.pid(node)).collect();
+            for pid in &pids {
+                // Reset the peak memory use (see `clear_refs` in proc(5)), which the initial password check has inflated.
+                std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
+            }
+            let before: Vec<_> = pids.iter().map(|pid| memory(*pid, "RssAnon")).collect();
+            assert_eq!(send_and_count(&address, "/function/echo", GIGABYTE), GIGABYTE);
+            for (pid, before) in pids.iter().zip(before) {
+                // Exclude file-backed pages, because the second node may be starting its controller and paging in code.
+                let growth = memory(*pid, "VmHWM").saturating_sub(before + memory(*pid, "RssFile"));
+                assert!(growth < 8 * MEGABYTE, "{route}: grew by {} KiB", growth >> 10);
+            }
         }
     }
 }

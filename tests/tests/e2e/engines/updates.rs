@@ -30,38 +30,6 @@ fn wait_for_update(demo: &Demo, name: &str) {
 }
 
 #[test]
-fn calls_succeed_during_updates_when_only_one_replica_fits() {
-    let demo = Demo::builder().nodes(1).start();
-    let function = |image: &str, version: u32| {
-        json!({
-            "service": "busy",
-            "image": format!("bramble/{image}:latest"),
-            "envVars": {"VERSION": version.to_string()},
-            // Request more than half of the Pi's available memory, so that only one replica fits.
-            "requests": {"memory": "500Mi"},
-        })
-    };
-    demo.deploy(function("caesar", 0));
-    let (calls, is_updated) = (AtomicU32::new(0), AtomicBool::new(false));
-    thread::scope(|scope| {
-        for _ in 0..4 {
-            scope.spawn(|| {
-                let client = Client::new(&demo.portal);
-                while calls.fetch_add(1, Relaxed) < CALLS || !is_updated.load(Relaxed) {
-                    let response = client.post("/function/busy", "hello");
-                    assert_eq!(response.status, 200, "{}", response.text());
-                }
-            });
-        }
-        for (image, version) in [("caesar", 1), ("caesar", 2), ("base64", 3), ("caesar", 4)] {
-            update(&demo, &function(image, version));
-            wait_for_update(&demo, "busy");
-        }
-        is_updated.store(true, Relaxed);
-    });
-}
-
-#[test]
 fn failed_update_is_reported_and_the_old_version_keeps_serving() {
     let demo = Demo::builder().nodes(1).start();
     let function = |variables: Value| {
@@ -90,4 +58,40 @@ fn failed_update_is_reported_and_the_old_version_keeps_serving() {
     wait_for_update(&demo, "env");
     let response = demo.client().get("/function/env").text();
     assert!(response.contains("VERSION=better"), "{response}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn calls_succeed_during_updates_when_only_one_replica_fits() {
+        let demo = Demo::builder().nodes(1).start();
+        let function = |image: &str, version: u32| {
+            json!({
+                "service": "busy",
+                "image": format!("bramble/{image}:latest"),
+                "envVars": {"VERSION": version.to_string()},
+                // Request more than half of the Pi's available memory, so that only one replica fits.
+                "requests": {"memory": "500Mi"},
+            })
+        };
+        demo.deploy(function("caesar", 0));
+        let (calls, is_updated) = (AtomicU32::new(0), AtomicBool::new(false));
+        thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| {
+                    let client = Client::new(&demo.portal);
+                    while calls.fetch_add(1, Relaxed) < CALLS || !is_updated.load(Relaxed) {
+                        let response = client.post("/function/busy", "hello");
+                        assert_eq!(response.status, 200, "{}", response.text());
+                    }
+                });
+            }
+            for (image, version) in [("caesar", 1), ("caesar", 2), ("base64", 3), ("caesar", 4)] {
+                update(&demo, &function(image, version));
+                wait_for_update(&demo, "busy");
+            }
+            is_updated.store(true, Relaxed);
+        });
+    }
 }

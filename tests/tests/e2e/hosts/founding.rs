@@ -22,37 +22,6 @@ fn power_on_together(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
 }
 
 #[test]
-fn four_pis_powered_on_together_form_one_bramble() {
-    let Some((lan, nodes, elapsed)) = power_on_together(4) else {
-        return;
-    };
-    println!("4 cards formed one bramble {elapsed:?} after they were powered on");
-    for host in &lan.hosts {
-        assert_eq!(host.run("hostname"), HOSTNAME, "all hosts have the same hostname");
-    }
-    let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
-    assert_eq!(names.len(), 4, "node names are unique: {names:?}");
-    let founded = lan
-        .hosts
-        .iter()
-        .filter(|host| host.log().contains("founding a new one"));
-    assert_eq!(founded.count(), 1, "one founds, the others join");
-    print!("{}", lan.memory());
-}
-
-#[test]
-fn initially_isolated_pis_merge_into_the_bramble_that_has_user_data() {
-    BlockedStart {
-        hosts: 3,
-        block: Duration::ZERO,
-        early_user: true,
-        late_leases: false,
-        power_cut: false,
-    }
-    .check();
-}
-
-#[test]
 fn twelve_pis_powered_on_together_form_one_bramble() {
     let Some((lan, _, elapsed)) = power_on_together(12) else {
         return;
@@ -133,4 +102,39 @@ fn pis_form_one_bramble_on_a_slow_network() {
         "one bramble {:?} after power on, at 256 kbit/s a node",
         started.elapsed()
     );
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn four_pis_powered_on_together_form_one_bramble() {
+        let Some((lan, nodes, elapsed)) = power_on_together(4) else {
+            return;
+        };
+        println!("4 cards formed one bramble {elapsed:?} after they were powered on");
+        for host in &lan.hosts {
+            assert_eq!(host.run("hostname"), HOSTNAME, "all hosts have the same hostname");
+        }
+        let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
+        assert_eq!(names.len(), 4, "node names are unique: {names:?}");
+        let founded = lan
+            .hosts
+            .iter()
+            .filter(|host| host.log().contains("founding a new one"));
+        assert_eq!(founded.count(), 1, "one founds, the others join");
+        print!("{}", lan.memory());
+    }
+
+    #[test]
+    fn initially_isolated_pis_merge_into_the_bramble_that_has_user_data() {
+        BlockedStart {
+            hosts: 3,
+            block: Duration::ZERO,
+            early_user: true,
+            late_leases: false,
+            power_cut: false,
+        }
+        .check();
+    }
 }

@@ -24,16 +24,24 @@ fn soak(arguments: &[&str]) -> Vec<String> {
         .collect()
 }
 
-#[test]
-fn soak_simulation_finds_no_invariant_violations() {
-    assert_eq!(soak(&["--seed", "1", "--histories", "2"]).len(), 2);
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn soak_simulation_finds_no_invariant_violations() {
+        assert_eq!(soak(&["--seed", "1", "--histories", "2"]).len(), 2);
+    }
 }
 
-#[test]
-fn simulations_with_the_same_seed_produce_identical_logs() {
-    let [first, second] = [(); 2].map(|()| soak(&["--nodes", "3", "--log"]));
-    assert!(first.len() > 100, "{first:?}");
-    for (first, second) in first.iter().zip(&second) {
-        assert_eq!(first, second);
+mod long {
+    use super::*;
+
+    #[test]
+    fn simulations_with_the_same_seed_produce_identical_logs() {
+        let [first, second] = [(); 2].map(|()| soak(&["--nodes", "3", "--log"]));
+        assert!(first.len() > 100, "{first:?}");
+        for (first, second) in first.iter().zip(&second) {
+            assert_eq!(first, second);
+        }
     }
 }

@@ -115,121 +115,6 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
 }
 
 #[test]
-fn interrupted_image_transfer_resumes_when_the_source_node_returns() {
-    let Some(_lock) = lock_docker() else { return };
-    let mut world = World::start(2);
-    let response = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
-    assert_eq!(response.status, 200, "{}", response.text());
-    let receiver = response.json()["node"].as_str().unwrap().to_owned();
-    let holder = world.nodes.iter().position(|node| node.name == receiver).unwrap();
-    let other = 1 - holder;
-    let placement = json!({"constraints": [format!("node={}", world.nodes[other].name)]});
-    world.deploy("large", "team/large:1", &placement);
-    let (holder_name, started) = (world.nodes[holder].name.clone(), Instant::now());
-    let progress = world.wait("the copy to be under way", |world| {
-        let reason = world.function("large")["placements"][0]["reason"].to_string();
-        reason.contains('%').then_some(reason)
-    });
-    assert!(
-        progress.contains(&format!("copying team/large:1 from {holder_name}: ")),
-        "{progress}"
-    );
-    std::thread::sleep(Duration::from_millis(100));
-    world.nodes[holder].kill();
-    world.nodes[holder].start();
-    world.wait_for_ready("large", 1);
-    println!(
-        "a 300 MB image was copied in {:?}, with {holder_name} killed during the copy",
-        started.elapsed()
-    );
-    assert_eq!(world.call("large"), "large");
-    let log = world.nodes[other].log();
-    let resumed = log.lines().find(|line| line.contains("resumed copying an image"));
-    assert!(
-        resumed.is_some(),
-        "the copy was not interrupted, or started from the beginning:\n{log}"
-    );
-    println!("{}", resumed.unwrap());
-}
-
-#[test]
-fn moved_registry_tag_takes_effect_only_after_redeploying() {
-    let Some(_lock) = lock_docker() else { return };
-    let world = World::start(2);
-    // An image that was built on a node is not looked up in a registry.
-    let file = world.folder.path().join("built.tar");
-    std::fs::write(&file, image("built:1", architecture(), "built", 0)).unwrap();
-    world.nodes[1]
-        .engine
-        .docker(&["load", "-i", file.to_str().unwrap()])
-        .unwrap();
-    world.wait("the leader to list the image", |world| world.image("built:1"));
-    world.deploy("built", "built:1", &json!({}));
-    world.wait_for_ready("built", 1);
-    assert!(
-        !world.nodes[0]
-            .log()
-            .contains("looking up the image in its registry")
-    );
-
-    let registry = Registry::start(world.folder.path());
-    let name = format!("{}/team/hello:latest", registry.address);
-    let publish = |text: &str| {
-        let engine = &world.nodes[0].engine;
-        engine.set_config(&registry.docker_config());
-        let file = world.folder.path().join("publish.tar");
-        std::fs::write(&file, image(&name, architecture(), text, MB)).unwrap();
-        engine.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
-        engine.docker(&["push", &name]).unwrap();
-        engine.docker(&["rmi", &name]).unwrap();
-    };
-    publish("first");
-    world.wait("the leader to stop listing the image", |world| {
-        world.image(&name).is_none().then_some(())
-    });
-
-    world.deploy("hello", &name, &json!({}));
-    let reason = world.wait("the registry to refuse", |world| {
-        let sentences = world.function("hello")["sentences"].to_string();
-        sentences.contains("without credentials").then_some(sentences)
-    });
-    assert!(reason.contains("secret named registry"), "{reason}");
-
-    let secret = json!({"name": "registry", "value": registry.docker_config()});
-    let response = world.client(0).post_json("/system/secrets", &secret);
-    assert!(response.status.is_success(), "{}", response.text());
-    world.wait_for_ready("hello", 1);
-    assert_eq!(world.call("hello"), "first");
-
-    publish("second");
-    world.scale("hello", 2);
-    world.wait_for_ready("hello", 2);
-    for _ in 0..8 {
-        assert_eq!(
-            world.call("hello"),
-            "first",
-            "the tag moved, the deployment did not"
-        );
-    }
-    world.deploy("hello", &name, &json!({}));
-    world.wait("the new deployment to respond", |world| {
-        let all: Vec<String> = (0..6).map(|_| world.call("hello")).collect();
-        all.iter().all(|text| text == "second").then_some(())
-    });
-
-    // Apps use the same registry credentials as functions.
-    publish("third");
-    let app = json!({"compose": format!("services: {{web: {{image: '{name}', network_mode: none}}}}")});
-    let response = world
-        .client(0)
-        .send("PUT", "/api/v1/apps/private", app.to_string());
-    assert_eq!(response.status, 201, "{}", response.text());
-    world.wait("the app to run", |world| {
-        (world.client(0).get("/api/v1/apps/private").json()["status"] == "running").then_some(())
-    });
-}
-
-#[test]
 fn unusable_image_produces_an_error_that_explains_why() {
     let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
@@ -298,4 +183,127 @@ fn uninstalling_a_node_removes_only_its_own_docker_objects() {
 
     assert_eq!(node.engine.docker(&containers()).unwrap(), "theirs");
     assert_eq!(node.engine.docker(&network).unwrap(), "");
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn moved_registry_tag_takes_effect_only_after_redeploying() {
+        let Some(_lock) = lock_docker() else { return };
+        let world = World::start(2);
+        // An image that was built on a node is not looked up in a registry.
+        let file = world.folder.path().join("built.tar");
+        std::fs::write(&file, image("built:1", architecture(), "built", 0)).unwrap();
+        world.nodes[1]
+            .engine
+            .docker(&["load", "-i", file.to_str().unwrap()])
+            .unwrap();
+        world.wait("the leader to list the image", |world| world.image("built:1"));
+        world.deploy("built", "built:1", &json!({}));
+        world.wait_for_ready("built", 1);
+        assert!(
+            !world.nodes[0]
+                .log()
+                .contains("looking up the image in its registry")
+        );
+
+        let registry = Registry::start(world.folder.path());
+        let name = format!("{}/team/hello:latest", registry.address);
+        let publish = |text: &str| {
+            let engine = &world.nodes[0].engine;
+            engine.set_config(&registry.docker_config());
+            let file = world.folder.path().join("publish.tar");
+            std::fs::write(&file, image(&name, architecture(), text, MB)).unwrap();
+            engine.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
+            engine.docker(&["push", &name]).unwrap();
+            engine.docker(&["rmi", &name]).unwrap();
+        };
+        publish("first");
+        world.wait("the leader to stop listing the image", |world| {
+            world.image(&name).is_none().then_some(())
+        });
+
+        world.deploy("hello", &name, &json!({}));
+        let reason = world.wait("the registry to refuse", |world| {
+            let sentences = world.function("hello")["sentences"].to_string();
+            sentences.contains("without credentials").then_some(sentences)
+        });
+        assert!(reason.contains("secret named registry"), "{reason}");
+
+        let secret = json!({"name": "registry", "value": registry.docker_config()});
+        let response = world.client(0).post_json("/system/secrets", &secret);
+        assert!(response.status.is_success(), "{}", response.text());
+        world.wait_for_ready("hello", 1);
+        assert_eq!(world.call("hello"), "first");
+
+        publish("second");
+        world.scale("hello", 2);
+        world.wait_for_ready("hello", 2);
+        for _ in 0..8 {
+            assert_eq!(
+                world.call("hello"),
+                "first",
+                "the tag moved, the deployment did not"
+            );
+        }
+        world.deploy("hello", &name, &json!({}));
+        world.wait("the new deployment to respond", |world| {
+            let all: Vec<String> = (0..6).map(|_| world.call("hello")).collect();
+            all.iter().all(|text| text == "second").then_some(())
+        });
+
+        // Apps use the same registry credentials as functions.
+        publish("third");
+        let app = json!({"compose": format!("services: {{web: {{image: '{name}', network_mode: none}}}}")});
+        let response = world
+            .client(0)
+            .send("PUT", "/api/v1/apps/private", app.to_string());
+        assert_eq!(response.status, 201, "{}", response.text());
+        world.wait("the app to run", |world| {
+            (world.client(0).get("/api/v1/apps/private").json()["status"] == "running").then_some(())
+        });
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn interrupted_image_transfer_resumes_when_the_source_node_returns() {
+        let Some(_lock) = lock_docker() else { return };
+        let mut world = World::start(2);
+        let response = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
+        assert_eq!(response.status, 200, "{}", response.text());
+        let receiver = response.json()["node"].as_str().unwrap().to_owned();
+        let holder = world.nodes.iter().position(|node| node.name == receiver).unwrap();
+        let other = 1 - holder;
+        let placement = json!({"constraints": [format!("node={}", world.nodes[other].name)]});
+        world.deploy("large", "team/large:1", &placement);
+        let (holder_name, started) = (world.nodes[holder].name.clone(), Instant::now());
+        let progress = world.wait("the copy to be under way", |world| {
+            let reason = world.function("large")["placements"][0]["reason"].to_string();
+            reason.contains('%').then_some(reason)
+        });
+        assert!(
+            progress.contains(&format!("copying team/large:1 from {holder_name}: ")),
+            "{progress}"
+        );
+        std::thread::sleep(Duration::from_millis(100));
+        world.nodes[holder].kill();
+        world.nodes[holder].start();
+        world.wait_for_ready("large", 1);
+        println!(
+            "a 300 MB image was copied in {:?}, with {holder_name} killed during the copy",
+            started.elapsed()
+        );
+        assert_eq!(world.call("large"), "large");
+        let log = world.nodes[other].log();
+        let resumed = log.lines().find(|line| line.contains("resumed copying an image"));
+        assert!(
+            resumed.is_some(),
+            "the copy was not interrupted, or started from the beginning:\n{log}"
+        );
+        println!("{}", resumed.unwrap());
+    }
 }

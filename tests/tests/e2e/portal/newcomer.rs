@@ -80,11 +80,6 @@ fn check_first_visit(screen: Screen, language: &str) {
 }
 
 #[test]
-fn new_user_deploys_calls_and_scales_a_function_on_a_projector() {
-    check_first_visit(Screen::projector(false), "en");
-}
-
-#[test]
 fn new_user_deploys_calls_and_scales_a_function_on_a_phone() {
     check_first_visit(Screen::phone(true), "de");
 }
@@ -142,4 +137,13 @@ fn a_second_visit_uses_cached_files(visit: &Visit) {
         .filter(|request| request.bytes > 0 && request.url.contains("/ui/static/"))
         .collect();
     assert!(files.is_empty(), "{files:#?}");
+}
+
+mod smoke {
+    use super::*;
+
+    #[test]
+    fn new_user_deploys_calls_and_scales_a_function_on_a_projector() {
+        check_first_visit(Screen::projector(false), "en");
+    }
 }

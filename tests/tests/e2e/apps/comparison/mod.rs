@@ -273,50 +273,54 @@ impl Comparison {
     }
 }
 
-#[test]
-fn apps_behave_as_they_do_under_docker_compose() {
-    let Some((bramble, operator)) = start_with_operator() else {
-        return;
-    };
-    let comparison = Comparison { bramble, operator };
-    comparison.build_images();
-    let mut different = PROJECTS.map(|_| BTreeSet::new());
-    for step in ["up", "edit", "start"] {
-        for project in PROJECTS {
-            comparison.take_step(project, step);
-        }
-        for (project, different) in PROJECTS.into_iter().zip(&mut different) {
-            different.extend(comparison.compare(project, step));
-        }
-    }
-    for (project, different) in PROJECTS.into_iter().zip(different) {
-        let report = comparison
-            .operator
-            .succeeds(&format!("app check bramble/{project}"));
-        for kind in ["differs", "may-differ"] {
-            for (pattern, message) in expected(project, kind) {
-                let occurs = different.iter().any(|key| covers(&pattern, key));
-                assert!(
-                    occurs || kind == "may-differ",
-                    "{project}: {pattern} no longer differs"
-                );
-                assert!(
-                    report.contains(&message),
-                    "{project}: {pattern} is not reported:\n{report}"
-                );
+mod long {
+    use super::*;
+
+    #[test]
+    fn apps_behave_as_they_do_under_docker_compose() {
+        let Some((bramble, operator)) = start_with_operator() else {
+            return;
+        };
+        let comparison = Comparison { bramble, operator };
+        comparison.build_images();
+        let mut different = PROJECTS.map(|_| BTreeSet::new());
+        for step in ["up", "edit", "start"] {
+            for project in PROJECTS {
+                comparison.take_step(project, step);
+            }
+            for (project, different) in PROJECTS.into_iter().zip(&mut different) {
+                different.extend(comparison.compare(project, step));
             }
         }
-    }
+        for (project, different) in PROJECTS.into_iter().zip(different) {
+            let report = comparison
+                .operator
+                .succeeds(&format!("app check bramble/{project}"));
+            for kind in ["differs", "may-differ"] {
+                for (pattern, message) in expected(project, kind) {
+                    let occurs = different.iter().any(|key| covers(&pattern, key));
+                    assert!(
+                        occurs || kind == "may-differ",
+                        "{project}: {pattern} no longer differs"
+                    );
+                    assert!(
+                        report.contains(&message),
+                        "{project}: {pattern} is not reported:\n{report}"
+                    );
+                }
+            }
+        }
 
-    comparison
-        .docker(&[
-            "network",
-            "create",
-            "--subnet=10.213.0.0/24",
-            "--gateway=10.213.0.1",
-            "other",
-        ])
-        .unwrap();
-    assert!(comparison.can_spoof_address(COMPOSE_LABELS));
-    assert!(!comparison.can_spoof_address(BRAMBLE_LABELS));
+        comparison
+            .docker(&[
+                "network",
+                "create",
+                "--subnet=10.213.0.0/24",
+                "--gateway=10.213.0.1",
+                "other",
+            ])
+            .unwrap();
+        assert!(comparison.can_spoof_address(COMPOSE_LABELS));
+        assert!(!comparison.can_spoof_address(BRAMBLE_LABELS));
+    }
 }

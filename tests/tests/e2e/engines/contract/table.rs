@@ -18,14 +18,6 @@ fn every_request_in_the_contract_table_gets_the_expected_response() {
     run_table(&Demo::builder().nodes(3).start(), TABLE);
 }
 
-#[test]
-fn openfaas_conformance_suite_passes_in_the_default_namespace() {
-    run_table(
-        &Demo::builder().nodes(3).start(),
-        &CONFORMANCE.replace("$NS", "openfaas-fn"),
-    );
-}
-
 /// Runs the conformance suite in an empty namespace. `limit` is the time limit of each wait.
 pub(crate) fn assert_conformance(namespace: &str, visitor: &Client, password: &str, limit: Duration) {
     let admin = visitor.clone().signed_in("admin", password);
@@ -213,5 +205,17 @@ fn includes(actual: &Value, expected: &Value) -> bool {
                     .all(|(actual, value)| includes(actual, value))
         }
         _ => actual == expected,
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn openfaas_conformance_suite_passes_in_the_default_namespace() {
+        run_table(
+            &Demo::builder().nodes(3).start(),
+            &CONFORMANCE.replace("$NS", "openfaas-fn"),
+        );
     }
 }
