@@ -3,7 +3,7 @@
 CARGO ?= cargo
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DENY = scripts/tool cargo-deny --locked
-CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-browsers check-workflows check-appliance check-docs
+CHECKS = check-format check-commits check-lints check-dependencies check-modules check-guards check-scripts check-browsers check-workflows check-appliance check-docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench signing-key dist image release boot-test screenshot plot clean
@@ -14,23 +14,17 @@ help: ## Show this list
 demo: build ## Start four virtual Pis, deploy and scale a function, and unplug a Pi
 	target/debug/bramble demo --tour
 
-# These settings omit everything that only slows down a first build. As in a release, a panic aborts and overflows are not checked.
-build: export CARGO_INCREMENTAL ?= 0
-build: export CARGO_PROFILE_DEV_DEBUG ?= false
-build: export CARGO_PROFILE_DEV_LTO ?= off
-build: export CARGO_PROFILE_DEV_PANIC ?= abort
-build: export CARGO_PROFILE_DEV_DEBUG_ASSERTIONS ?= false
-build: export CARGO_PROFILE_DEV_OVERFLOW_CHECKS ?= false
+# Selecting the whole workspace gives the dependencies the same features as in the tests, which then reuse this build.
 build: ## Build target/debug/bramble and the built-in functions
-	$(CARGO) build --locked --config profile.dev.package.image.opt-level=0 -p bramble -p watchdog -p functions
+	$(CARGO) build --locked --workspace --bin bramble --bin fwatchdog --bin functions
 
 # The optimised built-in functions, for benchmarks. Link-time optimisation saves each watchdog a tenth of its memory.
 builtin:
 	CARGO_PROFILE_RELEASE_LTO=fat RUSTFLAGS="-C target-feature=+crt-static" $(CARGO) build --locked --release --target $(HOST) -p watchdog -p functions
 	install -D -t target/builtin target/$(HOST)/release/fwatchdog target/$(HOST)/release/functions
 
-test: ## Run the main tests, with one end-to-end test per component (on Debian, uses sudo to install what they need)
-	scripts/test
+test: ## Run the main tests, with one end-to-end test per component (TIERS="first second" runs those of the gate)
+	scripts/test $(TIERS)
 
 test-quick: ## Run the unit tests (CRATE=api limits them to that crate and the crates that use it)
 	scripts/tool cargo-nextest nextest run --locked --workspace --lib --bins $(CRATE:%=--filterset 'rdeps(%)')
@@ -55,6 +49,9 @@ check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts, br
 check-format:
 	$(CARGO) fmt --all --check
 
+check-commits:
+	scripts/check-commits
+
 check-lints:
 	scripts/lint
 
@@ -62,6 +59,7 @@ check-dependencies:
 	$(DENY) check licenses sources
 	$(DENY) --exclude-dev check --allow unused-wrapper bans
 	$(DENY) --exclude-dev --manifest-path cluster/Cargo.toml check --config .config/deny-pure.toml bans
+	scripts/check-features
 
 check-modules:
 	scripts/check-modules
@@ -84,9 +82,8 @@ check-appliance:
 	scripts/check-pi-gen
 	scripts/check-units
 
-# Building an example selects the same features as the tests do, so the gate compiles nothing twice.
 check-docs:
-	$(CARGO) build --locked --workspace --bins --example process_engine
+	$(CARGO) build --locked --workspace --bins
 	scripts/check-docs
 
 bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit (PART=starts runs one)
@@ -112,10 +109,10 @@ boot-test: ## Boot the images in emulators, which takes hours (IMAGE=… boots o
 		scripts/boot-test $$image || exit 1; done
 
 screenshot: build ## Update the portal screenshots in docs/pictures (PART=race takes one; needs chromium-headless-shell and chromium-driver)
-	$(CARGO) run --locked -p tests --example screenshot $(PART)
+	$(CARGO) run --locked --example screenshot $(PART)
 
 plot: build ## Put a demo under load, and plot calls, replicas and latency in docs/pictures/scaling.svg
-	$(CARGO) run --locked -p tests --example plot
+	$(CARGO) run --locked --example plot
 
 clean: ## Delete target/
 	$(CARGO) clean

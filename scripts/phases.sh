@@ -1,9 +1,6 @@
 # shellcheck shell=bash
 # Shared by .ci/run and scripts/test: runs the phases of a test run, and prints their results. Source it in the repository's root.
 
-# Incremental compilation and debug information make a first build slower and gigabytes larger.
-export CARGO_INCREMENTAL=${CARGO_INCREMENTAL-0} CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG-false}
-
 results=$PWD/target/test-results
 failed=0
 # The outermost script owns the results, and the scripts that it calls add to them.
@@ -11,22 +8,34 @@ export BRAMBLE_PHASES_OWNER=${BRAMBLE_PHASES_OWNER-$$}
 if [ "$BRAMBLE_PHASES_OWNER" = $$ ]; then
   rm -rf "$results"
   mkdir -p "$results"
-  : >"$results/phases"
+  touch "$results"/{phases,left-out}
 fi
 
-# Prints the numbers of passed and failed tests in the output of nextest or `cargo test`.
-count_tests() {
-  awk '
-    /^ +Summary \[.* tests? run: / {
-      for (i = 2; i <= NF; i++) {
-        if ($i == "run:") run = $(i - 2)
-        if ($i ~ /^passed,?$/) ok = $(i - 1)
-      }
-      passed += ok
-      failed += run - ok
-    }
-    /^test result: / { passed += $4; failed += $6 }
-    END { print passed + 0, failed + 0 }' "$1"
+# Copies its input, but replaces nextest's line for each test that passes with a count every fifteen seconds.
+show_progress() {
+  local line part='' count='' shown=$SECONDS status passed='^ +PASS [^(]*[(] *([0-9]+)/([0-9]+)[)]'
+  while :; do
+    status=0
+    IFS= read -r -t 15 line || status=$?
+    part+=$line
+    if [ "$status" = 0 ]; then
+      if [[ $part =~ $passed ]]; then
+        count="${BASH_REMATCH[1]} of ${BASH_REMATCH[2]}"
+        [ "${BASH_REMATCH[1]}" != "${BASH_REMATCH[2]}" ] || count=
+      else
+        printf '%s\n' "$part"
+      fi
+      part=
+    # A status above 128 is a timeout, and any other is the end of the input.
+    elif [ "$status" -le 128 ]; then
+      printf %s "$part"
+      return
+    fi
+    if [ -n "$count" ] && [ $((SECONDS - shown)) -ge 15 ]; then
+      echo "    $count tests have finished"
+      shown=$SECONDS
+    fi
+  done
 }
 
 # phase NAME COMMAND…: runs the command and records its result. A failure does not stop the caller.
@@ -34,28 +43,33 @@ phase() {
   local name=$1 start=$SECONDS outcome=ok
   shift
   echo "── $name"
-  CARGO_TERM_COLOR=never "$@" 2>&1 | tee "$results/$name.log" || outcome=FAILED
-  echo "$name $outcome $((SECONDS - start)) $(count_tests "$results/$name.log")" >>"$results/phases"
+  CARGO_TERM_COLOR=never "$@" 2>&1 | tee "$results/$name.log" | show_progress || outcome=FAILED
+  echo "$name $outcome $((SECONDS - start))" >>"$results/phases"
+}
+
+# beside NAME COMMAND…: runs a phase in the background. `collect` waits for it, and prints its output.
+background=()
+beside() {
+  background+=("$1")
+  phase "$@" >/dev/null &
+}
+collect() {
+  local name
+  wait
+  for name in "${background[@]}"; do
+    echo "── $name"
+    show_progress <"$results/$name.log"
+  done
+  background=()
 }
 
 # Exits. The outermost script prints the summary, and fails if any phase has failed.
 finish() {
   [ "$BRAMBLE_PHASES_OWNER" = $$ ] || exit 0
   ! grep -q ' FAILED ' "$results/phases" || failed=1
-  echo
-  # A test that cannot run on this machine prints the reason and passes, except in the gate.
-  if grep -rahoE --include='*.log' --include='*.xml' '^not run: [^<]*' "$results" | sort -u | grep . && [ -n "${BRAMBLE_GATE-}" ]; then
-    echo "The gate fails, because every test must run."
-    failed=1
-  fi
-  awk -v seconds="$SECONDS" -v verdict="$([ "$failed" = 0 ] && echo ok || echo FAILED)" '
-    function duration(s) { return sprintf("%d:%02d", s / 60, s % 60) }
-    {
-      printf "%-16s %-7s %6s%s\n", $1, $2, duration($3), $4 + $5 ? "   " $4 " passed, " $5 " failed" : ""
-      passed += $4
-      failed += $5
-    }
-    END { printf "bramble: %s, %d passed, %d failed, in %s (logs: target/test-results)\n", verdict, passed, failed, duration(seconds) }
-  ' "$results/phases"
-  exit "$failed"
+  # Checks outside nextest also say "not run:" if this machine cannot do them.
+  grep -ahoE '^not run: .*' "$results"/{check,doc-tests}.log 2>/dev/null | sed 's/^not run: /a check\t/' >>"$results/left-out" || true
+  find "$results" -name '*.xml' -print0 | sort -z | xargs -0 awk -v failed="$failed" -v is_gate="${BRAMBLE_GATE-}" -v seconds="$SECONDS" \
+    -f scripts/test-summary.awk "$results/phases" "$results/left-out" || exit 1
+  exit 0
 }

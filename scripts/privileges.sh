@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 # For scripts that need root for a part of their work, or that may be started through sudo.
 
-# Succeeds if this is root, or if sudo works. On a terminal, sudo may ask for a password. BRAMBLE_NO_SUDO=1 declines.
-can_become_root() {
-  [ "$(id -u)" != 0 ] || return 0
+# Succeeds if sudo works. On a terminal, it may ask for a password. BRAMBLE_NO_SUDO=1 declines.
+can_use_sudo() {
   [ -z "${BRAMBLE_NO_SUDO-}" ] && command -v sudo >/dev/null || return 1
   sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; }
 }

@@ -55,7 +55,7 @@ const VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
 )]
 pub(crate) struct DemoArgs {
     #[command(subcommand)]
-    plug: Option<Plug>,
+    command: Option<DemoCommand>,
 
     /// Number of virtual Pis
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=96))]
@@ -97,11 +97,14 @@ pub(crate) struct DemoArgs {
 }
 
 #[derive(Debug, Subcommand)]
-enum Plug {
+enum DemoCommand {
     /// Unplug a virtual Pi in the running demo
     Unplug(plugs::PlugArgs),
     /// Plug a virtual Pi back in
     Plug(plugs::PlugArgs),
+    /// Print the engine that the demo would choose
+    #[command(hide = true)]
+    Probe,
 }
 
 /// Parses the number of controllers. Even numbers are rejected, because they tolerate no more failures than the next
@@ -112,9 +115,14 @@ fn controllers(text: &str) -> Result<u8, String> {
 }
 
 pub(crate) async fn run(args: DemoArgs) -> Result<()> {
-    match args.plug {
-        Some(Plug::Unplug(plug)) => plugs::switch_power(plug, true).await,
-        Some(Plug::Plug(plug)) => plugs::switch_power(plug, false).await,
+    match args.command {
+        Some(DemoCommand::Unplug(plug)) => plugs::switch_power(plug, true).await,
+        Some(DemoCommand::Plug(plug)) => plugs::switch_power(plug, false).await,
+        Some(DemoCommand::Probe) => {
+            let chosen = engine::choose(EngineChoice::Auto, engine::docker_socket().as_deref()).await?;
+            println!("{}", chosen.description);
+            Ok(())
+        }
         None => start(args).await,
     }
 }

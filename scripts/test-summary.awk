@@ -1,0 +1,55 @@
+# Summarises a test run for scripts/phases.sh: the slowest modules, the tests that were left out, the phases and one total. It reads the
+# files `phases` and `left-out`, then nextest's JUnit reports, and exits with 1 if the run has failed.
+
+function duration(s) { return sprintf("%d:%02d", s / 60, s % 60) }
+
+function attribute(name) {
+  match($0, " " name "=\"[^\"]*\"")
+  return substr($0, RSTART + length(name) + 3, RLENGTH - length(name) - 4)
+}
+
+FILENAME ~ /\/phases$/ { phases = phases sprintf("%-16s %-7s %6s\n", $1, $2, duration($3)); next }
+
+FILENAME ~ /\/left-out$/ { sub(/\t/, ": "); left_out[++left_out_count] = $0; next }
+
+/^ *<testcase / {
+  test = attribute("classname") " " attribute("name")
+  is_counted_as_passed = 1
+  passed++
+  # Modules are grouped two levels deep.
+  depth = split(attribute("name"), path, "::")
+  module = attribute("classname") (depth > 1 ? " " path[1] : "") (depth > 2 && path[2] != "tests" ? "::" path[2] : "")
+  time[module] += attribute("time")
+  size[module]++
+}
+
+/^ *<(failure|error)[ >]/ && is_counted_as_passed { is_counted_as_passed = 0; passed--; failures++ }
+
+# A test that cannot run on this machine prints the reason, and nextest sees it pass.
+/^not run: / && is_counted_as_passed {
+  is_counted_as_passed = 0
+  passed--
+  sub(/^not run/, "")
+  gsub(/&apos;/, "'")
+  left_out[++left_out_count] = test $0
+}
+
+END {
+  for (rank = 1; rank <= 10; rank++) {
+    slowest = ""
+    for (module in time) if (slowest == "" || time[module] > time[slowest]) slowest = module
+    if (slowest == "") break
+    if (rank == 1) print "\nSlowest modules, by the sum of their tests' times:"
+    printf "%8s  %s (%d)\n", duration(time[slowest]), slowest, size[slowest]
+    delete time[slowest]
+  }
+  if (left_out_count) print "\nLeft out, because this machine lacks something that they need:"
+  for (i = 1; i <= left_out_count; i++) print "  " left_out[i]
+  if (left_out_count && is_gate) {
+    print "The gate fails, because every test must run."
+    failed = 1
+  }
+  printf "\n%sbramble: %s, %d passed, %d failed, %d left out, in %s (logs: target/test-results)\n",
+    phases, failed ? "FAILED" : "ok", passed, failures, left_out_count, duration(seconds)
+  exit failed
+}
