@@ -5,6 +5,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_call:
 
 permissions: {}
 
@@ -14,8 +15,14 @@ concurrency:
 
 jobs:
   gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lints, tests 1/3, tests 2/3, tests 3/3]
     uses: ./.github/workflows/in-debian.yml
     permissions:
       contents: read
     with:
-      command: .ci/run
+      command: .ci/run ${{ matrix.part }}
+      # The partitions of the tests compile the same crates.
+      cache: ${{ matrix.part == 'lints' && 'lints' || 'tests' }}

@@ -7,6 +7,10 @@ on:
       command:
         type: string
         required: true
+      cache:
+        description: The name under which tools and compiled dependencies are kept between runs, if they are
+        type: string
+        default: ""
 
 permissions: {}
 
@@ -28,12 +32,27 @@ jobs:
       - name: Free disk space
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
 
+      # The container cannot load modules. Network rules need this one, and tests without root need user namespaces.
+      - name: Prepare the kernel
+        run: |
+          sudo modprobe br_netfilter
+          sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+
+      - if: inputs.cache
+        uses: actions/cache@9255dc7a253b0ccc959486e2bca901246202afeb # v5.0.1
+        with:
+          path: ${{ runner.temp }}/cache
+          key: ${{ inputs.cache }}-${{ hashFiles('Cargo.*', 'scripts/tool', '.config/package-lock.json', '.github/workflows/in-debian.yml') }}
+          restore-keys: ${{ inputs.cache }}-
+
       # The tests start their own Docker Engines, which need privileges, the host's cgroups, and a /tmp that is not an overlay.
       - name: Run ${{ inputs.command }}
         env:
           COMMAND: ${{ inputs.command }}
         run: |
           docker run --rm --init --privileged --cgroupns host --volume "$PWD:/bramble" --volume /tmp --workdir /bramble \
+            --volume "$RUNNER_TEMP/cache/build:/cache" --env BRAMBLE_BUILD_CACHE=/cache \
+            --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
             --env CI --env COMMAND rust:1.95.0-bookworm bash -ec '
               git config --global --add safe.directory "*"
               rustup component add clippy rustfmt
@@ -44,6 +63,10 @@ jobs:
               micromamba create --quiet --yes --prefix /opt/node --override-channels --channel conda-forge nodejs=20
               ln -s /opt/node/bin/{node,npm} /usr/local/bin
               eval "$COMMAND"'
+
+      # The container wrote these files as root.
+      - if: always()
+        run: sudo chmod -R a+rX "$RUNNER_TEMP/cache" target/test-results || true
 
       - if: failure()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0

@@ -14,10 +14,15 @@ defaults:
     shell: bash
 
 jobs:
+  gate:
+    uses: ./.github/workflows/ci.yml
+    permissions:
+      contents: read
+
   test:
     strategy:
       matrix:
-        command: [.ci/run, scripts/test long, scripts/test-all versions]
+        command: [scripts/test long, scripts/test-all versions]
     uses: ./.github/workflows/in-debian.yml
     permissions:
       contents: read
@@ -26,7 +31,7 @@ jobs:
 
   # This job has the signing key, but cannot write to the repository.
   build:
-    needs: test
+    needs: [gate, test]
     runs-on: ubuntu-24.04
     # GitHub stops a job after six hours.
     timeout-minutes: 355
