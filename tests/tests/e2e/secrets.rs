@@ -88,7 +88,7 @@ fn leaks(text: &[u8], value: &str) -> bool {
 
 #[test]
 fn secrets_api_is_compatible_with_openfaas_clients() {
-    let demo = Demo::builder().nodes(2).start();
+    let demo = Demo::builder().nodes(2).engine("process").start();
     let client = demo.client();
     // (method, body, expected status, expected text in the response)
     let rows: &[(&str, &str, u16, &str)] = &[

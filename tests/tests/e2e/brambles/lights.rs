@@ -70,7 +70,11 @@ fn all_but_one_minute() -> String {
 #[test]
 fn weak_power_supply_triggers_a_warning_and_the_status_light() {
     let folder = tempfile::tempdir().unwrap();
-    let demo = Demo::builder().data(folder.path()).nodes(2).start();
+    let demo = Demo::builder()
+        .data(folder.path())
+        .nodes(2)
+        .engine("process")
+        .start();
     let name = demo.node_names().pop().unwrap();
     let machine = demo.node_file(&name, "machine");
     demo.end();
@@ -79,7 +83,11 @@ fn weak_power_supply_triggers_a_warning_and_the_status_light() {
     write(&machine, "proc/cpuinfo", "Revision : b03114\n");
     write(&machine, "sys/class/hwmon/hwmon0/name", "rpi_volt\n");
     write(&machine, ALARM, "0\n");
-    let demo = Demo::builder().data(folder.path()).nodes(2).start();
+    let demo = Demo::builder()
+        .data(folder.path())
+        .nodes(2)
+        .engine("process")
+        .start();
     demo.wait("sensors to be reported", || {
         node(&demo, &name).filter(|node| node["sensors"]["under_voltage"] == json!(false))
     });
@@ -111,7 +119,7 @@ fn weak_power_supply_triggers_a_warning_and_the_status_light() {
 
 #[test]
 fn status_lights_respond_to_identify_requests_and_settings() {
-    let demo = Demo::builder().nodes(2).start();
+    let demo = Demo::builder().nodes(2).engine("process").start();
     let (leader, client) = (demo.leader(), demo.client());
     let other = demo
         .node_names()

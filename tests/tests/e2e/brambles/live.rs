@@ -36,7 +36,7 @@ fn wait_for(page: &StreamingResponse, kind: &str, is_wanted: impl Fn(&Value) -> 
 
 #[test]
 fn event_stream_sends_the_full_state_and_then_every_change() {
-    let demo = Demo::builder().nodes(3).start();
+    let demo = Demo::builder().nodes(3).engine("process").start();
     let nodes = demo.node_names();
     let pages: Vec<StreamingResponse> = nodes
         .iter()
@@ -95,7 +95,7 @@ fn event_stream_sends_the_full_state_and_then_every_change() {
 
 #[test]
 fn function_list_events_are_sent_at_most_twice_a_second() {
-    let demo = Demo::builder().nodes(2).start();
+    let demo = Demo::builder().nodes(2).engine("process").start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let page = demo.client().follow(EVENTS);
     wait_for(&page, "functions", |functions| functions[0]["status"] == "ready");
@@ -121,7 +121,7 @@ fn function_list_events_are_sent_at_most_twice_a_second() {
 
 #[test]
 fn number_of_concurrent_event_streams_is_limited() {
-    let demo = Demo::builder().nodes(1).start();
+    let demo = Demo::builder().nodes(1).engine("process").start();
     let client = demo.client();
     let mut pages: Vec<StreamingResponse> = (0..MAX_STREAMS).map(|_| client.follow(EVENTS)).collect();
     for page in &pages {
@@ -143,7 +143,7 @@ fn number_of_concurrent_event_streams_is_limited() {
 
 #[test]
 fn event_stream_closes_when_the_session_ends_or_the_bramble_stops() {
-    let demo = Demo::builder().nodes(2).start();
+    let demo = Demo::builder().nodes(2).engine("process").start();
     let anonymous = Client::new(&demo.portal).with("user-agent", "Mozilla/5.0");
     assert_eq!(anonymous.get(EVENTS).status, 401);
     let unknown = anonymous.get("/api/v1/session");

@@ -93,7 +93,7 @@ fn demo_reports_missing_quorum_until_a_node_is_plugged_back_in() {
 
 #[test]
 fn unplug_requires_the_data_option_if_several_demos_are_running() {
-    let demos = [(); 2].map(|()| Demo::builder().nodes(1).start());
+    let demos = [(); 2].map(|()| Demo::builder().nodes(1).engine("process").start());
     let node = &demos[0].node_names()[0];
     let output = Command::new(program())
         .args(["demo", "unplug", node])
@@ -111,25 +111,37 @@ fn unplug_requires_the_data_option_if_several_demos_are_running() {
 }
 
 #[test]
-fn new_node_name_takes_effect_without_a_restart() {
-    let demo = Demo::builder().nodes(1).start();
+fn demo_serves_through_every_node_and_follows_crashes_and_renames() {
+    let demo = Demo::builder().nodes(3).password("correct horse battery").start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
-    let path = format!("/api/v1/nodes/{}/name", demo.node_names()[0]);
-    let renamed = demo
-        .client()
-        .send("PUT", &path, json!({"name": "window"}).to_string());
-    assert!(renamed.status.is_success(), "{}", renamed.text());
-    demo.wait("its new name", || {
-        let response = demo.client().get("/function/env");
-        (response.header("x-bramble-node") == "window").then_some(())
-    });
-    // `bramble demo unplug` accepts the new name too.
-    demo.plug("unplug", "window");
+    only_the_chosen_admin_password_is_accepted(&demo);
+    every_node_serves_the_api_the_portal_and_function_calls(&demo);
+    demo_restarts_a_killed_node(&demo);
+    new_node_name_takes_effect_without_a_restart(&demo);
 }
 
-#[test]
-fn demo_restarts_a_killed_node() {
-    let demo = Demo::builder().nodes(2).start();
+fn only_the_chosen_admin_password_is_accepted(demo: &Demo) {
+    assert_eq!(demo.password, "correct horse battery");
+    assert_eq!(demo.client().get("/system/functions").status, 200);
+    let wrong = tests::demo::Client::new(&demo.portal).signed_in("admin", "guess");
+    assert_eq!(wrong.get("/system/functions").status, 401);
+}
+
+fn every_node_serves_the_api_the_portal_and_function_calls(demo: &Demo) {
+    for name in demo.node_names() {
+        let node = demo.node_client(&name);
+        assert_eq!(
+            node.get("/system/functions").status,
+            200,
+            "{name} serves the management API"
+        );
+        assert_eq!(node.get("/function/env").status, 200, "{name} serves invocations");
+        assert_eq!(node.get("/ui/").status, 200, "{name} shows the portal");
+        assert_eq!(node.get("/healthz").status, 200, "{name} is healthy");
+    }
+}
+
+fn demo_restarts_a_killed_node(demo: &Demo) {
     let leader = demo.leader();
     let other = demo
         .node_names()
@@ -158,30 +170,20 @@ fn demo_restarts_a_killed_node() {
     });
 }
 
-#[test]
-fn only_the_chosen_admin_password_is_accepted() {
-    let demo = Demo::builder().nodes(1).password("correct horse battery").start();
-    assert_eq!(demo.password, "correct horse battery");
-    assert_eq!(demo.client().get("/system/functions").status, 200);
-    let wrong = tests::demo::Client::new(&demo.portal).signed_in("admin", "guess");
-    assert_eq!(wrong.get("/system/functions").status, 401);
-}
-
-#[test]
-fn every_node_serves_the_api_the_portal_and_function_calls() {
-    let demo = Demo::builder().nodes(3).start();
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
-    for name in demo.node_names() {
-        let node = demo.node_client(&name);
-        assert_eq!(
-            node.get("/system/functions").status,
-            200,
-            "{name} serves the management API"
-        );
-        assert_eq!(node.get("/function/env").status, 200, "{name} serves invocations");
-        assert_eq!(node.get("/ui/").status, 200, "{name} shows the portal");
-        assert_eq!(node.get("/healthz").status, 200, "{name} is healthy");
-    }
+fn new_node_name_takes_effect_without_a_restart(demo: &Demo) {
+    let function = demo.wait_for_ready("env", 1);
+    let node = function["placements"][0]["node"].as_str().unwrap();
+    let path = format!("/api/v1/nodes/{node}/name");
+    let renamed = demo
+        .client()
+        .send("PUT", &path, json!({"name": "window"}).to_string());
+    assert!(renamed.status.is_success(), "{}", renamed.text());
+    demo.wait("its new name", || {
+        let response = demo.client().get("/function/env");
+        (response.header("x-bramble-node") == "window").then_some(())
+    });
+    // `bramble demo unplug` accepts the new name too.
+    demo.plug("unplug", "window");
 }
 
 #[test]
