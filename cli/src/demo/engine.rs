@@ -24,8 +24,8 @@ pub(super) struct Engine {
     pub(super) kind: EngineKind,
     /// The engine's name and the reason for choosing it, in one line.
     pub(super) description: String,
-    /// What is not enforced and how to fix that, if the virtual Pis cannot install network rules.
-    pub(super) missing_rules: Option<String>,
+    /// The network rules that the virtual Pis cannot enforce, and how to fix that.
+    pub(super) warning: Option<String>,
 }
 
 /// Returns Docker's address from `DOCKER_HOST` or the current context, which is how rootless Docker and Docker Desktop
@@ -78,12 +78,7 @@ fn docker(probed: Probed, reason: &str) -> Engine {
     Engine {
         kind: EngineKind::Docker,
         description: format!("docker ({}), because {reason}", probed.version),
-        missing_rules: probed.firewall_problem.map(|problem| {
-            format!(
-                "restricted functions can reach the whole network, and functions cannot connect to apps; run \
-                 the demo with sudo to fix both ({problem})"
-            )
-        }),
+        warning: probed.firewall_gap.map(|gap| gap.warning().to_string()),
     }
 }
 
@@ -91,15 +86,16 @@ fn processes(reason: &str) -> Engine {
     Engine {
         kind: EngineKind::Process,
         description: format!("process (everything runs except images and apps), because {reason}"),
-        missing_rules: Some(
-            "restricted functions can reach the whole network; the rules need Docker".to_owned(),
+        warning: Some(
+            "Network rules are not enforced without Docker: restricted functions can reach the whole network"
+                .to_owned(),
         ),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use agent::engine::docker::Flaw;
+    use agent::engine::docker::{FirewallGap, Flaw};
 
     use super::*;
 
@@ -107,7 +103,7 @@ mod tests {
         Ok(Probed {
             version: "26.1.5".to_owned(),
             flaw,
-            firewall_problem: firewall_problem.map(|problem| problem.to_owned().into()),
+            firewall_gap: firewall_problem.map(|problem| FirewallGap::All(problem.to_owned().into())),
         })
     }
 
@@ -146,10 +142,8 @@ mod tests {
 
     #[test]
     fn missing_network_rules_are_explained() {
-        assert_eq!(best(found(None, None)).missing_rules, None);
-        let text = best(found(None, Some("Permission denied")))
-            .missing_rules
-            .unwrap();
+        assert_eq!(best(found(None, None)).warning, None);
+        let text = best(found(None, Some("Permission denied"))).warning.unwrap();
         assert!(
             text.contains("sudo") && text.contains("Permission denied"),
             "{text}"

@@ -192,8 +192,8 @@ async fn start(args: DemoArgs) -> Result<()> {
     println!("User: {USER}");
     println!("Password: {password}");
     println!("Engine: {}", chosen.description);
-    if let Some(missing) = &chosen.missing_rules {
-        println!("Network rules: not enforced, so {missing}");
+    if let Some(warning) = &chosen.warning {
+        println!("Warning: {warning}");
     }
     match &caps {
         Ok(caps) => println!("CPU: {}", cpu_shares::describe(&caps.shares)),

@@ -13,6 +13,9 @@ use crate::engine::last_output;
 /// The time limit for a firewall command. `iptables-restore` waits while other programs change the firewall.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 
+/// The time limit for a probe. It is long, so that a busy machine is not mistaken for one without a firewall.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// The kernel setting that sends packets between containers on one bridge through the firewall.
 const BRIDGE_FILTER_SYSCTL: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
@@ -23,15 +26,41 @@ pub(super) async fn remove_rules(node: NodeId) {
     _ = Firewall::nat_of(node).set(Vec::new()).await;
 }
 
-/// Checks that this process may change the firewall, and that the firewall sees the traffic between containers.
-///
-/// # Errors
-/// Returns the cause of the failure and its fix.
-pub(super) async fn probe() -> Result<(), Message> {
-    // Reading the rules needs the same capability as changing them. There is no time limit, so that a busy machine is
-    // not mistaken for one without that capability.
-    run(Duration::MAX, "iptables-save", &["-t", "filter"], "").await?;
-    check_bridge_filter()
+/// The part of the network rules that this machine cannot enforce, with the cause.
+#[derive(Clone, Debug)]
+pub enum FirewallGap {
+    /// This process cannot install any rules.
+    All(Message),
+    /// Traffic between the containers of one network bypasses the rules.
+    WithinNetworks(Message),
+}
+
+impl FirewallGap {
+    /// Finds the gap by trying, if there is one.
+    pub(super) async fn probe() -> Option<Self> {
+        // Reading the rules needs the same capability as changing them.
+        match run(PROBE_TIMEOUT, "iptables-save", &["-t", "filter"], "").await {
+            Ok(_) => check_bridge_filter().err().map(Self::WithinNetworks),
+            Err(reason) => Some(Self::All(reason)),
+        }
+    }
+
+    /// Returns the warning of a virtual Pi that runs restricted functions despite this gap.
+    pub fn warning(&self) -> Message {
+        match self.clone() {
+            Self::All(reason) => message!(
+                "engine.rules-not-enforced",
+                "Network rules are not enforced: restricted functions can reach the whole network, and \
+                 functions cannot connect to apps. Run the demo with sudo to fix both ({reason})",
+                reason
+            ),
+            Self::WithinNetworks(reason) => message!(
+                "engine.rules-partly-enforced",
+                "Network rules do not keep restricted functions apart, because {reason}",
+                reason
+            ),
+        }
+    }
 }
 
 /// This node's iptables chain.

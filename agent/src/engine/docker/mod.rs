@@ -81,6 +81,7 @@ pub use client::connect;
 use client::{is_unreachable, unreachable};
 use create::Capabilities;
 use ending::ExitCache;
+pub use firewall::FirewallGap;
 use freezer::Freezer;
 pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
@@ -265,16 +266,9 @@ impl Engine for DockerEngine {
             ));
         }
         if self.config.is_virtual {
-            let problem = firewall::probe().await.err();
-            warnings.extend(problem.clone().map(|reason| {
-                message!(
-                    "engine.rules-not-enforced",
-                    "Network rules are not enforced: restricted functions can reach the whole network, and \
-                     functions cannot connect to apps. Run the demo with sudo to fix both ({reason})",
-                    reason
-                )
-            }));
-            self.networks.lock().await.waive_rules(problem);
+            let gap = FirewallGap::probe().await;
+            warnings.extend(gap.as_ref().map(FirewallGap::warning));
+            self.networks.lock().await.tolerate(gap);
         }
         self.remove_foreign_containers(&docker).await?;
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;

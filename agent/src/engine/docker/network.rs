@@ -26,7 +26,7 @@ use tracing::warn;
 use super::{
     DockerEngine,
     client::ignore_statuses,
-    firewall::Firewall,
+    firewall::{Firewall, FirewallGap},
     labels,
     rules::{HostNetwork, anti_spoofing_rules, app_links, rules},
 };
@@ -128,6 +128,7 @@ impl DockerEngine {
         let own = find_by_name(docker, name).await.map_err(failed)?;
         let own: Vec<_> = own.iter().filter_map(interface).collect();
         HostNetwork::detect(None).check_local(&own).map_err(refuse)?;
+        networks.require_firewall().map_err(refuse)?;
         networks.enforce().await.map_err(refuse)
     }
 
@@ -202,8 +203,8 @@ pub(super) struct Networks {
     /// The last problem with the firewall rules. The same problem is not logged twice in a row, because logs are
     /// written to the card.
     last_problem: Option<Message>,
-    /// The reason why this virtual Pi runs without any rules, if it does.
-    waived: Option<Message>,
+    /// The rules that this virtual Pi does without. Always `None` on a real node.
+    tolerated: Option<FirewallGap>,
 }
 
 impl Networks {
@@ -221,13 +222,21 @@ impl Networks {
             checked_at: Instant::now(),
             confirmed_at: None,
             last_problem: None,
-            waived: None,
+            tolerated: None,
         }
     }
 
-    /// Lets restricted functions run without their rules, if there is a `reason`. Only virtual Pis may do this.
-    pub(super) fn waive_rules(&mut self, reason: Option<Message>) {
-        self.waived = reason;
+    /// Lets restricted functions run despite `gap`. Only virtual Pis may do this.
+    pub(super) fn tolerate(&mut self, gap: Option<FirewallGap>) {
+        self.tolerated = gap;
+    }
+
+    /// Fails if [`Self::enforce`] would succeed without installing any rules.
+    fn require_firewall(&self) -> Result<(), Message> {
+        match &self.tolerated {
+            Some(FirewallGap::All(reason)) => Err(reason.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// Creates the open network if necessary, and returns its bridge address.
@@ -283,11 +292,11 @@ impl Networks {
     pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
         *self.published.0.lock() = Some(self.closed.keys().cloned().collect());
-        if self.waived.is_some() {
+        if self.require_firewall().is_err() {
             return Ok(());
         }
         let host = HostNetwork::detect(self.gateway());
-        if !self.closed.is_empty() {
+        if !self.closed.is_empty() && self.tolerated.is_none() {
             host.check(self.closed.keys())?;
         }
         let mut rules = rules(&self.closed, &host);
@@ -306,9 +315,7 @@ impl Networks {
 
     /// Enables the redirect rules for apps, and installs all rules.
     pub(super) async fn link_apps(&mut self) -> Result<(), Message> {
-        if let Some(reason) = &self.waived {
-            return Err(reason.clone());
-        }
+        self.require_firewall()?;
         self.nat.get_or_insert_with(|| Firewall::nat_of(self.node));
         self.enforce().await
     }

@@ -7,11 +7,10 @@ use std::{
     time::Duration,
 };
 
-use api::Message;
 use bollard::{Docker, errors::Error, models::NetworkCreateRequest};
 use tokio::{net::UnixStream, time::timeout};
 
-use super::{client::resolve_address, connect, firewall, network, rules::HostNetwork};
+use super::{FirewallGap, client::resolve_address, connect, network, rules::HostNetwork};
 
 /// The time limit for the whole probe.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,8 +22,8 @@ pub struct Probed {
     pub version: String,
     /// The reason why most functions would not run on this engine, if there is one.
     pub flaw: Option<Flaw>,
-    /// The reason why this process cannot install network rules, if there is one.
-    pub firewall_problem: Option<Message>,
+    /// The network rules that this process could not enforce.
+    pub firewall_gap: Option<FirewallGap>,
 }
 
 /// The reason why a Docker Engine that responds is not suitable.
@@ -79,7 +78,7 @@ pub async fn probe(address: Option<&str>) -> Result<Probed, NoDocker> {
     Ok(Probed {
         version: version.unwrap_or_else(|| "unknown version".to_owned()),
         flaw,
-        firewall_problem: firewall::probe().await.err(),
+        firewall_gap: FirewallGap::probe().await,
     })
 }
 

@@ -458,10 +458,13 @@ impl Engine for ProcessEngine {
             })?;
         // Root in an unprivileged container cannot create namespaces directly, but may be able to do so as other users
         // do, inside a user namespace.
-        let isolate_as = |user| self.try_isolation(user).map(|()| user);
-        let isolation = isolate_as(Some(USER)).or_else(|_| isolate_as(None));
-        let warning = match &isolation {
-            Ok(_) => message!(
+        let dedicated = self.try_isolation(Some(USER));
+        let isolation = dedicated.clone().or_else(|_| self.try_isolation(None));
+        // Outside that namespace, its replicas are still root, so they are not really confined.
+        let is_root = rustix::process::geteuid().is_root();
+        let confinement = if is_root { &dedicated } else { &isolation };
+        let warning = match confinement {
+            Ok(()) => message!(
                 "engine.plain-processes",
                 "Replicas run as plain processes, without Docker: memory is limited per process instead of \
                  per replica, and CPU and network are not limited"
@@ -480,7 +483,7 @@ impl Engine for ProcessEngine {
             isolates: isolation.is_ok(),
             // Switch users only if replicas have a separate root directory. Otherwise the unprivileged user could not
             // access the program.
-            user: isolation.unwrap_or_default(),
+            user: dedicated.is_ok().then_some(USER),
         });
         Ok(EngineFacts {
             platforms: vec![platform],
