@@ -5,12 +5,13 @@ use std::{fs, os::unix::fs::PermissionsExt, process::Stdio};
 use serde_json::json;
 use tempfile::TempDir;
 use tests::{
+    apps::test_images,
     classroom::{change, python},
     demo::{Client, Demo, program_on, wait_for},
     reserved::Reserved,
 };
 
-use crate::hosts::docker::has_docker;
+use crate::{commands::operator::Operator, hosts::docker::has_docker};
 
 /// One row of the table.
 struct Host {
@@ -91,7 +92,7 @@ impl Host {
             "{engine}"
         );
         assert_eq!(
-            text.contains("Network rules: not enforced"),
+            text.contains("Warning: Network rules"),
             self.warning.is_some(),
             "{text}"
         );
@@ -140,6 +141,10 @@ impl Host {
         assert_eq!(call("door"), "otter\n");
         assert_eq!(Client::new(&demo.portal).get("/function/door").status, 401);
 
+        if self.engine == "docker" {
+            app_runs(&demo);
+        }
+
         let warnings = || demo.nodes()[0]["warnings"].to_string();
         match self.warning {
             Some(warning) => demo.wait("the warning", || warnings().contains(warning)),
@@ -147,6 +152,29 @@ impl Host {
         }
         assert_eq!(demo.end(), Some(0));
     }
+}
+
+/// Uploads an image, and runs it as an app with a volume.
+fn app_runs(demo: &Demo) {
+    let operator = Operator::new();
+    operator.log_in(demo);
+    operator.succeeds(&format!(
+        "image push {}",
+        test_images().join("tools.tar").display()
+    ));
+    let compose = "services:
+  keeper:
+    image: debian-tools:test
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+volumes:
+  data:
+";
+    operator.write_file("compose.yaml", compose);
+    operator.succeeds("app up --name files");
+    operator.succeeds("app exec files touch /data/note");
+    assert!(operator.succeeds("app files files:data").contains("note"));
 }
 
 #[test]
@@ -205,7 +233,7 @@ fn real_node_refuses_restricted_functions_if_it_cannot_use_the_firewall() {
             .contains("cannot restrict the function's network access");
         is_refused.then_some(function.clone()).ok_or(function)
     });
-    assert_eq!(function["availableReplicas"], 0, "{function}");
+    assert!(!function.to_string().contains(r#""phase":"ready""#), "{function}");
     running.wait().unwrap();
     assert!(node().arg("--clear").status().unwrap().success());
 }
