@@ -8,7 +8,7 @@ function attribute(name) {
   return substr($0, RSTART + length(name) + 3, RLENGTH - length(name) - 4)
 }
 
-FILENAME ~ /\/phases$/ { phases = phases sprintf("%-16s %-7s %6s\n", $1, $2, duration($3)); next }
+FILENAME ~ /\/phases$/ { if ($1 == "tests") has_tests = 1; phases = phases sprintf("%-16s %-7s %6s\n", $1, $2, duration($3)); next }
 
 FILENAME ~ /\/left-out$/ { sub(/\t/, ": "); left_out[++left_out_count] = $0; next }
 
@@ -45,6 +45,11 @@ END {
   }
   if (left_out_count) print "\nLeft out, because this machine lacks something that they need:"
   for (i = 1; i <= left_out_count; i++) print "  " left_out[i]
+  if (failures) failed = 1
+  if (has_tests && !passed && !failures && !left_out_count) {
+    print "No test was selected."
+    failed = 1
+  }
   if (left_out_count && is_gate) {
     print "The gate fails, because every test must run."
     failed = 1
