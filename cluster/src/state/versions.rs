@@ -74,7 +74,7 @@ impl Action {
     /// Returns the release that the command's envelope names.
     ///
     /// From 0.9 on, this is the action's release. Releases 0.7 and 0.8 raised the version only for fields that an older
-    /// controller would have ignored, and those commands keep their stored form.
+    /// controller would have ignored, so only the actions that hold such fields raise it.
     pub fn envelope_release(&self) -> Release {
         let release = self.release();
         match self {
