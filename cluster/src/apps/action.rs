@@ -140,11 +140,23 @@ impl FeatureAction for AppAction {
 
     fn release(&self) -> Release {
         match self {
-            Self::ChangeApp {
-                change: AppChange::Update(_),
-                ..
-            } => Release::V0_8,
-            _ => Release::V0_7,
+            Self::PutApp { .. } | Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
+            Self::ChangeApp { change, .. } => match change {
+                AppChange::Stop
+                | AppChange::Start
+                | AppChange::Allow(_)
+                | AppChange::Remove { .. }
+                | AppChange::PinImages { .. }
+                | AppChange::Ready(_)
+                | AppChange::Move(_)
+                | AppChange::Copy
+                | AppChange::Advance { .. }
+                | AppChange::Cancel { .. }
+                | AppChange::Standby { .. }
+                | AppChange::NoStandby
+                | AppChange::Recover { .. } => Release::V0_7,
+                AppChange::Update(_) => Release::V0_8,
+            },
         }
     }
 

@@ -163,7 +163,13 @@ impl FeatureAction for LessonAction {
         match self {
             Self::JoinLesson { pupil, .. } => pupil.release(),
             Self::StartLesson { .. } | Self::PauseLesson { .. } | Self::EndLesson { .. } => Release::V0_6,
-            _ => Release::V0_8,
+            Self::ExemptFromPause { .. }
+            | Self::StartClass { .. }
+            | Self::ChangeClass { .. }
+            | Self::DeleteClass { .. }
+            | Self::RenamePupil { .. }
+            | Self::RemovePupil { .. }
+            | Self::ApproveDevices { .. } => Release::V0_8,
         }
     }
 
