@@ -46,13 +46,14 @@ pub(crate) fn greet(browser: &Browser) {
     browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
 }
 
-fn open_starter(language: &str) -> Visit {
-    let visit = Visit::signed_in();
+/// Opens the starter program, and waits until the editor proposes the unused name `name`.
+fn open_starter(visit: &Visit, language: &str, name: &str) {
     visit.browser.screen(Screen::TABLET);
     visit.open("/ui/new");
     wait_for_code(&visit.browser, STARTER);
     visit.browser.choose("#language", language);
-    visit
+    let is_proposed = format!("document.querySelector('#name').value === '{name}'");
+    visit.browser.wait(name, &is_proposed);
 }
 
 /// Evaluates `expression` for each of `inputs`. The expression can use `input`, and the console module's exports as
@@ -182,9 +183,8 @@ fn restarting_and_leaving_end_the_run_and_keep_its_files(visit: &Visit) {
         .wait("the last run's files", || (version() > before).then_some(()));
 }
 
-#[test]
-fn scripts_run_interactively_in_the_console() {
-    let visit = open_starter("Python");
+fn scripts_run_interactively_in_the_console(visit: &Visit) {
+    open_starter(visit, "Python", "hello");
     let browser = &visit.browser;
     assert_eq!(browser.text(".cm-content").trim().lines().count(), 2);
     greet(browser);
@@ -193,7 +193,7 @@ fn scripts_run_interactively_in_the_console() {
     handlers_are_distinguished_from_scripts(browser);
     output_is_coloured_text_of_limited_length(browser);
     a_lost_connection_neither_drops_nor_repeats_anything(browser);
-    restarting_and_leaving_end_the_run_and_keep_its_files(&visit);
+    restarting_and_leaving_end_the_run_and_keep_its_files(visit);
     visit.assert_no_errors("the console", &[]);
 }
 
@@ -225,9 +225,8 @@ for event in [
     console.sendall(json.dumps(event).encode() + b"\n")
 input("Sent: ")"#;
 
-#[test]
-fn turtle_drawings_and_simulated_pins_respond_to_user_input() {
-    let visit = open_starter("Python");
+fn turtle_drawings_and_simulated_pins_respond_to_user_input(visit: &Visit) {
+    open_starter(visit, "Python", "hello-2");
     let browser = &visit.browser;
     start(browser, TURTLE);
     browser.wait("the drawing", PICTURE);
@@ -258,9 +257,8 @@ fn turtle_drawings_and_simulated_pins_respond_to_user_input() {
     visit.assert_no_errors("drawings and pins", &[]);
 }
 
-#[test]
-fn shell_script_runs_in_the_console_and_over_http() {
-    let visit = open_starter("Shell");
+fn shell_script_runs_in_the_console_and_over_http(visit: &Visit) {
+    open_starter(visit, "Shell", "hello-3");
     let browser = &visit.browser;
     greet(browser);
     start(
@@ -279,15 +277,24 @@ fn shell_script_runs_in_the_console_and_over_http() {
     wait_for_output(browser, "apple\npear\n");
     browser.click("#over-http");
     browser.fill("#body", "sent");
-    run(&visit, "sent");
+    run(visit, "sent");
     browser.wait_for_text("#answer .http", "200 OK");
 
     visit.open("/ui/settings");
     browser.fill("#runs-form input:enabled", "1");
     browser.click("#runs-form button");
     browser.wait_for_text("#notices", "Saved");
-    visit.open("/ui/functions/openfaas-fn/hello/code");
+    visit.open("/ui/functions/openfaas-fn/hello-3/code");
     visit.invoke();
     browser.wait_for_text("#answer .failure", "limit");
     visit.assert_no_errors("a shell script", &[]);
+}
+
+#[test]
+fn console_runs_scripts_drawings_and_simulated_pins() {
+    let visit = Visit::signed_in();
+    scripts_run_interactively_in_the_console(&visit);
+    turtle_drawings_and_simulated_pins_respond_to_user_input(&visit);
+    // This step comes last, because it lowers the time limit for all runs.
+    shell_script_runs_in_the_console_and_over_http(&visit);
 }

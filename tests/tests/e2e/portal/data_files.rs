@@ -8,7 +8,7 @@ use super::{
     visit::Visit,
 };
 
-const FUNCTION: &str = "/api/v1/functions/openfaas-fn/quiz";
+const FUNCTIONS: &str = "/api/v1/functions/openfaas-fn";
 
 /// Simulates dragging a file into the editor. `content` is a JavaScript expression that produces the file's content.
 fn drop_file(browser: &Browser, name: &str, content: &str) {
@@ -20,18 +20,16 @@ fn drop_file(browser: &Browser, name: &str, content: &str) {
     browser.run(&script, vec![json!(name)]);
 }
 
-fn edit(handler: &str) -> Visit {
-    let visit = Visit::signed_in();
+/// Deploys the function `name`, and opens it in the editor.
+fn edit(visit: &Visit, name: &str, handler: &str) {
     let source = json!({"runtime": "python", "files": {"handler.py": handler, "best.txt": "0"}});
-    visit.demo.deploy(json!({"service": "quiz", "source": source}));
-    visit.open("/ui/functions/openfaas-fn/quiz/code");
+    visit.demo.deploy(json!({"service": name, "source": source}));
+    visit.open(&format!("/ui/functions/openfaas-fn/{name}/code"));
     wait_for_code(&visit.browser, handler);
-    visit
 }
 
-#[test]
-fn adding_and_deleting_data_files_preserves_unsaved_code() {
-    let visit = edit("print(1)");
+fn adding_and_deleting_data_files_preserves_unsaved_code(visit: &Visit) {
+    edit(visit, "quiz", "print(1)");
     let browser = &visit.browser;
     write(browser, "print('unsaved')");
     drop_file(browser, "Größe 1.csv", "'<b>Ada</b>,150'");
@@ -66,13 +64,16 @@ fn adding_and_deleting_data_files_preserves_unsaved_code() {
     );
 }
 
-#[test]
-fn saving_code_keeps_files_that_a_console_run_wrote_meanwhile() {
-    let visit = edit("for name in 'best.txt', 'log.txt': open(name, 'w').write('42')");
+fn saving_code_keeps_files_that_a_console_run_wrote_meanwhile(visit: &Visit) {
+    edit(
+        visit,
+        "game",
+        "for name in 'best.txt', 'log.txt': open(name, 'w').write('42')",
+    );
     let (browser, client) = (&visit.browser, visit.demo.client());
-    let source = || client.get(&format!("{FUNCTION}/source")).json();
+    let source = || client.get(&format!("{FUNCTIONS}/game/source")).json();
     write(browser, "print('edited')");
-    let started = client.post_json(&format!("{FUNCTION}/runs"), &json!({}));
+    let started = client.post_json(&format!("{FUNCTIONS}/game/runs"), &json!({}));
     assert_eq!(started.status, 201, "{}", started.text());
     visit
         .demo
@@ -86,11 +87,10 @@ fn saving_code_keeps_files_that_a_console_run_wrote_meanwhile() {
     browser.wait_for_text("#data-files", "log.txt");
 }
 
-#[test]
-fn editing_a_data_file_keeps_line_endings_and_detects_conflicts() {
-    let visit = edit("print(1)");
+fn editing_a_data_file_keeps_line_endings_and_detects_conflicts(visit: &Visit) {
+    edit(visit, "league", "print(1)");
     let (browser, client) = (&visit.browser, visit.demo.client());
-    let path = format!("{FUNCTION}/files/scores.csv");
+    let path = format!("{FUNCTIONS}/league/files/scores.csv");
     let add_row = || {
         browser.click("#data-files button");
         browser.wait("the text", "!!document.querySelector('#data-file textarea')");
@@ -111,4 +111,12 @@ fn editing_a_data_file_keeps_line_endings_and_detects_conflicts() {
     browser.click("#data-file .primary");
     browser.wait_for_text("#data-file .problem", "has changed since you opened it");
     assert_eq!(client.get(&path).text(), "newer");
+}
+
+#[test]
+fn data_files_can_be_managed_in_the_editor() {
+    let visit = Visit::signed_in();
+    adding_and_deleting_data_files_preserves_unsaved_code(&visit);
+    saving_code_keeps_files_that_a_console_run_wrote_meanwhile(&visit);
+    editing_a_data_file_keeps_line_endings_and_detects_conflicts(&visit);
 }

@@ -20,11 +20,11 @@ const SUGGESTED: &str =
 /// Screen sizes of phones (portrait, with the keyboard open, and landscape) and a laptop.
 const SIZES: [(u32, u32); 5] = [(390, 844), (360, 640), (360, 330), (640, 360), (1366, 768)];
 
-/// Deploys a function that is named after its runtime, and opens it in the editor.
-fn open(visit: &Visit, runtime: &str, file: &str, code: &str) {
+/// Deploys the function `name`, and opens it in the editor.
+fn open(visit: &Visit, name: &str, runtime: &str, file: &str, code: &str) {
     let source = json!({"runtime": runtime, "files": {file: code}});
-    visit.demo.deploy(json!({"service": runtime, "source": source}));
-    visit.open(&format!("/ui/functions/openfaas-fn/{runtime}/code"));
+    visit.demo.deploy(json!({"service": name, "source": source}));
+    visit.open(&format!("/ui/functions/openfaas-fn/{name}/code"));
     wait_for_code(&visit.browser, code.lines().next().unwrap());
 }
 
@@ -78,10 +78,11 @@ fn suggestions_match_the_runtimes(visit: &Visit) {
             "import bramble\ndef handle(event, context):\n    ",
         ),
     ] {
-        open(visit, runtime, file, program);
+        let name = format!("names-{runtime}");
+        open(visit, &name, runtime, file, program);
         let real = |path: &str| {
             let client = visit.demo.client().with("content-type", "text/plain");
-            let response = client.post(&format!("/function/{runtime}"), path.to_owned());
+            let response = client.post(&format!("/function/{name}"), path.to_owned());
             assert_eq!(response.status, 200, "{path}: {}", response.text());
             response.text()
         };
@@ -125,7 +126,7 @@ fn suggestions_resolve_aliases_and_parameter_names(visit: &Visit) {
     ] {
         assert_suggestions(browser, code, names);
     }
-    visit.open("/ui/functions/openfaas-fn/javascript/code");
+    visit.open("/ui/functions/openfaas-fn/names-javascript/code");
     wait_for_code(browser, "require");
     for (code, names) in [
         ("kv.a", "add"),
@@ -142,7 +143,7 @@ fn suggestions_resolve_aliases_and_parameter_names(visit: &Visit) {
 fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
     let browser = &visit.browser;
     browser.set_language("de");
-    visit.open("/ui/functions/openfaas-fn/python/code");
+    visit.open("/ui/functions/openfaas-fn/names-python/code");
     wait_for_code(browser, "import bramble");
     assert_suggestions(browser, "x = k", "kv");
     wait_for_text(browser, "[role=option]", "Speichert Werte");
@@ -179,12 +180,11 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
     assert_eq!(code(browser), "x = k");
 }
 
-#[test]
-fn editor_autocompletes_the_runtime_apis() {
-    let visit = Visit::signed_in();
-    suggestions_match_the_runtimes(&visit);
-    suggestions_resolve_aliases_and_parameter_names(&visit);
-    keys_and_touch_accept_suggestions_but_enter_starts_a_line(&visit);
+fn editor_autocompletes_the_runtime_apis(visit: &Visit) {
+    visit.browser.screen(Screen::projector(false));
+    suggestions_match_the_runtimes(visit);
+    suggestions_resolve_aliases_and_parameter_names(visit);
+    keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit);
     visit.assert_no_errors("suggestions", &[]);
 }
 
@@ -248,40 +248,45 @@ fn errors_on_the_function_page_link_to_their_line(visit: &Visit) {
     wait_for_code(browser, "print(nmae)#");
 }
 
-#[test]
-fn editor_shows_output_and_errors_without_http_details() {
-    let visit = Visit::signed_in();
+fn editor_shows_output_and_errors_without_http_details(visit: &Visit) {
     let browser = &visit.browser;
-    open(&visit, "python", "handler.py", "print('Hello')");
-    code_and_output_are_visible_together(&visit, "#over-http");
+    open(visit, "python", "python", "handler.py", "print('Hello')");
+    code_and_output_are_visible_together(visit, "#over-http");
     assert_fails(
-        &visit,
+        visit,
         "if True\n    pass",
         ": handler.py, line 1",
         Some("SyntaxError"),
     );
     paste(browser, "print('Hello')");
     browser.click("#over-http");
-    code_and_output_are_visible_together(&visit, "#body");
+    code_and_output_are_visible_together(visit, "#body");
     browser.click("#answer .http summary");
     wait_for_text(browser, "#answer .http", "200 OK");
-    errors_on_the_function_page_link_to_their_line(&visit);
+    errors_on_the_function_page_link_to_their_line(visit);
     assert_fails(
-        &visit,
+        visit,
         "raise MemoryError",
         ": handler.py, line 1",
         Some("Out of memory"),
     );
     let killed = "import os\ndef handle(req):\n    os.kill(os.getpid(), 9)";
-    assert_fails(&visit, killed, "", Some("Crash"));
+    assert_fails(visit, killed, "", Some("Crash"));
 
-    open(&visit, "javascript", "handler.js", "console.log(1);");
-    assert_fails(&visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
-    open(&visit, "shell", "handler.sh", "echo 1");
-    assert_fails(&visit, "shout", ": handler.sh, line 1", None);
+    open(visit, "javascript", "javascript", "handler.js", "console.log(1);");
+    assert_fails(visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
+    open(visit, "shell", "shell", "handler.sh", "echo 1");
+    assert_fails(visit, "shout", ": handler.sh, line 1", None);
     browser.click("#over-http");
     browser.click("#request summary");
     browser.fill("#headers", "X-Timeout: 1s");
-    assert_fails(&visit, "sleep 100", "", Some("Time limit exceeded"));
+    assert_fails(visit, "sleep 100", "", Some("Time limit exceeded"));
     visit.assert_no_errors("errors", &["500 (Internal", "504 (Gateway"]);
+}
+
+#[test]
+fn editor_shows_output_errors_and_suggestions() {
+    let visit = Visit::signed_in();
+    editor_shows_output_and_errors_without_http_details(&visit);
+    editor_autocompletes_the_runtime_apis(&visit);
 }

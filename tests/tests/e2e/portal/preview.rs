@@ -4,11 +4,11 @@ use serde_json::json;
 
 use super::{code::run, visit::Visit};
 
-/// Deploys `code` as the Python function `page`, and opens it in the editor.
-fn open(visit: &Visit, code: &str) {
+/// Deploys `code` as the Python function `name`, and opens it in the editor.
+fn open(visit: &Visit, name: &str, code: &str) {
     let source = json!({"runtime": "python", "files": {"handler.py": code}});
-    visit.demo.deploy(json!({"service": "page", "source": source}));
-    visit.open("/ui/functions/openfaas-fn/page/code");
+    visit.demo.deploy(json!({"service": name, "source": source}));
+    visit.open(&format!("/ui/functions/openfaas-fn/{name}/code"));
     visit
         .browser
         .wait("the code", "!!document.querySelector('.cm-line span')");
@@ -41,38 +41,36 @@ requestAnimationFrame(() => requestAnimationFrame(report));
 </script>"""
 "#;
 
-#[test]
-fn html_preview_supports_styles_scripts_and_forms() {
-    let visit = Visit::signed_in();
+fn html_preview_supports_styles_scripts_and_forms(visit: &Visit) {
     let browser = &visit.browser;
-    open(&visit, FORM);
+    open(visit, "form", FORM);
 
     // The function was deployed without `handler_template`, so its HTML is shown as plain text until the user sets that
     // variable.
-    run(&visit, "<h1>call 1");
+    run(visit, "<h1>call 1");
     browser.click("#untyped button");
     browser.wait(
         "the new style",
         "document.querySelector('#notices').textContent.includes('has been changed')",
     );
     assert_eq!(browser.field_value("#style"), "bramble");
-    assert_eq!(visit.function("page")["envVars"]["handler_template"], "bramble");
+    assert_eq!(visit.function("form")["envVars"]["handler_template"], "bramble");
 
     browser.fill("#body", "anything");
     visit.invoke();
-    wait_for_report(&visit, "call 2: POST nothing in rgb(1, 2, 3)");
+    wait_for_report(visit, "call 2: POST nothing in rgb(1, 2, 3)");
     browser.wait(
         "the author",
-        "document.querySelector('#answer .author').textContent === 'Page by admin (function page)'",
+        "document.querySelector('#answer .author').textContent === 'Page by admin (function form)'",
     );
     assert_eq!(
         browser.value("document.querySelector('#open').pathname"),
-        "/function/page"
+        "/function/form"
     );
     assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#answer iframe");
-    wait_for_report(&visit, "call 3: POST Möwe in rgb(1, 2, 3)");
+    wait_for_report(visit, "call 3: POST Möwe in rgb(1, 2, 3)");
     browser.wait(
         "the output of the form's call",
         "document.querySelector('#printed pre')?.textContent === 'call 3: POST Möwe\\n'",
@@ -107,15 +105,13 @@ requestAnimationFrame(() => requestAnimationFrame(() => parent.postMessage({ see
 </script>"""
 "#;
 
-#[test]
-fn a_previewed_page_stays_inside_its_sandbox() {
-    let visit = Visit::signed_in();
+fn a_previewed_page_stays_inside_its_sandbox(visit: &Visit) {
     let browser = &visit.browser;
-    open(&visit, SANDBOX_PROBE);
+    open(visit, "page", SANDBOX_PROBE);
     visit.invoke();
-    wait_for_report(&visit, "ready");
+    wait_for_report(visit, "ready");
     browser.click("#answer iframe");
-    wait_for_report(&visit, "null false,false,false,false,false");
+    wait_for_report(visit, "null false,false,false,false,false");
     assert!(browser.address().ends_with("/page/code"));
     let calls = "document.querySelectorAll('#earlier-calls li, #send[aria-busy]').length";
     assert_eq!(browser.value(calls), 1, "the portal made no call for the page");
@@ -123,4 +119,11 @@ fn a_previewed_page_stays_inside_its_sandbox() {
 
     visit.open("/ui/preview");
     assert_eq!(browser.value("self.origin"), "null");
+}
+
+#[test]
+fn previewed_pages_work_inside_a_sandbox() {
+    let visit = Visit::signed_in();
+    html_preview_supports_styles_scripts_and_forms(&visit);
+    a_previewed_page_stays_inside_its_sandbox(&visit);
 }

@@ -31,9 +31,7 @@ fn serve_from_other_origin(html: String) -> String {
     address
 }
 
-#[test]
-fn untrusted_text_is_never_executed() {
-    let visit = Visit::signed_in();
+fn untrusted_text_is_never_executed(visit: &Visit) {
     let browser = &visit.browser;
     visit.demo.deploy(json!({
         "service": "evil", "image": "bramble/sh:latest", "envProcess": "cat",
@@ -150,9 +148,7 @@ def handle(event, context):
     return body, 200, {"Content-Type": kind, **headers}
 "#;
 
-#[test]
-fn function_responses_are_sandboxed_without_breaking_downloads() {
-    let visit = Visit::signed_in();
+fn function_responses_are_sandboxed_without_breaking_downloads(visit: &Visit) {
     let browser = &visit.browser;
     let source = json!({"runtime": "python", "files": {"handler.py": PAGES}});
     visit.demo.deploy(json!({"service": "pages", "source": source}));
@@ -200,9 +196,7 @@ fn function_responses_are_sandboxed_without_breaking_downloads() {
     );
 }
 
-#[test]
-fn cross_origin_pages_cannot_act_as_the_user() {
-    let visit = Visit::signed_in();
+fn cross_origin_pages_cannot_act_as_the_user(visit: &Visit) {
     let browser = &visit.browser;
     visit.deploy("env", "env");
     let portal = &visit.origin;
@@ -222,6 +216,8 @@ fn cross_origin_pages_cannot_act_as_the_user() {
         ]).then((all) => {{ document.title = all.map((one) => one.status).join(); }});
         </script>"
     ));
+    // Discard earlier messages, so that only this page can satisfy the check of the console below.
+    browser.console();
     browser.open(&attack);
     browser.wait("the attack to be over", "document.title !== ''");
     assert_eq!(
@@ -257,4 +253,13 @@ fn cross_origin_pages_cannot_act_as_the_user() {
     }
     visit.open("/ui/");
     browser.wait("still signed in", "!!document.querySelector('.board')");
+}
+
+#[test]
+fn untrusted_content_cannot_act_as_the_user() {
+    let visit = Visit::signed_in();
+    // This step comes first, because it checks for console errors, which the others cause on purpose.
+    untrusted_text_is_never_executed(&visit);
+    cross_origin_pages_cannot_act_as_the_user(&visit);
+    function_responses_are_sandboxed_without_breaking_downloads(&visit);
 }

@@ -193,14 +193,12 @@ fn setup_page_creates_a_valid_settings_file() {
     assert!(requests.is_empty(), "{requests:?}");
 }
 
-#[test]
-fn the_setup_page_opens_an_existing_file_without_losing_settings() {
+fn the_setup_page_opens_an_existing_file_without_losing_settings(laptop: &Laptop) {
     const FILE: &str = "bramble = “garden”\r\nportal = 'shed'\r\njoin_key = \"Müller Straße fünf rote Äpfel\"\r\n\
         first_visit_code = \"tall-lamp-42\"\r\nhttps_port = 8443\r\n\r\n[card]\r\ncountry = \"de\"\r\n\
         time_zone = \"Europe/Berlin\"\r\ncontainer_addresses = \"10.77.0.0/16\"\r\n\
         [[card.wifi]]\r\nssid = \"Anna’s\"\r\npassword = \"correct horse\"\r\nhidden = true\r\n\
         [[card.wifi]]\r\nssid = \"Guests\"\r\n";
-    let laptop = Laptop::start();
     laptop.open_setup_page();
     laptop.browser.click("#existing summary");
     let utf16: Vec<u8> = format!("\u{feff}{FILE}")
@@ -244,9 +242,7 @@ const NETWORK_VALUES: [(&str, &[&str]); 7] = [
     ("proxy_ca", &["school.crt", "system", "../school.crt", "-----BEGIN CERTIFICATE-----AAAA-----END CERTIFICATE-----"]),
 ];
 
-#[test]
-fn setup_page_and_pi_accept_the_same_network_settings() {
-    let laptop = Laptop::start();
+fn setup_page_and_pi_accept_the_same_network_settings(laptop: &Laptop) {
     let browser = &laptop.browser;
     laptop.open_setup_page();
     laptop.paste("bramble", "class-4b");
@@ -317,6 +313,14 @@ fn setup_page_and_pi_accept_the_same_network_settings() {
     browser.click("#existing summary");
     laptop.load(file.as_bytes(), "#loaded", "Opened");
     assert_eq!(parse_valid(&laptop.download("#download")).card, card);
+}
+
+#[test]
+fn setup_page_reads_settings_as_a_pi_does() {
+    let laptop = Laptop::start();
+    the_setup_page_opens_an_existing_file_without_losing_settings(&laptop);
+    laptop.browser.open("about:blank");
+    setup_page_and_pi_accept_the_same_network_settings(&laptop);
 }
 
 #[test]
