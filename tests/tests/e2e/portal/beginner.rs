@@ -93,30 +93,31 @@ fn beginner_programs_run_in_the_editor_on_a_tablet() {
             explanation.contains(wording.explanation) && !explanation.contains('`'),
             "{explanation}"
         );
-        assert_eq!(browser.accessibility_violations(), [""; 0]);
-
-        write(browser, &format!("name = input()\nprint({open}Hi{close}, name)"));
-        browser.click("#over-http");
-        browser.fill("#body", "Zoë");
-        run(&visit, "Hi Zoë");
-        assert_eq!(browser.field_value("#method"), "POST");
-        browser.type_into("#body", &BACKSPACE.repeat(3));
-        assert_eq!(browser.field_value("#method"), "GET");
-        browser.click("#over-http");
-
-        write(
-            browser,
-            "import turtle\nprint(4, 'sides')\nfor side in range(4):\nturtle.forward(100)\nturtle.left(90)",
-        );
-        visit.invoke();
-        browser.wait(
-            "the drawing",
-            "document.querySelector('#answer img.picture')?.naturalWidth > 0",
-        );
-        console::wait_for_output(browser, "4 sides\n");
-        assert!(browser.is_in_view("#answer img.picture"));
-        assert_eq!(browser.accessibility_violations(), [""; 0]);
     }
+    // The rest is the same in both languages, so it runs only in German, which has the longer texts.
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+
+    write(browser, "name = input()\nprint(„Hi“, name)");
+    browser.click("#over-http");
+    browser.fill("#body", "Zoë");
+    run(&visit, "Hi Zoë");
+    assert_eq!(browser.field_value("#method"), "POST");
+    browser.type_into("#body", &BACKSPACE.repeat(3));
+    assert_eq!(browser.field_value("#method"), "GET");
+    browser.click("#over-http");
+
+    write(
+        browser,
+        "import turtle\nprint(4, 'sides')\nfor side in range(4):\nturtle.forward(100)\nturtle.left(90)",
+    );
+    visit.invoke();
+    browser.wait(
+        "the drawing",
+        "document.querySelector('#answer img.picture')?.naturalWidth > 0",
+    );
+    console::wait_for_output(browser, "4 sides\n");
+    assert!(browser.is_in_view("#answer img.picture"));
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     visit.assert_no_errors("first programs", &[]);
 }
 
@@ -131,9 +132,7 @@ def handle(req):
     return "done"
 "#;
 
-#[test]
-fn editor_does_not_show_output_from_other_callers() {
-    let visit = Visit::signed_in_with_nodes(2);
+fn editor_does_not_show_output_from_other_callers(visit: &Visit) {
     let browser = &visit.browser;
     let source = json!({"runtime": "python", "files": {"handler.py": PRINTING_HANDLER}});
     visit.demo.deploy(json!({"service": "talk", "source": source}));
@@ -154,7 +153,7 @@ fn editor_does_not_show_output_from_other_callers() {
         });
         for name in ["Ada", "Grace", "Alan"] {
             browser.fill("#body", name);
-            run(&visit, "done");
+            run(visit, "done");
             wait_for_printed(browser, &format!("before {name}\n\n<b>after</b> {name}\n"));
         }
         is_over.store(true, Ordering::Relaxed);
@@ -196,9 +195,7 @@ const SHELL: [(&str, &str); 2] = [
     (r#"echo "“a”" '‘b’'"#, r#"echo "“a”" '‘b’'"#),
 ];
 
-#[test]
-fn curly_quotes_are_straightened_only_in_code() {
-    let visit = Visit::signed_in();
+fn curly_quotes_are_straightened_only_in_code(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/new");
     wait_for_code(browser, STARTER);
@@ -219,4 +216,11 @@ fn curly_quotes_are_straightened_only_in_code() {
     browser.type_into("#tools input", "poem.txt\n");
     check(&[("“Hello”", "“Hello”")]);
     visit.assert_no_errors("curly quotes", &[]);
+}
+
+#[test]
+fn editor_filters_output_and_straightens_quotes() {
+    let visit = Visit::signed_in_with_nodes(2);
+    editor_does_not_show_output_from_other_callers(&visit);
+    curly_quotes_are_straightened_only_in_code(&visit);
 }

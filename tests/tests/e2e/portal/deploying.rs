@@ -6,7 +6,7 @@ use tests::{
     demo::Demo,
 };
 
-use super::visit::Visit;
+use super::{images, visit::Visit};
 
 fn signed_in() -> Visit {
     let visit = Visit::of(Demo::builder().nodes(2).engine("process").start());
@@ -29,6 +29,14 @@ fn assert_no_overflow(browser: &Browser) {
     assert_eq!(overflow, 0, "the page fits the screen's width");
 }
 
+/// Checks the current page at each screen size, ending with the laptop.
+fn assert_fits_every_screen(browser: &Browser) {
+    for screen in Screen::SIZES {
+        browser.screen(screen);
+        assert_no_overflow(browser);
+    }
+}
+
 /// Enters a value in the secret dialog, and waits until it is saved.
 fn save_secret(browser: &Browser, value: &str) {
     browser.fill("dialog [name=value]", value);
@@ -46,21 +54,19 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
     let max_replicas = client.post_json("/api/v1/fit", &request).json()[0]["room"]["most"].clone();
     assert!(max_replicas.as_u64().unwrap() > 2, "{max_replicas}");
 
-    for screen in Screen::SIZES {
-        browser.screen(screen);
-        visit.open("/ui/deploy");
-        browser.fill("[name=service]", "Figlet!");
-        wait_for_text(browser, ".name-news", "lowercase");
-        browser.fill("[name=service]", "figlet");
-        wait_for_text(browser, ".name-news", "A function named figlet already exists");
-        browser.click(".name-news button");
-        wait_for_text(browser, ".name-news", "figlet-2 is available");
-        browser.fill("[name=image]", "bramble/env:latest");
-        wait_for_text(browser, ".verdict", "It fits on all 2 Pis.");
-        browser.fill("[name='com.openfaas.scale.min']", "5000");
-        wait_for_text(browser, ".verdict", "5,000 replicas do not fit; ");
-        assert_no_overflow(browser);
-    }
+    browser.screen(Screen::phone(false));
+    visit.open("/ui/deploy");
+    browser.fill("[name=service]", "Figlet!");
+    wait_for_text(browser, ".name-news", "lowercase");
+    browser.fill("[name=service]", "figlet");
+    wait_for_text(browser, ".name-news", "A function named figlet already exists");
+    browser.click(".name-news button");
+    wait_for_text(browser, ".name-news", "figlet-2 is available");
+    browser.fill("[name=image]", "bramble/env:latest");
+    wait_for_text(browser, ".verdict", "It fits on all 2 Pis.");
+    browser.fill("[name='com.openfaas.scale.min']", "5000");
+    wait_for_text(browser, ".verdict", "5,000 replicas do not fit; ");
+    assert_fits_every_screen(browser);
     browser.fill("[name='com.openfaas.scale.min']", "1");
     browser.click("details.more > summary");
     browser.fill("[name='requests.memory']", "900Gi");
@@ -133,9 +139,7 @@ functions:
   locked: {image: bramble/sh, fprocess: cat /var/openfaas/secrets/key, secrets: [key]}
 ";
 
-#[test]
-fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop() {
-    let visit = signed_in();
+fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("env", "env");
     let notepad = format!("\u{feff}{}", STACK.replace('\n', "\r\n"));
@@ -143,14 +147,12 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop() {
     let drop = "const dataTransfer = new DataTransfer();
         dataTransfer.items.add(new File([new Uint8Array(arguments[0])], 'stack.yaml'));
         document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));";
-    for screen in Screen::SIZES {
-        browser.screen(screen);
-        visit.open("/ui/deploy");
-        browser.wait("the page", "!!document.querySelector('#spec .primary')");
-        browser.run(drop, vec![json!(notepad)]);
-        wait_for_text(browser, "[name=deploy]", "Deploy 2 functions");
-        assert_no_overflow(browser);
-    }
+    browser.screen(Screen::phone(false));
+    visit.open("/ui/deploy");
+    browser.wait("the page", "!!document.querySelector('#spec .primary')");
+    browser.run(drop, vec![json!(notepad)]);
+    wait_for_text(browser, "[name=deploy]", "Deploy 2 functions");
+    assert_fits_every_screen(browser);
     for (name, text) in [
         ("big", "No Pi has 900 GiB free"),
         ("built", "The folder ./built is not uploaded"),
@@ -227,4 +229,11 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop() {
     assert_eq!(listed[0], key);
     assert!(!listed.to_string().contains("s3cret"));
     visit.assert_no_errors("a stack file and secrets", &["400 (Bad Request)"]);
+}
+
+#[test]
+fn stack_files_and_dockerfiles_can_be_uploaded() {
+    let visit = signed_in();
+    stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(&visit);
+    images::errors_from_building_an_uploaded_dockerfile_are_shown(&visit);
 }

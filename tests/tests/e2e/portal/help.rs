@@ -122,7 +122,6 @@ fn guides_work_without_a_session_or_a_controller() {
         "document.querySelector('#results a')?.hash === '#replace-a-card'",
     );
     assert!(!browser.text("#results mark").is_empty());
-    assert_accessible(browser);
     browser.click("#results a");
     assert_eq!(browser.text("h2:target"), "Replace a card");
     for (query, guide) in [

@@ -1,16 +1,12 @@
 //! Building an image from uploaded files.
 
 use serde_json::json;
-use tests::demo::Demo;
 
 use super::visit::Visit;
 
-#[test]
-fn errors_from_building_an_uploaded_dockerfile_are_shown() {
-    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+pub(super) fn errors_from_building_an_uploaded_dockerfile_are_shown(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/images");
-    visit.sign_in();
     browser.wait(
         "the page to load",
         "document.querySelectorAll('#list > li').length > 0",
