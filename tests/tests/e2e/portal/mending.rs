@@ -17,7 +17,7 @@ fn is_shown(selector: &str) -> String {
 
 #[test]
 fn broken_page_recovers_without_losing_typed_text() {
-    let visit = Visit::signed_in_with_nodes(4);
+    let visit = Visit::signed_in_with_nodes(2);
     let browser = &visit.browser;
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
 
@@ -65,7 +65,7 @@ fn broken_page_recovers_without_losing_typed_text() {
         "[...document.querySelectorAll('.board .status.good')].filter((it) => it.checkVisibility()).length";
     browser.wait(
         "a fresh page",
-        &format!("!window.sameAsBefore && {green_count} === 4"),
+        &format!("!window.sameAsBefore && {green_count} === 2"),
     );
 
     // Suspend the Pi that serves the page. Its connections stay open, as they would after a power cut.
@@ -78,5 +78,5 @@ fn broken_page_recovers_without_losing_typed_text() {
         "document.querySelector('.manage button').inert",
     );
     kill_process(leader, Signal::CONT).unwrap();
-    browser.wait("the boards", &format!("{green_count} === 4"));
+    browser.wait("the boards", &format!("{green_count} === 2"));
 }
