@@ -33,19 +33,26 @@ fn save(client: &Client, code: &str) {
 }
 
 #[test]
-fn function_that_keeps_starting_jobs_times_out() {
+fn jobs_start_fresh_and_cannot_extend_a_call_forever() {
     let (demo, client) = start();
-    change(&client, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
+    each_job_has_fresh_interpreters_and_the_latest_code(&demo, &client);
+    // This step comes last, because it lowers the time limit of all jobs.
+    function_that_keeps_starting_jobs_times_out(&demo, &client);
+}
+
+fn function_that_keeps_starting_jobs_times_out(demo: &Demo, client: &Client) {
+    change(client, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
     let code =
         "import bramble, time\nwhile True:\n try: bramble.map(time.sleep, [1])\n except Exception: pass";
-    deploy(&demo, "work", "python", "3s", code);
+    deploy(demo, "endless", "python", "3s", code);
     let client = client
+        .clone()
         .with("x-bramble-job-limit", "9999")
         .with("x-bramble-time-left", "9999999")
         .with("x-bramble-deadline", "0 99999999999999 99999999999999");
     // Retry, because on a busy machine the call's own timeout may expire before the job time limit is used up.
     demo.wait("a call to use both limits", || {
-        let response = client.get("/function/work");
+        let response = client.get("/function/endless");
         assert_eq!(response.status, 504, "{}", response.text());
         response.text().contains("after 5s")
     });
@@ -131,15 +138,13 @@ fn recursive_calls_stop_when_the_outermost_call_times_out() {
     });
 }
 
-#[test]
-fn each_job_has_fresh_interpreters_and_the_latest_code() {
-    let (demo, client) = start();
+fn each_job_has_fresh_interpreters_and_the_latest_code(demo: &Demo, client: &Client) {
     let code = "import bramble\ndef count(_):\n import sys\n sys.seen = getattr(sys, 'seen', 0) + 1\n return sys.seen\n\
         print([bramble.map(count, [0])[0] for _ in range(6)])";
-    deploy(&demo, "work", "python", "60s", code);
+    deploy(demo, "work", "python", "60s", code);
     assert_eq!(client.get("/function/work").text(), "[1, 1, 1, 1, 1, 1]\n");
     for round in 0..3 {
-        save(&client, &format!("def handle(req): return 'round {round}'"));
+        save(client, &format!("def handle(req): return 'round {round}'"));
         let results = client.post("/map/work", "1\n".repeat(40)).text();
         assert_eq!(
             results.matches(&format!("round {round}")).count(),

@@ -1,11 +1,17 @@
 //! Tests the exact requests that external OpenFaaS connectors send.
 
 use serde_json::{Value, json};
-use tests::demo::Client;
+use tests::demo::{Client, Demo};
 
 #[test]
-fn connectors_find_functions_by_their_topics_and_call_them() {
+fn openfaas_connectors_work_unchanged() {
     let demo = super::start_with_env();
+    // This step comes first, because it expects an empty queue.
+    cron_connector_calls_are_ignored_to_avoid_duplicate_runs(&demo);
+    connectors_find_functions_by_their_topics_and_call_them(&demo);
+}
+
+fn connectors_find_functions_by_their_topics_and_call_them(demo: &Demo) {
     let client = demo.client();
     // A connector lists the functions every second, with credentials.
     let namespaces = client.get("/system/namespaces").json();
@@ -45,9 +51,7 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
     assert!(demo.function("env")["trigger"]["problem"].is_null());
 }
 
-#[test]
-fn cron_connector_calls_are_ignored_to_avoid_duplicate_runs() {
-    let demo = super::start_with_env();
+fn cron_connector_calls_are_ignored_to_avoid_duplicate_runs(demo: &Demo) {
     let client = demo.client();
     let annotations = json!({"topic": "cron-function", "schedule": "@yearly"});
     demo.deploy(json!({"service": "bell", "image": "bramble/env:latest", "annotations": annotations}));

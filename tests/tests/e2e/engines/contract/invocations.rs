@@ -9,11 +9,7 @@ use std::{
 use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
-use super::start_with_env;
-
-#[test]
-fn function_and_caller_see_the_same_call_id_and_start_time() {
-    let demo = start_with_env();
+pub(super) fn function_and_caller_see_the_same_call_id_and_start_time(demo: &Demo) {
     let client = Client::new(&demo.portal);
     for path in ["/function/env", "/function/env.openfaas-fn/a%20b/%2Fc?x=%20y"] {
         let response = client.post(path, "hello");
@@ -34,9 +30,7 @@ fn function_and_caller_see_the_same_call_id_and_start_time() {
     }
 }
 
-#[test]
-fn gateway_accepts_up_to_one_megabyte_of_request_headers() {
-    let demo = Demo::builder().nodes(2).start();
+pub(super) fn gateway_accepts_up_to_one_megabyte_of_request_headers(demo: &Demo) {
     demo.deploy(json!({"service": "load-page", "image": "bramble/load-page:latest"}));
     // Test both the node that hosts the replica and the node that forwards to it.
     for name in demo.node_names() {
@@ -52,9 +46,7 @@ fn gateway_accepts_up_to_one_megabyte_of_request_headers() {
     }
 }
 
-#[test]
-fn invocations_and_other_requests_can_be_pipelined() {
-    let demo = start_with_env();
+pub(super) fn invocations_and_other_requests_can_be_pipelined(demo: &Demo) {
     let address = fs::read_to_string(demo.node_file(&demo.node_names()[0], "http")).unwrap();
     let mut connection = TcpStream::connect(address.trim().trim_start_matches("http://")).unwrap();
     let requests = [
@@ -76,9 +68,7 @@ fn invocations_and_other_requests_can_be_pipelined() {
     assert_eq!(paths, ["first", "second", "third", "fourth"]);
 }
 
-#[test]
-fn invocations_are_counted() {
-    let demo = start_with_env();
+pub(super) fn invocations_are_counted(demo: &Demo) {
     let client = demo.client();
     for _ in 0..7 {
         client.get("/function/env");
@@ -89,9 +79,7 @@ fn invocations_are_counted() {
     });
 }
 
-#[test]
-fn html_served_by_a_function_cannot_act_as_the_signed_in_user() {
-    let demo = Demo::builder().nodes(1).start();
+pub(super) fn html_served_by_a_function_cannot_act_as_the_signed_in_user(demo: &Demo) {
     let evil =
         "<script>fetch('/system/functions',{method:'DELETE',body:'{\"functionName\":\"page\"}'})</script>";
     demo.deploy(json!({

@@ -25,8 +25,17 @@ fn start_with_env() -> Demo {
 }
 
 #[test]
-fn deployment_json_has_case_insensitive_keys_and_a_size_limit() {
+fn one_node_handles_unusual_requests_safely() {
     let demo = Demo::builder().nodes(1).start();
+    syntax::missing_duplicate_or_invalid_host_header_returns_400(&demo);
+    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+    syntax::api_responses_have_the_right_proxy_buffering_and_csp_headers(&demo);
+    syntax::unescaped_query_string_is_preserved_in_direct_and_queued_calls(&demo);
+    invocations::html_served_by_a_function_cannot_act_as_the_signed_in_user(&demo);
+    deployment_json_has_case_insensitive_keys_and_a_size_limit(&demo);
+}
+
+fn deployment_json_has_case_insensitive_keys_and_a_size_limit(demo: &Demo) {
     let client = demo.client();
     let functions = "/system/functions";
     assert_eq!(client.post(functions, vec![b' '; 3 << 20]).status, 413);
@@ -44,8 +53,20 @@ fn deployment_json_has_case_insensitive_keys_and_a_size_limit() {
 }
 
 #[test]
-fn function_keeps_responding_during_an_update() {
+fn two_nodes_serve_calls_and_the_api_as_openfaas_does() {
     let demo = start_with_env();
+    // This step comes first, because it counts all calls.
+    invocations::invocations_are_counted(&demo);
+    invocations::function_and_caller_see_the_same_call_id_and_start_time(&demo);
+    invocations::invocations_and_other_requests_can_be_pipelined(&demo);
+    store::function_store_is_public_and_compatible_with_openfaas_clients(&demo);
+    function_keeps_responding_during_an_update(&demo);
+    invocations::gateway_accepts_up_to_one_megabyte_of_request_headers(&demo);
+    // This step comes last, so that its failed sign-ins cannot affect the others.
+    management_api_requires_sign_in_but_function_calls_do_not(&demo);
+}
+
+fn function_keeps_responding_during_an_update(demo: &Demo) {
     let client = demo.client();
     for round in 0..3 {
         let update =
@@ -62,9 +83,7 @@ fn function_keeps_responding_during_an_update() {
     }
 }
 
-#[test]
-fn management_api_requires_sign_in_but_function_calls_do_not() {
-    let demo = start_with_env();
+fn management_api_requires_sign_in_but_function_calls_do_not(demo: &Demo) {
     let anonymous = Client::new(&demo.portal);
     for path in [
         "/system/functions",

@@ -4,8 +4,13 @@ use serde_json::json;
 use tests::demo::{Client, Demo};
 
 #[test]
-fn dead_letter_can_be_read_retried_and_deleted() {
+fn queued_and_scheduled_calls_reach_their_functions() {
     let demo = Demo::builder().nodes(1).start();
+    dead_letter_can_be_read_retried_and_deleted(&demo);
+    scheduled_function_runs_automatically(&demo);
+}
+
+fn dead_letter_can_be_read_retried_and_deleted(demo: &Demo) {
     let client = demo.client();
     // With this policy, status 200 counts as a failure.
     let annotations = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
@@ -43,7 +48,7 @@ fn dead_letter_can_be_read_retried_and_deleted() {
 
 #[test]
 fn invalid_async_call_is_rejected_with_a_reason() {
-    let demo = Demo::builder().nodes(1).start();
+    let demo = Demo::builder().nodes(1).engine("process").start();
     let client = demo.client();
     let refused = |response: tests::http_client::TestResponse| (response.status.as_u16(), response.text());
     let (status, message) = refused(client.post("/async-function/env", vec![b'x'; (1 << 20) + 1]));
@@ -73,9 +78,7 @@ fn invalid_async_call_is_rejected_with_a_reason() {
     assert_eq!(stranger.post("/async-function/later", "").status, 202);
 }
 
-#[test]
-fn scheduled_function_runs_automatically() {
-    let demo = Demo::builder().nodes(1).start();
+fn scheduled_function_runs_automatically(demo: &Demo) {
     let client = demo.client();
     let function = |schedule: &str| {
         json!({

@@ -8,9 +8,7 @@ use tests::demo::{Client, Demo};
 
 use super::start_with_env;
 
-#[test]
-fn function_store_is_public_and_compatible_with_openfaas_clients() {
-    let demo = Demo::builder().nodes(2).start();
+pub(super) fn function_store_is_public_and_compatible_with_openfaas_clients(demo: &Demo) {
     for name in demo.node_names() {
         let address = std::fs::read_to_string(demo.node_file(&name, "http")).expect("the node is running");
         let anonymous = Client::new(address.trim());

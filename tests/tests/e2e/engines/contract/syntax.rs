@@ -23,15 +23,12 @@ fn response(demo: &Demo, request: &str) -> String {
     response
 }
 
-#[test]
-fn unescaped_query_string_is_preserved_in_direct_and_queued_calls() {
-    let demo = Demo::builder().nodes(1).start();
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+pub(super) fn unescaped_query_string_is_preserved_in_direct_and_queued_calls(demo: &Demo) {
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
     let query = r#"q={"a":"%22<b>"}"#;
     let post = |path: &str| {
         response(
-            &demo,
+            demo,
             &format!("POST {path}?{query} HTTP/1.1|Host: a|Connection: close||"),
         )
     };
@@ -53,9 +50,7 @@ fn unescaped_query_string_is_preserved_in_direct_and_queued_calls() {
     });
 }
 
-#[test]
-fn missing_duplicate_or_invalid_host_header_returns_400() {
-    let demo = Demo::builder().nodes(1).start();
+pub(super) fn missing_duplicate_or_invalid_host_header_returns_400(demo: &Demo) {
     for (request, status) in [
         ("GET /function/env HTTP/1.1||", "400"),
         ("GET /function/env HTTP/1.1|Host: a|Host: b||", "400"),
@@ -68,17 +63,14 @@ fn missing_duplicate_or_invalid_host_header_returns_400() {
         ("GET /healthz HTTP/1.0||", "200"),
     ] {
         assert_eq!(
-            response(&demo, request).split(' ').nth(1),
+            response(demo, request).split(' ').nth(1),
             Some(status),
             "{request}"
         );
     }
 }
 
-#[test]
-fn api_responses_have_the_right_proxy_buffering_and_csp_headers() {
-    let demo = Demo::builder().nodes(1).start();
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+pub(super) fn api_responses_have_the_right_proxy_buffering_and_csp_headers(demo: &Demo) {
     let credentials = STANDARD.encode(format!("admin:{}", demo.password));
     for (path, is_stream) in [
         ("/system/logs?name=env&follow=true", true),
@@ -87,7 +79,7 @@ fn api_responses_have_the_right_proxy_buffering_and_csp_headers() {
         ("/kv/key", false),
     ] {
         let lines = send(
-            &demo,
+            demo,
             &format!("GET {path} HTTP/1.0|Authorization: Basic {credentials}||"),
         )
         .lines();

@@ -39,8 +39,14 @@ fn compare(editor: &Editor, mode: &str) {
 }
 
 #[test]
-fn exact_mode_gives_the_same_results_as_built_in_map() {
-    compare(&exact_editor(), "");
+fn exact_mode_matches_built_in_map() {
+    let editor = exact_editor();
+    random_jobs_give_the_same_results_as_built_in_map(&editor);
+    exact_mode_gives_the_same_results_as_built_in_map(&editor);
+}
+
+fn exact_mode_gives_the_same_results_as_built_in_map(editor: &Editor) {
+    compare(editor, "");
 }
 
 #[test]
@@ -48,12 +54,8 @@ fn default_mode_matches_built_in_map_for_plain_values() {
     compare(&Editor::new("python", "handler.py"), "any");
 }
 
-#[test]
-fn random_jobs_give_the_same_results_as_built_in_map() {
-    let (editor, files) = (
-        exact_editor(),
-        json!({"handler.py": include_str!("random_maps.py")}),
-    );
+fn random_jobs_give_the_same_results_as_built_in_map(editor: &Editor) {
+    let files = json!({"handler.py": include_str!("random_maps.py")});
     for seed in ["1", "2", "3"] {
         let output = editor.run_files(&files, seed, 120).unwrap();
         assert_eq!(output, "compared 900\n", "seed {seed}");
