@@ -313,12 +313,19 @@ fn function_reads_an_updated_secret_without_restarting() {
 }
 
 #[test]
-fn running_replicas_keep_a_deleted_secret() {
+fn secret_stays_private_and_outlives_its_deletion_in_running_replicas() {
     let demo = Demo::builder().nodes(2).start();
-    let client = demo.client();
-    create(&client, "api-key", VALUE);
+    create(&demo.client(), "api-key", VALUE);
     demo.deploy(reader("reads", &["api-key"]));
-    assert_eq!(client.get("/function/reads").text(), VALUE);
+    a_node_can_fetch_only_the_secrets_of_its_own_functions(&demo);
+    secret_values_do_not_leak_into_responses_events_or_files(&demo);
+    running_replicas_keep_a_deleted_secret(&demo);
+}
+
+fn running_replicas_keep_a_deleted_secret(demo: &Demo) {
+    let client = demo.client();
+    change(&client, "api-key", VALUE);
+    wait_until_read(demo, "reads", VALUE);
     let removed = client.send("DELETE", SECRETS, r#"{"name":"api-key"}"#);
     assert_eq!(removed.status, 202);
     let message = removed.text();
@@ -348,18 +355,14 @@ fn running_replicas_keep_a_deleted_secret() {
     assert_eq!(update.status, 400, "redeploying requires the secret");
 
     create(&client, "api-key", "back again");
-    wait_until_read(&demo, "reads", "back again");
+    wait_until_read(demo, "reads", "back again");
 }
 
-#[test]
-fn secret_values_do_not_leak_into_responses_events_or_files() {
-    let demo = Demo::builder().nodes(2).start();
+fn secret_values_do_not_leak_into_responses_events_or_files(demo: &Demo) {
     let client = demo.client();
-    create(&client, "api-key", VALUE);
-    demo.deploy(reader("reads", &["api-key"]));
     assert_eq!(client.get("/function/reads").text(), VALUE);
     change(&client, "api-key", &format!("{VALUE} II"));
-    wait_until_read(&demo, "reads", &format!("{VALUE} II"));
+    wait_until_read(demo, "reads", &format!("{VALUE} II"));
     // Error messages do not contain a rejected value.
     let refused = client.post_json(SECRETS, &json!({"name": "api-key", "value": VALUE}));
     assert_eq!(
@@ -405,11 +408,7 @@ fn secret_values_do_not_leak_into_responses_events_or_files() {
     }
 }
 
-#[test]
-fn a_node_can_fetch_only_the_secrets_of_its_own_functions() {
-    let demo = Demo::builder().nodes(2).start();
-    create(&demo.client(), "api-key", VALUE);
-    demo.deploy(reader("reads", &["api-key"]));
+fn a_node_can_fetch_only_the_secrets_of_its_own_functions(demo: &Demo) {
     let function = demo.function("reads");
     let host = function["placements"][0]["node"].as_str().unwrap().to_owned();
     let leader = demo

@@ -40,12 +40,20 @@ fn count_logged(lines: &[Value], word: &str) -> usize {
 }
 
 #[test]
-fn every_log_line_has_a_timestamp_and_a_replica_id() {
+fn logs_can_be_queried_and_streams_are_closed() {
     let demo = start_with_logger();
+    // This step comes first, so that it counts no connections from other steps.
+    disconnected_readers_do_not_leak_file_descriptors(&demo);
+    invalid_log_requests_are_rejected_with_the_reason(&demo);
+    signing_out_closes_the_log_stream(&demo);
+    every_log_line_has_a_timestamp_and_a_replica_id(&demo);
+}
+
+fn every_log_line_has_a_timestamp_and_a_replica_id(demo: &Demo) {
     demo.scale("talk", 3);
     let function = demo.wait_for_ready("talk", 3);
     for number in 0..40 {
-        log_word(&demo, &format!("word-{number}."));
+        log_word(demo, &format!("word-{number}."));
     }
     let replicas: BTreeSet<String> = function["placements"]
         .as_array()
@@ -121,9 +129,7 @@ fn every_log_line_has_a_timestamp_and_a_replica_id() {
     );
 }
 
-#[test]
-fn invalid_log_requests_are_rejected_with_the_reason() {
-    let demo = start_with_logger();
+fn invalid_log_requests_are_rejected_with_the_reason(demo: &Demo) {
     let anonymous = Client::new(&demo.portal).get("/system/logs?name=talk");
     assert_eq!(
         (anonymous.status.as_u16(), anonymous.text().as_str()),
@@ -231,10 +237,8 @@ fn log_stream_includes_a_node_that_comes_back_online() {
     assert_eq!(instances.len(), 6, "all replicas are followed: {instances:?}");
 }
 
-#[test]
-fn signing_out_closes_the_log_stream() {
-    let demo = start_with_logger();
-    log_word(&demo, "before");
+fn signing_out_closes_the_log_stream(demo: &Demo) {
+    log_word(demo, "before");
     let client = Client::new(&demo.portal).with_session("admin", &demo.password);
     let following = client.follow("/system/logs?name=talk&follow=true");
     assert!(following.find(|line| line.contains("before")).is_some());
@@ -243,10 +247,8 @@ fn signing_out_closes_the_log_stream() {
     following.rest();
 }
 
-#[test]
-fn disconnected_readers_do_not_leak_file_descriptors() {
-    let demo = start_with_logger();
-    log_word(&demo, "before");
+fn disconnected_readers_do_not_leak_file_descriptors(demo: &Demo) {
+    log_word(demo, "before");
     let open_files = |demo: &Demo| -> usize {
         let nodes = demo.node_names();
         let count_files = |name: &String| {
@@ -268,15 +270,15 @@ fn disconnected_readers_do_not_leak_file_descriptors() {
     // Warm up first, because connections to the engine are pooled and stay open for a while.
     open_and_close_readers();
     let before = demo.wait("the nodes to settle", || {
-        let count = open_files(&demo);
+        let count = open_files(demo);
         let is_same = (0..30).all(|_| {
             sleep(Duration::from_millis(100));
-            open_files(&demo) == count
+            open_files(demo) == count
         });
         is_same.then_some(count)
     });
     open_and_close_readers();
     demo.wait("the streams to end at the nodes", || {
-        (open_files(&demo) <= before + 2).then_some(())
+        (open_files(demo) <= before + 2).then_some(())
     });
 }

@@ -77,8 +77,14 @@ impl OpenJob {
 }
 
 #[test]
-fn map_command_reads_each_input_format_and_reports_failures() {
+fn map_command_runs_jobs_but_the_public_port_does_not() {
     let (demo, operator) = start();
+    // This step comes first, because it expects an empty list of jobs.
+    jobs_cannot_be_started_through_the_public_port(&demo);
+    map_command_reads_each_input_format_and_reports_failures(&demo, &operator);
+}
+
+fn map_command_reads_each_input_format_and_reports_failures(demo: &Demo, operator: &Operator) {
     let check = |format, input: &[u8], results: &[&str], error: &str| {
         let result =
             operator.run_with_input(&["map", "repeat", "-n", "openfaas-fn", "--input", format], input);
@@ -161,9 +167,7 @@ fn map_command_reports_a_cancelled_or_interrupted_job() {
     job.fails_with(3, "the connection broke");
 }
 
-#[test]
-fn jobs_cannot_be_started_through_the_public_port() {
-    let (demo, _) = start();
+fn jobs_cannot_be_started_through_the_public_port(demo: &Demo) {
     let port = Reserved::new();
     change(
         &demo.client(),

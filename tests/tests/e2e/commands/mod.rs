@@ -277,10 +277,17 @@ fn listener() -> (String, mpsc::Receiver<String>) {
 }
 
 #[test]
-fn deploy_applies_the_settings_in_a_stack_file() {
+fn commands_deploy_and_invoke_functions_and_show_their_logs() {
     let demo = two_nodes();
     let operator = Operator::new();
     operator.log_in(&demo);
+    invoke_streams_the_body_and_names_the_responding_node(&demo, &operator);
+    logs_command_applies_its_format_and_filter_options(&demo, &operator);
+    // This step comes last, because it leaves a stack file in the working folder.
+    deploy_applies_the_settings_in_a_stack_file(&demo, &operator);
+}
+
+fn deploy_applies_the_settings_in_a_stack_file(demo: &Demo, operator: &Operator) {
     operator.write_file(
         "stack.yaml",
         r#"
@@ -351,11 +358,7 @@ functions:
     );
 }
 
-#[test]
-fn invoke_streams_the_body_and_names_the_responding_node() {
-    let demo = two_nodes();
-    let operator = Operator::new();
-    operator.log_in(&demo);
+fn invoke_streams_the_body_and_names_the_responding_node(demo: &Demo, operator: &Operator) {
     operator.succeeds("deploy --image bramble/sh:latest --name cat --fprocess cat --wait");
     let input: Vec<u8> = (0..3_000_000_u32)
         .map(|i| i.to_le_bytes()[(i % 4) as usize])
@@ -375,11 +378,7 @@ fn invoke_streams_the_body_and_names_the_responding_node() {
     assert!(operator.run_with_input(&["invoke", "cat"], "").raw.is_empty());
 }
 
-#[test]
-fn logs_command_applies_its_format_and_filter_options() {
-    let demo = two_nodes();
-    let operator = Operator::new();
-    operator.log_in(&demo);
+fn logs_command_applies_its_format_and_filter_options(demo: &Demo, operator: &Operator) {
     operator.succeeds("deploy --image bramble/sh:latest --name talks --fprocess 'cat /told' --wait");
     operator.run("invoke talks --body x");
     let line = demo.wait("the log line", || {
