@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use super::{FILES, start_with_operator};
+use tests::apps::Bramble;
+
+use super::{FILES, Operator, start_with_operator};
 
 const SHARED: &str = "services:
   writer:
@@ -21,10 +23,16 @@ volumes:
 ";
 
 #[test]
-fn volume_mounted_read_only_keeps_its_data_after_app_removal() {
+fn apps_start_again_after_removal_or_exit() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
+    // This step comes first, because it waits until Docker has no volumes.
+    volume_mounted_read_only_keeps_its_data_after_app_removal(&bramble, &operator);
+    exited_service_is_not_reported_as_running_and_can_be_restarted(&bramble, &operator);
+}
+
+fn volume_mounted_read_only_keeps_its_data_after_app_removal(bramble: &Bramble, operator: &Operator) {
     operator.write_file("compose.yaml", SHARED);
     for runs in ["1", "2"] {
         operator.succeeds("app up --name files");
@@ -40,25 +48,21 @@ fn volume_mounted_read_only_keeps_its_data_after_app_removal() {
     }
 }
 
-#[test]
-fn exited_service_is_not_reported_as_running_and_can_be_restarted() {
-    let Some((bramble, operator)) = start_with_operator() else {
-        return;
-    };
+fn exited_service_is_not_reported_as_running_and_can_be_restarted(bramble: &Bramble, operator: &Operator) {
     let command =
         "sh -c 'cd /data; until [ -s code ]; do sleep 0.2; done; read code <code; rm code; exit $$code'";
     operator.write_file("compose.yaml", &FILES.replace("[sleep, infinity]", command));
-    operator.succeeds("app up --name files");
+    operator.succeeds("app up --name exits");
     for (code, status, command) in [
-        ("0", "stopped", "app start files"),
-        ("0", "stopped", "app up --name files"),
-        ("3", "failing", "app start files"),
+        ("0", "stopped", "app start exits"),
+        ("0", "stopped", "app up --name exits"),
+        ("3", "failing", "app start exits"),
     ] {
-        fs::write(bramble.copies("files")[0].1.join("volumes/data/code"), code).unwrap();
-        bramble.wait_for_status("files", status);
+        fs::write(bramble.copies("exits")[0].1.join("volumes/data/code"), code).unwrap();
+        bramble.wait_for_status("exits", status);
         assert!(operator.succeeds(command).contains("is running"));
         assert_eq!(
-            bramble.containers("files").len(),
+            bramble.containers("exits").len(),
             1,
             "{command} after code {code}"
         );

@@ -4,14 +4,30 @@ use std::fs;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
+use tests::apps::Bramble;
 
-use super::{FILES, start_with_operator};
+use super::{FILES, Operator, start_with_operator};
+
+/// Removes an app, and waits until its volumes are deleted.
+fn remove(bramble: &Bramble, operator: &Operator, name: &str) {
+    operator.succeeds(&format!("app remove {name} --volumes"));
+    bramble.wait("the app to be deleted", || bramble.copies(name).is_empty());
+}
 
 #[test]
-fn redeploy_replaces_only_files_that_the_app_has_not_changed() {
+fn redeployed_apps_keep_their_data() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
+    unused_volume_is_reported_until_it_is_reused_or_deleted(&bramble, &operator);
+    redeploy_replaces_only_files_that_the_app_has_not_changed(&bramble, &operator);
+    remove(&bramble, &operator, "shop");
+    remove(&bramble, &operator, "files");
+    fs::remove_file(operator.home.path().join("compose.yaml")).unwrap();
+    compose_project_name_is_ignored_for_apps_created_by_version_0_7(&bramble, &operator);
+}
+
+fn redeploy_replaces_only_files_that_the_app_has_not_changed(bramble: &Bramble, operator: &Operator) {
     let mounts = "[./data:/data, ./log.txt:/log.txt, ./app.ini:/app.ini]";
     operator.write_file("compose.yaml", &FILES.replace("[data:/data]", mounts));
     let data = operator.home.path().join("data");
@@ -43,11 +59,7 @@ fn redeploy_replaces_only_files_that_the_app_has_not_changed() {
     assert!(warning.contains("them: /data/app.db, /log.txt. "), "{warning}");
 }
 
-#[test]
-fn unused_volume_is_reported_until_it_is_reused_or_deleted() {
-    let Some((bramble, operator)) = start_with_operator() else {
-        return;
-    };
+fn unused_volume_is_reported_until_it_is_reused_or_deleted(bramble: &Bramble, operator: &Operator) {
     // This image declares a volume.
     bramble.push("postgres");
     let compose = |service: &str| {
@@ -94,11 +106,7 @@ fn unused_volume_is_reported_until_it_is_reused_or_deleted() {
     assert_eq!(bramble.exec("shop", "cat $PGDATA/table"), "rows");
 }
 
-#[test]
-fn compose_project_name_is_ignored_for_apps_created_by_version_0_7() {
-    let Some((bramble, operator)) = start_with_operator() else {
-        return;
-    };
+fn compose_project_name_is_ignored_for_apps_created_by_version_0_7(bramble: &Bramble, operator: &Operator) {
     let compose = FILES.replace("infinity", "'${TIME:-1d}'");
     for name in ["photos", "notes"] {
         fs::create_dir_all(operator.home.path().join(name).join("docker")).unwrap();
@@ -168,10 +176,6 @@ fn app_keeps_its_exact_image_when_edited_or_restored() {
         bramble.change("PUT", "/api/v1/apps/site", &request);
         version()
     };
-    let remove = || {
-        operator.succeeds("app remove site --volumes");
-        bramble.wait("the app to be deleted", || bramble.copies("site").is_empty());
-    };
     let restore = || operator.succeeds("restore site.bramble --yes --passphrase-file passphrase");
 
     let old = release("1");
@@ -182,11 +186,11 @@ fn app_keeps_its_exact_image_when_edited_or_restored() {
     operator.succeeds("backup site.bramble --passphrase-file passphrase");
     release("2");
     assert_eq!([deploy(true), deploy(false)], ["1", "2"]);
-    remove();
+    remove(&bramble, &operator, "site");
     assert!(!restore().contains("No Pi has"));
     assert_eq!(version(), "1");
 
-    remove();
+    remove(&bramble, &operator, "site");
     docker(&format!("rmi --force {old}")).unwrap();
     bramble.wait("the leader to notice", || {
         !operator.succeeds("image list").contains("site:1")
