@@ -46,3 +46,21 @@ pub mod sections;
 pub mod sim;
 pub mod table;
 pub mod timing;
+
+/// Checks the flags that `Cargo.toml` and `.cargo/rustc-wrapper` give our crates.
+#[cfg(test)]
+mod build_settings {
+    use std::hint::black_box;
+
+    #[test]
+    #[should_panic(expected = "overflow")]
+    fn arithmetic_is_checked_for_overflow() {
+        black_box(black_box(u8::MAX) + 1);
+    }
+
+    #[test]
+    #[should_panic(expected = "assertion failed")]
+    fn debug_assertions_are_checked() {
+        debug_assert!(black_box(false));
+    }
+}
