@@ -124,6 +124,7 @@ fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
         browser.screen(Screen::LAPTOP);
         browser.open("about:blank");
         browser.cdp("Network.clearBrowserCache", json!({}));
+        browser.watch_network();
         browser.requests();
         browser.open(&format!("{}{}", demo.portal, page.path));
         browser.wait(page.path, page.ready_when);

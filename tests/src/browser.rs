@@ -127,6 +127,7 @@ pub struct Browser {
     runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
+    is_watching_network: Cell<bool>,
     /// The default time limit for waits on a page.
     pub timeout: Duration,
     /// The `steady_network` library that Chromium loads through `LD_PRELOAD`. `None` for other browsers.
@@ -179,6 +180,9 @@ impl Browser {
             "--headless",
             "--no-sandbox",
             "--disable-gpu",
+            // These two flags save two processes, and the messages between them.
+            "--in-process-gpu",
+            "--enable-features=NetworkServiceInProcess2",
             "--disable-quic",
             "--no-first-run",
             "--disable-background-networking",
@@ -194,7 +198,12 @@ impl Browser {
             "--host-resolver-rules=MAP {UNTRUSTED_HOST} 127.0.0.1, MAP bramble.local 127.0.0.1"
         ));
         let capabilities = json!({
-            "goog:chromeOptions": {"binary": PROGRAM, "args": args},
+            "goog:chromeOptions": {
+                "binary": PROGRAM,
+                "args": args,
+                // `watch_network` turns on the events that a test needs.
+                "perfLoggingPrefs": {"enableNetwork": false, "enablePage": false},
+            },
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
             // On a busy machine, an accessibility check takes longer than the default of 30 s.
             "timeouts": {"script": wait::LIMIT.as_secs() * 1000},
@@ -229,6 +238,7 @@ impl Browser {
             runtime,
             driver,
             clicks: Cell::new(0),
+            is_watching_network: Cell::new(false),
             timeout: wait::LIMIT,
             steady_network,
         }

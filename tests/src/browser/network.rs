@@ -16,6 +16,13 @@ pub struct SentRequest {
 }
 
 impl Browser {
+    /// Starts to record this tab's requests, which also allows blocking them. It is off by default, because it adds a
+    /// tenth to a test's CPU time.
+    pub fn watch_network(&self) {
+        self.cdp("Network.enable", json!({}));
+        self.is_watching_network.set(true);
+    }
+
     /// Waits until the page has loaded and rendered, and each of its requests has started to receive a response.
     pub fn settle(&self) {
         let frames = "return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(done))));";
@@ -49,6 +56,7 @@ impl Browser {
 
     /// Returns the DevTools events since the last call.
     fn events(&self) -> Vec<Value> {
+        assert!(self.is_watching_network.get(), "call `watch_network` first");
         let entries = self.extension("se/log", json!({"type": "performance"}));
         let event = |entry: &Value| {
             let mut message: Value = serde_json::from_str(entry["message"].as_str()?).ok()?;

@@ -49,6 +49,7 @@ pub(super) fn every_page_as_every_role(target: &Target, pupil: &Browser) {
 /// Visits every page and returns the errors found. These include HTTP error responses, which the browser logs in its
 /// console.
 fn tour(target: &Target, browser: &Browser, role: &str) -> Vec<String> {
+    browser.watch_network();
     let mut errors = Vec::new();
     for path in PAGES.iter().map(|page| page.path).chain(MORE_PAGES) {
         target.open(browser, path);

@@ -285,6 +285,7 @@ fn the_cookie_alone_is_refused(visit: &Visit) {
 
 fn every_page_sends_the_session_key(visit: &Visit) {
     let browser = &visit.browser;
+    browser.watch_network();
     // Skip paths that only select a tab, because all tabs of a page load the same JavaScript modules.
     for page in tests::portal::PAGES
         .iter()

@@ -202,6 +202,7 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
 fn unsaved_text_is_kept(visit: &Visit) {
     let browser = &visit.browser;
     write(browser, "def handle(event, context):\nreturn 'unsaved'");
+    browser.watch_network();
     let offline = |offline: bool| {
         let conditions =
             json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});

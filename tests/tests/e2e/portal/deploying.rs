@@ -114,7 +114,7 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
     wait_for_text(browser, ".name-news", "Der Name figlet-3 ist frei.");
 
     // The settings form stays disabled until the function has loaded.
-    browser.cdp("Network.enable", json!({}));
+    browser.watch_network();
     browser.cdp(
         "Network.setBlockedURLs",
         json!({"urls": ["*/api/v1/functions/*"]}),

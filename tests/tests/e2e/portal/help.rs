@@ -102,6 +102,7 @@ fn each_role_sees_its_first_steps_and_can_open_help() {
 #[test]
 fn guides_work_without_a_session_or_a_controller() {
     let visit = start(2);
+    visit.browser.watch_network();
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");
     browser.click("#guide");

@@ -18,6 +18,7 @@ fn is_shown(selector: &str) -> String {
 #[test]
 fn broken_page_recovers_without_losing_typed_text() {
     let visit = Visit::signed_in_with_nodes(2);
+    visit.browser.watch_network();
     let browser = &visit.browser;
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
 

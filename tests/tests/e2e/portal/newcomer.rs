@@ -18,7 +18,7 @@ fn check_first_visit(screen: Screen, language: &str) {
     let browser = &visit.browser;
     browser.screen(screen);
     browser.set_language(language);
-    browser.requests();
+    browser.watch_network();
 
     let started = Instant::now();
     visit.open("/");
@@ -87,6 +87,7 @@ fn new_user_deploys_calls_and_scales_a_function_on_a_phone() {
 #[test]
 fn new_user_can_call_a_function_using_only_the_keyboard() {
     let visit = Visit::start();
+    visit.browser.watch_network();
     let browser = &visit.browser;
     browser.screen(Screen::TABLET);
     let go_to = |selector: &str| {

@@ -128,6 +128,7 @@ fn an_unschedulable_function_shows_the_reason(visit: &Visit) {
 #[test]
 fn one_click_runs_a_function_at_every_screen_size() {
     let visit = Visit::signed_in_with_nodes(4);
+    visit.browser.watch_network();
     the_example_runs_once_after_deploy(&visit);
     run_button_is_visible_and_does_not_move(&visit);
     scaling_beyond_capacity_needs_confirmation(&visit);

@@ -258,6 +258,7 @@ fn cross_origin_pages_cannot_act_as_the_user(visit: &Visit) {
 #[test]
 fn untrusted_content_cannot_act_as_the_user() {
     let visit = Visit::signed_in();
+    visit.browser.watch_network();
     // This step comes first, because it checks for console errors, which the others cause on purpose.
     untrusted_text_is_never_executed(&visit);
     cross_origin_pages_cannot_act_as_the_user(&visit);

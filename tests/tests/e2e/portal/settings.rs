@@ -26,6 +26,7 @@ fn wait_for_text(browser: &Browser, selector: &str, text: &str) {
 #[test]
 fn every_section_of_the_settings_page_works() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    visit.browser.watch_network();
     visit.open("/ui/");
     visit.sign_in();
     let steps: [fn(&Visit); 5] = [

@@ -32,6 +32,7 @@ impl Laptop {
         let (browser, folder) = (Browser::start(), tempfile::tempdir().unwrap());
         let behaviour = json!({"behavior": "allow", "downloadPath": folder.path()});
         browser.cdp("Browser.setDownloadBehavior", behaviour);
+        browser.watch_network();
         Self { browser, folder }
     }
 

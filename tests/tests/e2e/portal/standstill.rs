@@ -36,7 +36,7 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     let banner = browser.text("#banner");
     assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
     browser.wait("the controls to be disabled", &is_disabled("#more"));
-    browser.requests();
+    browser.watch_network();
     browser.fill("#wanted", "3\u{e007}");
     assert_eq!(
         browser.value(&is_disabled("#send")),
