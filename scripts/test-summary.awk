@@ -1,7 +1,16 @@
-# Summarises a test run for scripts/phases.sh: the slowest modules, the tests that were left out, the phases and one total. It reads the
-# files `phases` and `left-out`, then nextest's JUnit reports, and exits with 1 if the run has failed.
+# Summarises a test run for scripts/phases.sh: the slowest modules, the tests that were left out or failed, the phases and one total. It
+# reads the files `phases` and `left-out`, then nextest's JUnit reports, and exits with 1 if the run has failed.
 
 function duration(s) { return sprintf("%d:%02d", s / 60, s % 60) }
+
+function unescape(text) {
+  gsub(/&apos;/, "'", text)
+  gsub(/&quot;/, "\"", text)
+  gsub(/&lt;/, "<", text)
+  gsub(/&gt;/, ">", text)
+  gsub(/&amp;/, "\\&", text)
+  return text
+}
 
 function attribute(name) {
   match($0, " " name "=\"[^\"]*\"")
@@ -23,15 +32,28 @@ FILENAME ~ /\/left-out$/ { sub(/\t/, ": "); left_out[++left_out_count] = $0; nex
   size[module]++
 }
 
-/^ *<(failure|error)[ >]/ && is_counted_as_passed { is_counted_as_passed = 0; passed--; failures++ }
+/^ *<(failure|error)[ >]/ && is_counted_as_passed {
+  is_counted_as_passed = 0
+  passed--
+  failures++
+  reasons = reasons "  " test "\n"
+  reason_lines = 6
+}
+
+# The start of each failure's message is repeated, because the end of the output is often all that CI shows.
+reason_lines {
+  reason_lines = /<\/(failure|error)>|\/>$/ ? 0 : reason_lines - 1
+  line = $0
+  gsub(/ *<[^>]*>/, "", line)
+  reasons = reasons "    " substr(unescape(line), 1, 300) "\n"
+}
 
 # A test that cannot run on this machine prints the reason, and nextest sees it pass.
 /^not run: / && is_counted_as_passed {
   is_counted_as_passed = 0
   passed--
   sub(/^not run/, "")
-  gsub(/&apos;/, "'")
-  left_out[++left_out_count] = test $0
+  left_out[++left_out_count] = test unescape($0)
 }
 
 END {
@@ -45,7 +67,10 @@ END {
   }
   if (left_out_count) print "\nLeft out, because this machine lacks something that they need:"
   for (i = 1; i <= left_out_count; i++) print "  " left_out[i]
-  if (failures) failed = 1
+  if (failures) {
+    printf "\nFailed:\n%s", reasons
+    failed = 1
+  }
   if (has_tests && !passed && !failures && !left_out_count) {
     print "No test was selected."
     failed = 1
