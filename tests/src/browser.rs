@@ -29,16 +29,24 @@ use crate::preload;
 
 /// A script that scrolls an element out from under the page's sticky bars, and makes the element capture the pointer.
 /// WebDriver clicks some time after locating the element, so the click could otherwise miss if a banner or a live
-/// update shifts the layout.
+/// update shifts the layout. It sets `isClickLost` if a button or link is replaced or made inert while it is pressed,
+/// because the page then never receives the click.
 const PREPARE_CLICK: &str = "
     const [element] = arguments;
     element.scrollIntoView({ block: 'center', inline: 'center' });
     window.aiming?.abort();
     window.aiming = new AbortController();
-    addEventListener('pointerdown', (event) => {
+    window.isClickLost = false;
+    const on = (type, listener) => addEventListener(type, listener, { capture: true, once: true, signal: aiming.signal });
+    on('pointerdown', (event) => {
         const hasHit = !element.isConnected || event.composedPath().includes(element);
-        (hasHit ? event.target : element).setPointerCapture(event.pointerId);
-    }, { capture: true, once: true, signal: aiming.signal });
+        const target = hasHit ? event.target : element;
+        target.setPointerCapture(event.pointerId);
+        const control = target.closest('button, a');
+        if (!control) return;
+        on('pointerup', () => isClickLost = !control.isConnected || control.inert);
+        on('click', (click) => isClickLost &&= !click.composedPath().includes(control));
+    });
 ";
 
 /// A host name that resolves to this computer but, like `http://bramble.local`, is not a secure context.
@@ -395,13 +403,20 @@ impl Browser {
 
     /// Clicks a visible element once.
     pub fn click(&self, selector: &str) {
-        // Retry, because WebDriver does not click an element that is covered or has been replaced.
+        // Retry until the page receives one click. An element that is covered or has been replaced receives none.
         self.until(&format!("{selector} to be clickable"), || {
             let element = self.find(selector);
             let argument = serde_json::to_value(&element).expect("elements are values");
             self.runtime.block_on(async {
                 self.client.execute(PREPARE_CLICK, vec![argument]).await?;
-                element.click().await
+                element.click().await?;
+                // This script fails if the click has made the browser leave the page.
+                let is_lost = self
+                    .client
+                    .execute("return window.isClickLost;", Vec::new())
+                    .await;
+                anyhow::ensure!(!matches!(is_lost, Ok(Value::Bool(true))), "the click was lost");
+                Ok(())
             })
         });
         self.clicks.set(self.clicks.get() + 1);

@@ -230,8 +230,7 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
     browser.click("dialog .bad");
     wait_for_text(browser, "#status", "Running");
     wait_for_text(browser, "#warnings", "no longer uses these volumes: data.");
-    // The table is redrawn whenever the volumes are measured, so find and click the button in a single script.
-    browser.run("document.querySelector('#volumes button').click()", Vec::new());
+    browser.click("#volumes button");
     browser.click("dialog .bad");
     browser.wait(
         "the deletion",
@@ -304,6 +303,8 @@ fn every_page_sends_the_session_key(visit: &Visit) {
 
 fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     let browser = &visit.browser;
+    // Use a page without an event stream. Any other could notice the loss, and redirect the browser first.
+    visit.open("/ui/sign-in");
     browser.run("localStorage.clear()", Vec::new());
     visit.open("/ui/images");
     browser.wait("the sign-in page", "location.pathname === '/ui/sign-in'");

@@ -37,11 +37,15 @@ fn test_browser_drops_no_requests_when_the_network_changes() {
         browser.run("answered = 0;", Vec::new());
         browser.wait("more responses", "answered > 200");
         assert_eq!(browser.value("dropped"), 0);
+
+        // Other tests rely on the console to report failed requests.
+        browser.value("fetch('http://127.0.0.1:2/').catch(() => null)");
+        wait::until("the console's error", || browser.console().concat().contains("Failed to load resource"));
     });
 }
 
 #[test]
-fn test_browser_clicks_a_moving_button_exactly_once() {
+fn test_browser_clicks_a_moving_or_redrawn_button_exactly_once() {
     let browser = Browser::start();
     browser.open("about:blank");
     let page = "
@@ -58,4 +62,21 @@ fn test_browser_clicks_a_moving_button_exactly_once() {
         browser.click("button");
     }
     assert_eq!(browser.value("clicks"), serde_json::json!([true, true]));
+
+    // The portal redraws rows when their data changes, and disables buttons while its event stream reconnects.
+    for change in [
+        "button.replaceWith(button.cloneNode(true))",
+        "button.inert = true; addEventListener('mouseup', () => setTimeout(() => button.inert = false))",
+    ] {
+        browser.open("about:blank");
+        let page = format!(
+            "const button = document.body.appendChild(document.createElement('button'));
+            window.clicks = 0;
+            addEventListener('click', (event) => clicks += event.target.matches('button'));
+            addEventListener('mousedown', () => {{ {change} }}, {{ once: true }});"
+        );
+        browser.run(&page, Vec::new());
+        browser.click("button");
+        assert_eq!(browser.value("clicks"), 1, "{change}");
+    }
 }
