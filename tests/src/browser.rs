@@ -44,7 +44,7 @@ const PREPARE_CLICK: &str = "
         target.setPointerCapture(event.pointerId);
         const control = target.closest('button, a');
         if (!control) return;
-        on('pointerup', () => isClickLost = !control.isConnected || control.inert);
+        on('pointerup', () => isClickLost = !control.isConnected || !!control.closest('[inert]'));
         on('click', (click) => isClickLost &&= !click.composedPath().includes(control));
     });
 ";
@@ -321,6 +321,7 @@ impl Browser {
         let hide = "Object.defineProperty(document, 'hidden', { value: true });
             document.dispatchEvent(new Event('visibilitychange'));";
         self.run(hide, Vec::new());
+        self.is_watching_network.set(false);
         self.runtime
             .block_on(async {
                 let tab = self.client.new_window(true).await?;

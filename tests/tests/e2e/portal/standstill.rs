@@ -46,6 +46,7 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     visit.invoke();
     assert_eq!(browser.field_value("#body"), "typed before");
     let sent = browser.requests();
+    assert!(sent.iter().any(|request| request.url.contains("/function/env")));
     assert!(
         !sent.iter().any(|request| request.url.contains("/scale-")),
         "pressing Enter must not scale either"
