@@ -36,7 +36,7 @@ FILENAME ~ /\/left-out$/ { sub(/\t/, ": "); left_out[++left_out_count] = $0; nex
   is_counted_as_passed = 0
   passed--
   failures++
-  reasons = reasons "  " test "\n"
+  reasons = reasons "  " test " (" attribute("type") ")\n"
   reason_lines = 6
 }
 
