@@ -183,7 +183,7 @@ pub(crate) enum ConfigError {
     )]
     Afterburn,
     #[error(
-        "`jwt_auth` is not supported: this watchdog does not check tokens; unset it to accept every request"
+        "`jwt_auth` is not supported: this watchdog does not check tokens; replace it with the annotation `bramble.auth: required`"
     )]
     JwtAuth,
     #[error("http mode needs `upstream_url` (or `http_upstream_url`), for example http://127.0.0.1:3000")]
@@ -423,7 +423,10 @@ mod tests {
             ),
             (&[("mode", "inproc")], "whose images include that watchdog"),
             (&[("fprocess", "cat"), ("mode", "afterburn")], "use http instead"),
-            (&[("fprocess", "cat"), ("jwt_auth", "true")], "`jwt_auth`"),
+            (
+                &[("fprocess", "cat"), ("jwt_auth", "true")],
+                "`bramble.auth: required`",
+            ),
             (&[("mode", "serializing")], "fprocess"),
             (
                 &[("mode", "http"), ("upstream_url", "http://127.0.0.1:1")],
