@@ -3,6 +3,7 @@
 //! `tests/golden/routes.txt` lists every route with its permission. After changing a route, update the file with
 //! `UPDATE_GOLDEN=1 cargo test -p controller --lib golden_file_lists` and review the difference.
 
+mod large_requests;
 mod node_port;
 mod openapi;
 

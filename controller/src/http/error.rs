@@ -9,6 +9,20 @@ use http::{HeaderValue, StatusCode, header};
 
 use super::PlainText;
 
+/// The longest message that is sent in full. Only a message that quotes oversized input is longer.
+const MAX_MESSAGE_BYTES: usize = 32 << 10;
+
+/// Removes the middle of an overlong message. Its two ends usually give the cause and the fix.
+fn shortened(message: Message) -> Message {
+    const END_BYTES: usize = 300;
+    if message.len() <= MAX_MESSAGE_BYTES {
+        return message;
+    }
+    let start = &message[..message.floor_char_boundary(END_BYTES)];
+    let end = &message[message.floor_char_boundary(message.len() - END_BYTES)..];
+    format!("{start}…{end}").into()
+}
+
 /// An error response with a plain-text body. The message's id, if it has one, is sent in a header.
 #[derive(Debug)]
 pub(crate) struct ApiError {
@@ -22,7 +36,7 @@ impl ApiError {
     pub(crate) fn with_status(status: StatusCode, message: impl Into<Message>) -> Self {
         Self {
             status,
-            message: message.into(),
+            message: shortened(message.into()),
             asks_for_credentials: false,
         }
     }

@@ -5,19 +5,20 @@
 
 use std::{fmt, sync::Arc};
 
+use api::message;
 use axum::{
     Router,
     extract::{DefaultBodyLimit, Request},
     handler::Handler,
     middleware::from_fn_with_state,
-    response::Response,
+    response::{IntoResponse as _, Response},
     routing,
 };
-use futures_util::future::BoxFuture;
-use http::Method;
+use futures_util::{FutureExt as _, future::BoxFuture};
+use http::{Method, StatusCode, header};
 
 use super::{
-    Allow, Authenticator, Tag,
+    Allow, ApiError, Authenticator, Tag, V1Error,
     guard::guard,
     openapi::{Describe, Described},
 };
@@ -128,21 +129,53 @@ impl Route {
             .method
             .try_into()
             .expect("routes have standard methods");
-        let handler = routing::on(method, move |request| (self.handler)(request, ()));
-        let limited = handler.layer(DefaultBodyLimit::max(self.endpoint.max_body));
+        let (path, limit) = (self.endpoint.path, self.endpoint.max_body);
+        let handler = routing::on(method, move |request| {
+            (self.handler)(request, ()).map(move |response| explain_limit(response, path, limit))
+        });
+        let limited = handler.layer(DefaultBodyLimit::max(limit));
         let guarded = match self.endpoint.allow {
             Allow::Public => limited,
             allow => limited.route_layer(from_fn_with_state((auth.clone(), allow), guard::<A>)),
         };
-        router.route(self.endpoint.path, guarded)
+        router.route(path, guarded)
     }
 
     /// Replaces the handler with one that only returns `status`.
     #[cfg(test)]
-    pub(crate) fn stubbed(mut self, status: http::StatusCode) -> Self {
-        use axum::response::IntoResponse as _;
+    pub(crate) fn stubbed(mut self, status: StatusCode) -> Self {
         self.handler = Arc::new(move |_, ()| Box::pin(async move { status.into_response() }));
         self
+    }
+}
+
+/// Replaces axum's refusal of an oversized body with an error that states the `limit`. A handler's own refusal is
+/// either JSON or has a message id, and is left alone.
+fn explain_limit(response: Response, path: &str, limit: usize) -> Response {
+    let (status, headers) = (response.status(), response.headers());
+    if status != StatusCode::PAYLOAD_TOO_LARGE
+        || headers.contains_key(message::HEADER)
+        || headers
+            .get(header::CONTENT_TYPE)
+            .is_some_and(|kind| kind == "application/json")
+    {
+        return response;
+    }
+    let limit = if limit.is_multiple_of(1 << 20) {
+        format!("{} MiB", limit >> 20)
+    } else {
+        format!("{} KiB", limit >> 10)
+    };
+    let reason = message!(
+        "http.body-too-large",
+        "the request is larger than the limit of {limit}; send less data",
+        limit
+    );
+    let error = ApiError::with_status(status, reason);
+    if path.starts_with("/api/v1/") {
+        V1Error::from(error).into_response()
+    } else {
+        error.into_response()
     }
 }
 
