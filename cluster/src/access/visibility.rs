@@ -6,7 +6,7 @@
 //!
 //! These rules apply in addition to each route's role check, and do not repeat that check.
 
-use api::{FunctionName, Message, ToMessage, message};
+use api::{FunctionName, Message, ToMessage, message, message::Argument};
 
 use crate::{access::permissions::allows, roles::Permission, state::State};
 
@@ -64,6 +64,24 @@ pub fn may_view_listed(state: &State, user: &str, name: &str) -> bool {
     function.is_none_or(|function| may_view_function(state, user, &function))
 }
 
+/// The key and the title's message id of each problem that everyone may see, although it affects no particular node or
+/// function. The other such problems concern apps and settings, and are for admins only.
+const SHARED_PROBLEMS: [(&str, &str); 2] = [
+    ("no-leader", "problems.no-leader"),
+    ("no-spare-controller", "problems.no-spare"),
+];
+
+/// Whether everyone may see the problem `key`, which affects no particular node or function.
+pub(crate) fn is_shared_problem(key: &str) -> bool {
+    SHARED_PROBLEMS.iter().any(|(shared, _)| *shared == key)
+}
+
+/// Like [`is_shared_problem`], for an entry in the activity list. Entries record only the problem's title.
+pub(crate) fn is_about_shared_problem(entry: &Message) -> bool {
+    let title = entry.id().and_then(|id| id.args.get("title"));
+    matches!(title, Some(Argument::Message(title)) if SHARED_PROBLEMS.iter().any(|(_, id)| *id == title.id))
+}
+
 /// The users who may see a list entry, according to the privacy settings at the time the list was built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Audience {
@@ -75,6 +93,8 @@ pub enum Audience {
     Class(String),
     /// The users who may change functions in every namespace.
     Staff,
+    /// The users who may manage nodes and apps.
+    Admins,
     /// The users who are not pupils.
     NotPupils,
 }
@@ -87,6 +107,7 @@ impl Audience {
             Self::Owners(namespace) => manages_namespace(state, user, namespace),
             Self::Class(code) => state.pupil(user).is_some_and(|pupil| pupil.lesson == *code),
             Self::Staff => allows(state, user, Permission::ChangeFunctions, None).is_ok(),
+            Self::Admins => allows(state, user, Permission::ChangeNodes, None).is_ok(),
             Self::NotPupils => state.users().get(user).is_some_and(|account| !account.is_pupil()),
         }
     }

@@ -7,7 +7,7 @@ use api::{FunctionName, functions::openfaas::FunctionStatus, message, v1};
 
 use super::{event, function_summaries_where};
 use crate::{
-    access::visibility::{Audience, is_private_function, is_private_namespace},
+    access::visibility::{Audience, is_about_shared_problem, is_private_function, is_private_namespace},
     leader::memory::LeaderMemory,
     lessons,
     state::{State, activity::Event},
@@ -104,6 +104,13 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
         let shown = event(state, stored);
         let audience = match &stored.function {
             Some(name) if is_private_function(state, name) => Audience::Owners(name.namespace().to_owned()),
+            None if feature(stored) == Some("problems")
+                && stored.node.is_none()
+                && !is_about_shared_problem(&stored.text) =>
+            {
+                Audience::Admins
+            }
+            None if feature(stored) == Some("apps") => Audience::NotPupils,
             // Actions by a pupil in a private class, such as changing a secret.
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
@@ -114,11 +121,15 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
     state.activity().rev().map(restrict).collect()
 }
 
+/// Returns the feature that recorded `event`.
+fn feature(event: &Event) -> Option<&str> {
+    event.text.id()?.id.split('.').next()
+}
+
 /// Whether `event` might name a pupil. Events do not record which user or namespace they mention, so this errs on the
 /// side of privacy.
 fn may_name_pupil(event: &Event) -> bool {
-    let feature = event.text.id().and_then(|id| id.id.split('.').next());
-    event.node.is_none() && !feature.is_some_and(|feature| FEATURES_WITHOUT_PUPILS.contains(&feature))
+    event.node.is_none() && !feature(event).is_some_and(|feature| FEATURES_WITHOUT_PUPILS.contains(&feature))
 }
 
 /// Lists the classes without their join codes, so that a user who may view a class cannot join it as a pupil. Pupils

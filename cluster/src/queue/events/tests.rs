@@ -307,6 +307,38 @@ fn events_about_private_functions_reach_only_the_owner() {
 }
 
 #[test]
+fn pupils_do_not_hear_of_problems_with_apps() {
+    use api::nodes::sensors::Severity;
+
+    use crate::{ProblemAction, problems::Problem, roles::Role, views::restricted};
+
+    for (key, title_id, is_shared) in [
+        ("app-stopped:marks", "problems.app-stopped", false),
+        ("no-leader", "problems.no-leader", true),
+    ] {
+        let title = Message::new(title_id, "Trouble".to_owned(), Vec::new());
+        let texts = [title, Message::default(), Message::default()];
+        let mut world = class()
+            .user("head", Role::Admin, None)
+            .does(ProblemAction::RecordProblems {
+                began: vec![Problem::new(key, Severity::Serious, "/ui/", texts)],
+                ended: vec![key.to_owned()],
+            });
+        let calls = deliver(&mut world);
+        let activity = restricted::events(&world.state);
+        let heard = |function: &str, user: &str| {
+            let seen = restricted::seen_by(&activity, &world.state, user);
+            [
+                calls.iter().filter(|call| call.starts_with(function)).count(),
+                seen.iter().filter(|entry| entry.text.contains("Trouble")).count(),
+            ]
+        };
+        assert_eq!(heard("teacher", "head"), [2, 2], "{key}");
+        assert_eq!(heard("ada", "ada"), [if is_shared { 2 } else { 0 }; 2], "{key}");
+    }
+}
+
+#[test]
 fn events_about_lesson_tasks_are_not_delivered() {
     let mut world = class().deployed(r#"quiz,"annotations":{"bramble.task":"true"}"#);
     world = world.does(FunctionAction::RemoveFunction { name: name("quiz") });

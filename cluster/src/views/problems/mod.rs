@@ -17,6 +17,7 @@ pub(super) use nodes::node_warnings;
 
 use crate::{
     access::permissions::{Permission, allows},
+    access::visibility::is_shared_problem,
     leader::memory::{LeaderMemory, RECENT_BOOT_S},
     problems::{Onset, Problem, Survey, Tracker},
     state::State,
@@ -108,9 +109,8 @@ pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
     });
     let mut list = ProblemList::default();
     for (problem, active) in all {
-        let is_public = problem.node.is_some()
-            || problem.function.is_some()
-            || ["no-leader", nodes::NO_SPARE].contains(&problem.key.as_str());
+        let is_public =
+            problem.node.is_some() || problem.function.is_some() || is_shared_problem(&problem.key);
         if !is_admin && !is_public {
             continue;
         }

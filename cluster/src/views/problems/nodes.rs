@@ -17,7 +17,7 @@ use crate::{
     problems::{Onset, Problem, Survey},
 };
 
-pub(super) const NO_SPARE: &str = "no-spare-controller";
+const NO_SPARE: &str = "no-spare-controller";
 
 /// How long a serious problem must last before it is recorded. This ignores a restart of the program or a brief network
 /// fault.
