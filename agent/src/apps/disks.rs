@@ -49,12 +49,12 @@ impl Disks {
         let disk = |disk: UsbDisk| {
             let space = self
                 .mount_point(&disk)
-                .and_then(|path| rustix::fs::statvfs(&path).ok());
+                .and_then(|path| room::Space::at(&path).ok());
             Disk {
                 id: self.id(&disk),
                 model: disk.model,
                 bytes: disk.bytes,
-                free_bytes: space.map(|space| space.f_bavail.saturating_mul(space.f_frsize)),
+                free_bytes: space.map(|space| space.free),
             }
         };
         self.available().map(disk).collect()

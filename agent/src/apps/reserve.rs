@@ -11,7 +11,7 @@ use std::{
 };
 
 use api::apps::sync::CARD_RESERVE;
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::{FallocateFlags, fallocate};
 
 /// The size of the reserve file, a quarter of the reserved space. Stopped apps restart only when the free space is this
 /// far above their threshold.
@@ -50,14 +50,13 @@ impl Reserve {
     /// Returns the free bytes that the node can use, and the additional free bytes that only a service running as root
     /// can use.
     fn space(&self) -> Option<(u64, u64)> {
-        let stats = statvfs(&self.card).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
+        let space = room::Space::at(&self.card).ok()?;
         let root_share = if rustix::process::geteuid().is_root() {
             0
         } else {
-            bytes(stats.f_bfree.saturating_sub(stats.f_bavail)).min(MAX_ROOT_SHARE)
+            space.root_only.min(MAX_ROOT_SHARE)
         };
-        Some((bytes(stats.f_bavail), root_share))
+        Some((space.free, root_share))
     }
 
     fn is_held(&self) -> bool {

@@ -117,8 +117,7 @@ impl<H: Host> Storage<H> {
 
     /// Returns the free space of the copy's disk.
     pub(super) fn free_bytes(&self) -> Option<u64> {
-        let stats = rustix::fs::statvfs(self.disk().ok()?).ok()?;
-        Some(stats.f_bavail.saturating_mul(stats.f_frsize))
+        Some(room::Space::at(&self.disk().ok()?).ok()?.free)
     }
 
     /// Whether the card is too full for the app to run.

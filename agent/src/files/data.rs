@@ -157,8 +157,7 @@ impl Cache {
         let fits = || {
             self.sweep(wanted) + needed <= budget
                 && self.create().is_ok()
-                && rustix::fs::statvfs(&self.folder)
-                    .is_ok_and(|space| space.f_bavail.saturating_mul(space.f_frsize) >= needed + RESERVE)
+                && room::Space::at(&self.folder).is_ok_and(|space| space.fits(needed, RESERVE))
         };
         if fits() {
             return true;

@@ -284,8 +284,7 @@ impl Installer {
                 fs::remove_dir_all(work)?;
             }
         }
-        let card = rustix::fs::statvfs(home)?;
-        if card.f_bavail.saturating_mul(card.f_frsize) < MIN_FREE_BYTES {
+        if !room::Space::at(home)?.fits(0, MIN_FREE_BYTES) {
             return Err(io::ErrorKind::QuotaExceeded.into());
         }
         fs::create_dir(work)

@@ -248,7 +248,7 @@ impl VersionStore {
         if is_system {
             self.remove_files(|name| name.ends_with("-system.update"))?;
         }
-        check_room(length, is_system, self.free_bytes()?)?;
+        check_room(length, is_system, room::Space::at(&self.folder)?.free)?;
         Ok(self.folder.join(RECEIVED))
     }
 
@@ -274,16 +274,11 @@ impl VersionStore {
 
     /// Deletes an update file if the card is short of space.
     pub(super) fn free_space(&self, id: UpdateId) -> io::Result<()> {
-        if self.free_bytes()? < SPARE_BYTES {
-            fs::remove_file(self.file(id))
-        } else {
+        if room::Space::at(&self.folder)?.fits(0, SPARE_BYTES) {
             Ok(())
+        } else {
+            fs::remove_file(self.file(id))
         }
-    }
-
-    fn free_bytes(&self) -> io::Result<u64> {
-        let card = rustix::fs::statvfs(&self.folder)?;
-        Ok(card.f_bavail.saturating_mul(card.f_frsize))
     }
 
     fn remove_files(&self, is_obsolete: impl Fn(&str) -> bool) -> io::Result<()> {
@@ -356,14 +351,10 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
     let limit = max_file_bytes(is_system);
     let length = length.unwrap_or(limit).min(limit);
     let needed = length + length.min(max_file_bytes(false));
-    if free < needed {
-        Err(UpdateError::NoSpace {
-            needed_mb: needed >> 20,
-            free_mb: free >> 20,
-        })
-    } else {
-        Ok(())
-    }
+    room::check(needed, 0, free).map_err(|shortage| UpdateError::NoSpace {
+        needed_mb: shortage.needed >> 20,
+        free_mb: shortage.free >> 20,
+    })
 }
 
 /// Runs a newly written program with `--version`. Retries while the file is busy, because a process forked by another

@@ -189,25 +189,15 @@ fn confirmation_prompt(changes: &Changes) -> Message {
     Message::join(" ", [added_text, kept_text])
 }
 
-/// Returns the number of free bytes on the file system that contains `folder`.
-fn free_bytes(folder: &Path) -> io::Result<u64> {
-    let stats = rustix::fs::statvfs(folder)?;
-    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
-}
-
 /// Checks that `free` bytes are enough to restore a backup of `length` bytes, or of [`ASSUMED_BYTES`] if the length is
 /// unknown. Restoring needs twice the backup's size: once for the uploaded file, and once for the queued calls and
 /// wheels extracted from it.
 fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
-    if free < needed {
-        Err(BadBackup::NoRoom {
-            needed_mb: needed >> 20,
-            free_mb: free >> 20,
-        })
-    } else {
-        Ok(())
-    }
+    room::check(needed, 0, free).map_err(|shortage| BadBackup::NoRoom {
+        needed_mb: shortage.needed >> 20,
+        free_mb: shortage.free >> 20,
+    })
 }
 
 /// Creates an unlinked file, which disappears when it is closed or the power fails.
@@ -248,7 +238,8 @@ impl Backups {
         getrandom::fill(&mut *key.key).map_err(|_| VaultError::Random)?;
         let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new())?;
         let folder = self.dir.clone();
-        let created = spawn_blocking(move || Ok((unlinked_file(&folder)?, free_bytes(&folder)?))).await;
+        let created =
+            spawn_blocking(move || Ok((unlinked_file(&folder)?, room::Space::at(&folder)?.free))).await;
         let created = created.unwrap_or_else(|error| Err(io::Error::other(error)));
         let (file, free) = created.map_err(BadBackup::Io)?;
         let (mut file, mut length) = (tokio::fs::File::from_std(file), 0);
@@ -274,7 +265,7 @@ impl Backups {
         let folder = self.dir.clone();
         let writer = spawn_blocking(move || -> Result<File, BadBackup> {
             let mut file = unlinked_file(&folder)?;
-            check_free_space(length, free_bytes(&folder)?)?;
+            check_free_space(length, room::Space::at(&folder)?.free)?;
             while let Some(chunk) = receiver.blocking_recv() {
                 file.write_all(&chunk)?;
             }

@@ -138,8 +138,8 @@ impl Store {
     /// Creates the folder, and checks that the card has room for another file.
     fn ensure_space(&self) -> Result<(), ApiError> {
         fs::create_dir_all(&self.dir).map_err(unwritable)?;
-        let stats = rustix::fs::statvfs(&*self.dir).map_err(|error| unwritable(error.into()))?;
-        if stats.f_bavail.saturating_mul(stats.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
+        let space = room::Space::at(&self.dir).map_err(unwritable)?;
+        if !space.fits(MAX_WHEEL_BYTES, RESERVE) {
             let reason = message!(
                 "packages.card-full",
                 "the leader's card has too little space for packages and data files; remove unused images or wheels"

@@ -100,7 +100,7 @@ impl Readings {
     pub fn read(root: &Path, disk: &Path, wall: SystemTime) -> Self {
         let mounts = mounts::read(root);
         let disk_mount = mounts::containing(&mounts, disk);
-        let (disk_total_bytes, disk_free_bytes) = space(disk).unwrap_or_default();
+        let space = room::Space::at(disk).unwrap_or_default();
         let load = load::Load::read(root);
         let root_read_only =
             mounts::containing(&mounts, Path::new("/")).is_some_and(|mount| mount.system_read_only);
@@ -114,8 +114,8 @@ impl Readings {
             memory_available_bytes: load.memory_available_bytes,
             memory_pressure: pressure(root),
             memory_limits: limits::memory(root),
-            disk_total_bytes,
-            disk_free_bytes,
+            disk_total_bytes: space.total,
+            disk_free_bytes: space.free,
             disk_read_only: disk_mount.is_some_and(|mount| mount.read_only)
                 || has_failed(errors, || File::open(disk)?.sync_all()),
             root_read_only,
@@ -152,14 +152,6 @@ fn pressure(root: &Path) -> Option<Pressure> {
         some_60_s: average("some ")?,
         full_60_s: average("full ").unwrap_or(0.0),
     })
-}
-
-fn space(path: &Path) -> Option<(u64, u64)> {
-    let stats = rustix::fs::statvfs(path).ok()?;
-    Some((
-        stats.f_blocks.saturating_mul(stats.f_frsize),
-        stats.f_bavail.saturating_mul(stats.f_frsize),
-    ))
 }
 
 #[cfg(test)]

@@ -159,9 +159,7 @@ impl Disk for RealDisk {
 
     /// A disk that does not report its free space is assumed to have room.
     fn has_room(&self, bytes: u64) -> bool {
-        rustix::fs::statvfs(&self.dir).map_or(true, |space| {
-            space.f_bavail.saturating_mul(space.f_frsize) >= MIN_FREE_BYTES + bytes
-        })
+        room::Space::at(&self.dir).map_or(true, |space| space.fits(bytes, MIN_FREE_BYTES))
     }
 }
 

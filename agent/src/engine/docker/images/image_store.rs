@@ -104,19 +104,28 @@ impl DockerImageStore {
         Ok(lines)
     }
 
+    /// Checks that Docker's disk has room for `bytes`. A disk that cannot be measured is assumed to have room.
+    pub(super) async fn check_room(&self, bytes: u64) -> Result<(), Message> {
+        let Some(disk) = self.disk().await else {
+            return Ok(());
+        };
+        room::check(bytes, 0, disk.free_bytes).map_err(|shortage| {
+            message!(
+                "images.load-no-space",
+                "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
+                needed = shortage.needed / 1_000_000,
+                free = shortage.free / 1_000_000
+            )
+        })
+    }
+
     /// Loads all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
         let archive = check_archive_magic(archive).await?;
-        if let (Some(length), Some(disk)) = (length, self.disk().await) {
-            let needed = space_to_load(length);
-            if disk.free_bytes < needed {
-                return Err(LoadError::NoSpace(message!(
-                    "images.load-no-space",
-                    "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
-                    needed = needed / 1_000_000,
-                    free = disk.free_bytes / 1_000_000
-                )));
-            }
+        if let Some(length) = length {
+            self.check_room(space_to_load(length))
+                .await
+                .map_err(LoadError::NoSpace)?;
         }
         let engine = |error: Error| {
             LoadError::Engine(message!(
@@ -285,10 +294,10 @@ impl ImageStore for DockerImageStore {
         Box::pin(async move {
             let docker = connect(self.address.as_deref()).await.ok()?;
             let root = docker.info().await.ok()?.docker_root_dir?;
-            let found = rustix::fs::statvfs(Path::new(&root)).ok()?;
+            let found = room::Space::at(Path::new(&root)).ok()?;
             Some(Disk {
-                total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
-                free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
+                total_bytes: found.total,
+                free_bytes: found.free,
             })
         })
     }
