@@ -356,6 +356,9 @@ pub enum EngineError {
     /// The deployment needs something that this node cannot provide. The message includes the fix.
     #[error("{0}")]
     Refused(Message),
+    /// The card or disk is too full, so an immediate retry would fail too.
+    #[error("{0}")]
+    NoRoom(Message),
     /// Something failed.
     #[error("{what}")]
     Failed {
@@ -371,7 +374,7 @@ pub enum EngineError {
 impl ToMessage for EngineError {
     fn message(&self) -> Message {
         match self {
-            Self::Refused(reason) => reason.clone(),
+            Self::Refused(reason) | Self::NoRoom(reason) => reason.clone(),
             Self::Unreachable { what, source } | Self::Failed { what, source } => {
                 Message::join(": ", [what.clone(), api::text::with_causes(&**source).into()])
             }

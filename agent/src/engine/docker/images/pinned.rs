@@ -100,6 +100,7 @@ impl Images {
         progress: &Progress,
     ) -> Result<HeldImage, EngineError> {
         let image = requested.image;
+        self.check_room(docker, requested).await?;
         let from_registry = requested.facts.source == ImageSource::Registry;
         let holders = self.sources.holders_of(need);
         let has_no_holders = copy::Holders::current(&holders).is_empty();
@@ -136,6 +137,29 @@ impl Images {
             .await
             .map_err(|error| failed(message!("engine.tag-image", "failed to tag the image"), error))?;
         self.by_id(docker, &id).await
+    }
+
+    /// Refuses a download that would fill the card and then fail. Another version of the same image may already provide
+    /// most of the layers, so the size of that download is unknown and it is allowed.
+    async fn check_room(&self, docker: &Docker, requested: &RequestedImage<'_>) -> Result<(), EngineError> {
+        let variant = requested.facts.variant_for(requested.platforms);
+        let bytes = variant.map_or(0, |(_, variant)| variant.size_bytes);
+        let Err(shortage) = self.image_store.check_room(bytes).await else {
+            return Ok(());
+        };
+        let held = self
+            .image_store
+            .image_index
+            .list(docker)
+            .await
+            .unwrap_or_default();
+        let mut names = held
+            .iter()
+            .flat_map(|image| image.names.iter().chain(&image.digests));
+        if names.any(|name| is_same_repository(name, requested.image)) {
+            return Ok(());
+        }
+        Err(EngineError::NoRoom(shortage))
     }
 
     async fn by_id(&self, docker: &Docker, id: &str) -> Result<HeldImage, EngineError> {
@@ -290,6 +314,11 @@ fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
     need.matches(copy) || (need.content.is_none() && copy.platform == need.platform)
 }
 
+fn is_same_repository(one: &str, other: &str) -> bool {
+    let references = one.parse::<Reference>().ok().zip(other.parse::<Reference>().ok());
+    references.is_some_and(|(one, other)| one.familiar_name() == other.familiar_name())
+}
+
 fn failed(what: Message, error: Error) -> EngineError {
     EngineError::Failed {
         what,
@@ -318,4 +347,16 @@ fn copy_failed(image: &str, error: Error) -> EngineError {
         image,
         error = text
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_of_an_image_share_a_repository() {
+        let pulled = format!("postgres@sha256:{}", "a".repeat(64));
+        assert!(is_same_repository(&pulled, "docker.io/library/postgres:17"));
+        assert!(!is_same_repository(&pulled, "ghcr.io/anna/postgres:17"));
+    }
 }
