@@ -131,6 +131,7 @@ pub(super) trait Network {
     /// Adds the node's USB disks to the report, sends it to the leader, and returns the response.
     fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>>;
 
-    /// Downloads the volume copy `source` from the node `from`, as the content for the local copy `copy`.
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive>;
+    /// Downloads the volume copy `source` from the node `from`, as the content for the local copy `copy`. Also
+    /// returns the size of the volumes, or 0 if it is unknown.
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)>;
 }

@@ -54,9 +54,7 @@ impl Apps {
                     .and_then(|copy| Some((peer, copy.parse().ok()?)));
                 let excluded = exclusions::volumes(request.headers());
                 match excluded.filter(|_| reader.is_some() || is_controller) {
-                    Some(excluded) => transfer::export(self.0.clone(), copy, reader, excluded)
-                        .await
-                        .map(streamed),
+                    Some(excluded) => self.export(copy, reader, excluded).await,
                     None => Err(forbidden()),
                 }
             }
@@ -93,6 +91,22 @@ impl Apps {
         self.0.wait_for_order(copy, allows).await
     }
 
+    async fn export(
+        &self,
+        copy: Generation,
+        reader: Option<(NodeId, Generation)>,
+        excluded: Vec<String>,
+    ) -> Result<Response<Body>, Message> {
+        let mut response = streamed(transfer::export(self.0.clone(), copy, reader, excluded).await?);
+        if let Some(report) = self.0.report.borrow().copies.get(&copy) {
+            let sizes = report.volumes.values().map(|volume| volume.bytes);
+            let bytes = HeaderValue::from(sizes.fold(0, u64::saturating_add));
+            response.headers_mut().insert(transfer::SIZE_HEADER, bytes);
+        }
+        Ok(response)
+    }
+
+    /// Restores a volume copy from a backup. The leader checked the backup's size when it chose this node.
     async fn import(&self, copy: Generation, body: Incoming) -> Result<Response<Body>, Message> {
         let (storage, _) = self
             .wait_for_order(copy, |order| order.task == Task::Await)
@@ -106,7 +120,7 @@ impl Apps {
             tokio::select! {
                 biased;
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
-                imported = transfer::import(&self.0, &storage, archive) => imported.map_err(|error| error.message())?,
+                imported = transfer::import(&self.0, &storage, archive, 0) => imported.map_err(|error| error.message())?,
             }
         } else {
             // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before

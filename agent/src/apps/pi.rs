@@ -30,7 +30,7 @@ use super::{
     sent_files::{write_file, write_files},
     storage::{Storage, io_failed},
     tools::{self, create_private_folder},
-    transfer::interrupted,
+    transfer::{SIZE_HEADER, interrupted},
     usage,
 };
 use crate::{
@@ -215,7 +215,7 @@ impl Network for Pi {
         Box::pin(send_report(self, report))
     }
 
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)> {
         Box::pin(download(self, from, source, copy))
     }
 }
@@ -237,7 +237,7 @@ async fn download(
     from: NodeId,
     source: Generation,
     copy: Generation,
-) -> Result<Archive, EngineError> {
+) -> Result<(Archive, u64), EngineError> {
     let request = Request::get(format!("{COPY_PREFIX}{source}?{copy}"))
         .body(Body::empty())
         .map_err(|_| interrupted())?;
@@ -247,8 +247,12 @@ async fn download(
         .await;
     let response = response.map_err(|error| EngineError::Refused(error.message()))?;
     if response.status().is_success() {
+        let size = response.headers().get(SIZE_HEADER);
+        let bytes = size
+            .and_then(|size| size.to_str().ok()?.parse().ok())
+            .unwrap_or(0);
         let chunks = response.into_body().into_data_stream();
-        return Ok(Box::pin(chunks.map(|chunk| chunk.map_err(io::Error::other))));
+        return Ok((chunks.map(|chunk| chunk.map_err(io::Error::other)).boxed(), bytes));
     }
     let body = Limited::new(response.into_body(), 16 << 10)
         .collect()

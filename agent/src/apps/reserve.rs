@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::apps::sync::CARD_RESERVE;
+use api::{Message, apps::sync::CARD_RESERVE, message};
 use rustix::fs::{FallocateFlags, fallocate};
 
 /// The size of the reserve file, a quarter of the reserved space. Stopped apps restart only when the free space is this
@@ -20,6 +20,26 @@ const QUARTER: u64 = CARD_RESERVE / 4;
 /// The reserve file is enlarged by the size of the blocks that only root may use, up to this limit. Those blocks are 1
 /// % of a card.
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
+
+/// The space that a transfer leaves free in addition to any reserve. It covers the data that is written between two
+/// checks, so that a transfer gives up before an app is affected.
+const TRANSFER_MARGIN: u64 = 8 << 20;
+
+/// Checks that a volume copy of `total` bytes fits on a disk that has `free` bytes after receiving `written` of them.
+/// The copy may turn out to be larger than `total`.
+pub(super) fn check_copy(total: u64, written: u64, free: u64, is_on_card: bool) -> Result<(), Message> {
+    let reserve = TRANSFER_MARGIN + if is_on_card { CARD_RESERVE } else { 0 };
+    // The archive of small files is shorter than their size on disk, so the total is only checked at the start.
+    let upcoming = if written == 0 { total } else { 0 };
+    room::check(upcoming, reserve, free).map_err(|shortage| {
+        message!(
+            "apps.copy-does-not-fit",
+            "the volumes do not fit, because copying them needs at least {needed} MiB and only {free} MiB is free; delete earlier copies, or use a larger disk",
+            needed = shortage.needed.saturating_add(written).div_ceil(1 << 20),
+            free = shortage.free.saturating_add(written) >> 20
+        )
+    })
+}
 
 /// Whether an app must stop, given the card's [free space](Reserve::room). `was_reached` is the previous result, and
 /// adds a margin before the app may restart.
@@ -98,6 +118,21 @@ impl Reserve {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn copy_is_refused_before_it_would_stop_an_app() {
+        let check = |total: u64, written: u64, free: u64, is_on_card| {
+            check_copy(total << 20, written << 20, free << 20, is_on_card)
+        };
+        let refusal = check(860, 0, 800, true).unwrap_err().to_string();
+        assert!(refusal.contains("1124 MiB and only 800 MiB"), "{refusal}");
+        assert!(check(700, 0, 800, true).is_err());
+        assert!(check(700, 0, 800, false).is_ok());
+        // The volumes have grown since they were measured.
+        assert!(check(100, 500, 264, true).is_ok());
+        assert!(check(100, 501, 263, true).is_err() && !is_reached(263 << 20, true, false));
+        assert!(check(100, 793, 7, false).is_err());
+    }
 
     #[test]
     fn apps_need_more_free_space_to_restart_than_to_keep_running() {

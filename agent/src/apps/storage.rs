@@ -120,6 +120,18 @@ impl<H: Host> Storage<H> {
         Some(room::Space::at(&self.disk().ok()?).ok()?.free)
     }
 
+    /// Checks that `total` bytes fit in `partial`, the folder from [`Self::begin`], which has received `written` bytes.
+    pub(super) fn check_room(&self, partial: &Path, total: u64, written: u64) -> Result<(), EngineError> {
+        let free = self.host.reserve().and_then(|reserve| match self.disk {
+            Some(_) => Some(room::Space::at(partial).ok()?.free),
+            None => reserve.room(),
+        });
+        free.map_or(Ok(()), |free| {
+            reserve::check_copy(total, written, free, self.disk.is_none())
+        })
+        .map_err(EngineError::NoRoom)
+    }
+
     /// Whether the card is too full for the app to run.
     pub(super) fn is_card_full(&self) -> bool {
         let was_full = self.was_card_full.load(Ordering::Relaxed);

@@ -26,6 +26,9 @@ use crate::engine::{EngineError, docker::apps::ContainerState};
 /// the app paused for long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The response header with the last measured size of the exported volumes, in bytes. Nodes before 0.9 omit it.
+pub(super) const SIZE_HEADER: &str = "x-bramble-volume-bytes";
+
 /// The time between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -89,6 +92,8 @@ fn start_export<H: Host>(
         if let Err(error) = &sent {
             tracing::warn!(app = order.app, error = %error.message(), "failed to send the volumes");
             _ = storage.engine.remove_tool(storage.copy, "read").await;
+            // The reader may have refused an outdated size.
+            storage.measure.notify_one();
         }
         drop(gate);
         // Wake the worker so that it resumes the app.
@@ -137,17 +142,20 @@ pub(super) async fn fetch<H: Host>(
     from: NodeId,
     source: Generation,
 ) -> Result<(), EngineError> {
-    let archive = shared.host.download(from, source, storage.copy).await?;
-    import(shared, storage, archive).await
+    let (archive, bytes) = shared.host.download(from, source, storage.copy).await?;
+    import(shared, storage, archive, bytes).await
 }
 
 /// Unpacks an archive into the local volume copy. The copy is marked complete only if the stream ends without an error.
+/// `bytes` is the expected size of the volumes, or 0 if it is unknown.
 pub(super) async fn import<H: Host>(
     shared: &Shared<H>,
     storage: &Storage<H>,
     mut archive: Archive,
+    bytes: u64,
 ) -> Result<(), EngineError> {
-    let partial = storage.begin().await?;
+    let partial = &storage.begin().await?;
+    storage.check_room(partial, bytes, 0)?;
     let (chunks, receiver) = mpsc::channel(2);
     let forward = async move {
         let (mut received, mut reported) = (0, Instant::now());
@@ -156,23 +164,18 @@ pub(super) async fn import<H: Host>(
             .map_err(|_| interrupted())?
         {
             let chunk = chunk.map_err(|_| interrupted())?;
+            storage.check_room(partial, bytes, received)?;
             received += chunk.len() as u64;
             // Ignore errors from `send`, because the result of `unpack` shows whether unpacking finished.
             _ = chunks.send(chunk).await;
             if reported.elapsed() >= PROGRESS_INTERVAL {
-                if storage.is_full() {
-                    return Err(EngineError::Refused(message!(
-                        "apps.no-space",
-                        "the volumes do not fit on the card; use a USB disk, or free some space"
-                    )));
-                }
                 shared.update(storage, |report| report.received_bytes = received);
                 reported = Instant::now();
             }
         }
         Ok(())
     };
-    if let Err(error) = tokio::try_join!(H::unpack(storage, &partial, receiver), forward) {
+    if let Err(error) = tokio::try_join!(H::unpack(storage, partial, receiver), forward) {
         // Empty the partial folder to free its space.
         _ = storage.begin().await;
         return Err(error);

@@ -168,7 +168,11 @@ impl<H: Host> Worker<'_, H> {
             Err(error) => error,
         };
         self.attempts += 1;
-        let is_out_of_space = matches!(error, EngineError::Refused(_)) && self.storage.is_full();
+        let is_out_of_space = match error {
+            EngineError::NoRoom(_) => true,
+            EngineError::Refused(_) => self.storage.is_full(),
+            _ => false,
+        };
         let retry = plan::retry_delay(order.task, self.attempts, is_out_of_space);
         let is_listed = self
             .shared

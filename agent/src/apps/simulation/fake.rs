@@ -405,7 +405,7 @@ impl Network for Fake {
         Box::pin(async move { response.await.ok() })
     }
 
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)> {
         Box::pin(download(self.clone(), from, source, copy))
     }
 }
@@ -416,7 +416,7 @@ async fn download(
     from: NodeId,
     source: Generation,
     copy: Generation,
-) -> Result<Archive, EngineError> {
+) -> Result<(Archive, u64), EngineError> {
     host.delay(QUICK).await;
     let (id, sender) = {
         let processes = host.world.processes.lock();
@@ -442,7 +442,7 @@ async fn download(
             chunk
         }
     });
-    Ok(Box::pin(chunks))
+    Ok((chunks.boxed(), 0))
 }
 
 fn is_cut_off(end: &Fake) -> bool {
