@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use api::{
     Generation, Message, NodeId,
-    apps::sync::{CopyPhase, Order, Task},
+    apps::sync::{CopyPhase, Order, Orders, Report, Task},
     message,
 };
 
@@ -43,7 +43,7 @@ pub(super) enum Obstacle {
 pub(super) enum Role {
     /// The volume copy that the app runs on. Its stopped containers are kept so that their logs can be read.
     Home,
-    /// A standby copy, the target of a transfer, or unused volumes.
+    /// A standby copy, the target of a transfer, or an earlier copy.
     Spare,
 }
 
@@ -157,6 +157,18 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
     }
 }
 
+/// Whether `step` must wait because a volume copy on the order's disk is still being deleted. The leader may have given
+/// up that copy to make room for this one. A deletion that has failed delays nothing.
+pub(super) fn awaits_room(step: &Step, order: &Order, orders: &Orders, report: &Report) -> bool {
+    let is_deleting = |(copy, other): (&Generation, &Order)| {
+        let progress = report.copies.get(copy);
+        other.task == Task::Discard
+            && other.disk == order.disk
+            && progress.is_none_or(|copy| copy.phase != CopyPhase::Gone && copy.reason.is_none())
+    };
+    matches!(step, Step::FetchImages | Step::Receive { .. }) && orders.copies.iter().any(is_deleting)
+}
+
 /// Returns the retry delay after this many failures, or `None` to give up. Only transfers are ever abandoned, which is
 /// safe because the app still has its original volumes.
 pub(super) fn retry_delay(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
@@ -247,6 +259,28 @@ mod tests {
             steps(Task::Await, 1, HEALTHY, false),
             [STOP, Step::Idle(CopyPhase::Pending, None)]
         );
+    }
+
+    #[test]
+    fn transfer_waits_for_a_working_deletion_on_its_disk() {
+        let waits = |step, disk: Option<&str>, phase, error: Option<&str>| {
+            let (mut orders, mut report) = (Orders::default(), Report::default());
+            let deletion = orders.copies.entry(Generation::default()).or_default();
+            (deletion.task, deletion.disk) = (Task::Discard, disk.map(str::to_owned));
+            let progress = report.copies.entry(Generation::default()).or_default();
+            (progress.phase, progress.reason) = (phase, error.map(|text| Message::from(text).into()));
+            awaits_room(&step, &Order::default(), &orders, &report)
+        };
+        assert!(waits(Step::FetchImages, None, CopyPhase::Present, None));
+        assert!(!waits(Step::Serve, None, CopyPhase::Present, None));
+        assert!(!waits(Step::FetchImages, Some("usb"), CopyPhase::Present, None));
+        assert!(!waits(Step::FetchImages, None, CopyPhase::Gone, None));
+        assert!(!waits(
+            Step::FetchImages,
+            None,
+            CopyPhase::Present,
+            Some("failed")
+        ));
     }
 
     #[test]

@@ -205,6 +205,9 @@ impl<H: Host> Worker<'_, H> {
         loop {
             let step = plan::step(order, obstacle, storage.folder().is_ok(), state);
             state = step.next_state(state);
+            while plan::awaits_room(&step, order, &shared.orders(), &shared.report.borrow()) {
+                tick::next(DISK_CHECK_INTERVAL).await;
+            }
             match step {
                 Step::Serve => return self.serve(order).await.map(Some),
                 Step::Stop { is_urgent } => self.stop(is_urgent).await?,
