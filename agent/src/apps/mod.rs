@@ -133,6 +133,9 @@ struct Shared<H: Host = Pi> {
     copies: Mutex<BTreeMap<Generation, Arc<Storage<H>>>>,
     /// The addresses of the running services, keyed by volume copy and service name.
     addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
+    /// Held while a copy that is not running is measured. After a restart, every earlier copy would otherwise start a
+    /// container at the same time.
+    measuring: tokio::sync::Mutex<()>,
     limits: relay::Limits,
     /// The clients of this node's published UDP ports, for apps that run on a node with Bramble 0.7.
     udp_senders: udp::Clients,
@@ -245,6 +248,7 @@ impl<H: Host> Shared<H> {
             events: watch::Sender::default(),
             copies: Mutex::default(),
             addresses: Mutex::default(),
+            measuring: tokio::sync::Mutex::default(),
             limits: relay::Limits::default(),
             udp_senders: udp::Clients::default(),
             udp_sockets: udp::Clients::default(),

@@ -129,6 +129,11 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
             || free
                 .zip(storage.free_bytes())
                 .is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
+        let _turn = if is_running {
+            None
+        } else {
+            Some(shared.measuring.lock().await)
+        };
         let measuring = Instant::now();
         let sizes = if has_changed {
             measure(storage).await

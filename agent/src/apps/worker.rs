@@ -218,8 +218,10 @@ impl<H: Host> Worker<'_, H> {
                 Step::Sync => storage.sync().await?,
                 Step::Delete => storage.delete().await?,
                 Step::Idle(phase, problem) => {
-                    // Measure the volumes now, so that the user can see which one has filled the card.
-                    if problem.is_some() && storage.is_full() {
+                    // Measure the volumes now, so that the user can see which one has filled the card, or the
+                    // final size of a copy that has been set aside.
+                    let is_set_aside = order.task == Task::Keep && Role::of(order) == Role::Spare;
+                    if is_set_aside || (problem.is_some() && storage.is_full()) {
                         storage.measure.notify_one();
                     }
                     shared.update(storage, |report| {
