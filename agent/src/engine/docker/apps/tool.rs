@@ -3,7 +3,7 @@
 //! The files in volumes belong to many users, and the node lacks permission to read them or change their owners. A tool
 //! container has these permissions, but can access only one copy of an app's volumes and has no network.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use api::{Generation, message};
 use bollard::{
@@ -21,7 +21,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use super::{
     super::{
         Connection, DockerEngine,
-        client::ignore_statuses,
+        client::{ignore_statuses, status},
         images::{self, HOST_IMAGE},
         labels,
     },
@@ -34,6 +34,9 @@ const SYSTEM_DIRS: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 
 /// The capabilities for reading and recreating any file, except for device files.
 const CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"];
+
+/// How many times, and at what interval, to check whether Docker has finished removing a container.
+const REMOVAL_WAIT: (u32, Duration) = (300, Duration::from_millis(100));
 
 /// A shell script to run on a copy of an app's volumes.
 #[derive(Debug)]
@@ -67,10 +70,18 @@ pub(super) fn require(path: &str) -> Result<(), EngineError> {
     Path::new(path).exists().then_some(()).ok_or_else(missing)
 }
 
-/// Kills and removes a container, if it exists.
+/// Kills and removes a container, if it exists. If Docker is already removing it (status 409), waits until it is gone,
+/// because until then it may still write, and its name is taken.
 pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
-    let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
-    ignore_statuses(docker.remove_container(id, Some(options)).await, &[404])
+    let mut checks = 0;
+    loop {
+        let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
+        match docker.remove_container(id, Some(options)).await {
+            Err(error) if status(&error) == Some(409) && checks < REMOVAL_WAIT.0 => checks += 1,
+            result => return ignore_statuses(result, &[404]),
+        }
+        tokio::time::sleep(REMOVAL_WAIT.1).await;
+    }
 }
 
 impl DockerEngine {
@@ -200,5 +211,38 @@ impl DockerEngine {
             Ok(())
         };
         remove_all.await.map_err(|error| self.app_error(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// Removes a container from a Docker that responds with `statuses` in turn.
+    async fn remove_with(statuses: &'static [u16]) -> Result<(), Option<u16>> {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("tcp://{}", server.local_addr().unwrap());
+        tokio::spawn(async move {
+            for status in statuses {
+                let (mut stream, _) = server.accept().await.unwrap();
+                _ = stream.read(&mut [0; 4096]).await;
+                let response =
+                    format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+                _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        let docker = Docker::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap();
+        remove(&docker, "tool").await.map_err(|error| status(&error))
+    }
+
+    #[tokio::test]
+    async fn removal_in_progress_is_awaited() {
+        assert_eq!(remove_with(&[409, 409, 404]).await, Ok(()));
+        assert_eq!(remove_with(&[409, 500]).await, Err(Some(500)));
     }
 }
