@@ -45,7 +45,7 @@ impl RunFileSaver {
 
     /// Saves `files` to the function that wrote them. Keeps retrying if the leader changes.
     pub async fn save(&self, files: RunFiles) -> KeptFiles {
-        if files.changes.is_empty() {
+        if files.changes.is_empty() && files.emptied.is_empty() && !files.lost {
             return KeptFiles::default();
         }
         if files.changes.values().flatten().map(Vec::len).sum::<usize>() > MAX_DATA_BYTES {

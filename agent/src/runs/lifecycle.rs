@@ -215,6 +215,9 @@ impl Lifecycle {
             user: self.key.user.clone(),
             base: files.base,
             changes: files.changes,
+            killed: false,
+            emptied: Default::default(),
+            lost: false,
         });
         let saved = saved.await;
         problems.extend(saved.problem.map(|problem| problem.message()));

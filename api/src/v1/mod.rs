@@ -56,7 +56,8 @@ pub use queue::{
     Trigger,
 };
 pub use source::{
-    FunctionSource, NewSource, SavedSource, SourceConflict, SourceInUse, SourceSaved, SourceVersion,
+    EarlierFileSet, EarlierFiles, EarlierFilesCause, FilesSaved, FunctionSource, NewSource, SavedSource,
+    SourceConflict, SourceInUse, SourceSaved, SourceVersion,
 };
 pub use tasks::{FunctionTask, Markup, MarkupElement, Task};
 pub use updates::{NodeVersion, StartedUpdate, UpdateAddress, UpdatePhase, Updates};

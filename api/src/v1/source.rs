@@ -1,13 +1,13 @@
 //! The source code of a function: `/api/v1/functions/{namespace}/{name}/source`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Message,
-    functions::source::{DataFiles, Runtime},
+    Message, Reason,
+    functions::source::{DataFile, DataFiles, Runtime},
     i18n,
 };
 
@@ -29,11 +29,23 @@ pub struct FunctionSource {
     pub version: u64,
     /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
-    /// The data files, by path. They have no version history. Use `…/files/{file}` to read or change them.
+    /// The data files, by path. Use `…/files/{file}` to read or change them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data: DataFiles,
     /// The stored versions, newest first.
     pub versions: Vec<SourceVersion>,
+    /// For each file that console runs have changed, the SHA-256 of its last upload. Uploading those contents again
+    /// would undo the runs' work. If the last upload is unknown, the list includes the hash of an empty file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub superseded: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl FunctionSource {
+    /// Whether console runs have changed the file at `path` since it was uploaded with the contents `local`.
+    pub fn is_superseded(&self, path: &str, local: &[u8]) -> bool {
+        let uploads = self.superseded.get(path);
+        uploads.is_some_and(|hashes| hashes.contains(&DataFile::of(local).sha256))
+    }
 }
 
 /// One version of a function's source code, without the files.
@@ -97,4 +109,72 @@ pub struct SourceConflict {
     pub version: u64,
     /// The user who saved the current version.
     pub by: String,
+}
+
+/// Response to changing a data file, or to restoring earlier files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FilesSaved {
+    /// The new version number.
+    pub version: u64,
+    /// The id of the set of earlier files that holds what was replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<u64>,
+    /// What happened to the replaced files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<Reason>,
+}
+
+/// Response to GET `…/earlier-files`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct EarlierFiles {
+    /// The sets, newest first.
+    pub sets: Vec<EarlierFileSet>,
+    /// The number of sets that were removed early, to make room for newer ones.
+    pub removed_early: u32,
+}
+
+/// Files that were replaced or set aside together, and that can be restored together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct EarlierFileSet {
+    /// The set's id.
+    pub id: u64,
+    /// When the files were replaced or set aside, in RFC 3339 format.
+    pub at: String,
+    /// The user whose change or console run created the set.
+    pub by: String,
+    /// Why the set exists.
+    pub cause: EarlierFilesCause,
+    /// The cause, as a sentence.
+    pub sentence: Reason,
+    /// The files, by path.
+    pub files: DataFiles,
+    /// The current files that restoring the set removes.
+    pub absent: Vec<String>,
+    /// The total size of the files.
+    pub bytes: u64,
+}
+
+/// The reason why files became earlier files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EarlierFilesCause {
+    /// A run wrote them, but one of them had been changed in the meantime.
+    Conflict,
+    /// A run wrote them, but a name was not allowed or they exceeded a limit.
+    #[default]
+    Refused,
+    /// A run wrote them, but it was killed after emptying one of them.
+    Unfinished,
+    /// A killed run replaced them.
+    Killed,
+    /// An upload or an edit replaced them.
+    Upload,
+    /// Source code replaced them.
+    Code,
+    /// An image replaced the function's source code.
+    Image,
+    /// A teacher's files replaced them.
+    Handout,
+    /// Restoring another set replaced them.
+    Restore,
 }

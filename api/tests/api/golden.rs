@@ -541,6 +541,9 @@ fn messages_about_functions_match_their_golden_files() {
         user: "ada".to_owned(),
         base: 7,
         changes: changes.into(),
+        killed: false,
+        emptied: Default::default(),
+        lost: false,
     };
     matches_golden("run-files", &run);
     let kept = api::functions::source::KeptFiles {

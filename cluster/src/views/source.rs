@@ -25,6 +25,7 @@ pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> 
         version: current.version,
         files: current.source.files.clone(),
         data: current.data_files(),
+        superseded: Default::default(),
         versions: function
             .sources()
             .rev()

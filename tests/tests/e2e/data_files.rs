@@ -85,6 +85,9 @@ fn node_can_access_data_files_only_for_functions_it_hosts() {
             user: user.to_owned(),
             base,
             changes: [("scores.txt".to_owned(), Some(b"new".to_vec()))].into(),
+            killed: false,
+            emptied: Default::default(),
+            lost: false,
         };
         let status = send_as(&demo, node, Method::POST, RUN_FILES_PATH, encode(&run));
         assert_eq!(

@@ -1,6 +1,6 @@
 //! A function's data files, such as pictures and databases, and the files that a console run leaves behind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use schemars::JsonSchema;
@@ -103,6 +103,16 @@ pub struct RunFiles {
     /// The new contents of each file, or `None` if it was deleted. The names have not been checked.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub changes: BTreeMap<String, Option<Vec<u8>>>,
+    /// Whether the program was killed, and so could not finish writing its files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub killed: bool,
+    /// The files that a killed program left empty. They are not in `changes`, because a 0.8 leader would store them
+    /// without keeping the previous contents.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub emptied: BTreeSet<String>,
+    /// Whether the program's files were too large or unreadable, so that the leader can only report their loss.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
 }
 
 fn to_base64<S: Serializer>(changes: &Changes, output: S) -> Result<S::Ok, S::Error> {
@@ -128,14 +138,14 @@ impl Versioned for RunFiles {
     const EXACT: bool = true;
 }
 
-/// The response to [`RunFiles`]. If some files were saved and others were not, both `version` and `problem` are set.
+/// The response to [`RunFiles`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeptFiles {
     /// The source code version that contains the saved files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The reason why files were not kept.
+    /// The reason why files were not kept, or a notice about the files that they replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Reason>,
 }

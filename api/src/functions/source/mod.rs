@@ -4,6 +4,7 @@
 //! ([`SourceRequest`]), and a running replica picks up a new version without being replaced.
 
 mod data;
+mod journals;
 
 use std::{collections::BTreeMap, fmt};
 
@@ -14,6 +15,7 @@ pub use data::{
     DATA_PREFIX, DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RUN_FILES_PATH, RunFiles,
     check_data_name, check_data_size, too_much_data,
 };
+pub use journals::{database_files, database_of};
 
 use crate::{
     Message, ToMessage, encoding::versioned::Versioned, functions::images::built_in, ids::FunctionName,

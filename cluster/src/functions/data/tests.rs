@@ -68,6 +68,9 @@ fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> Str
         user: "ada".to_owned(),
         base,
         changes: changes.collect(),
+        killed: false,
+        emptied: Default::default(),
+        lost: false,
     };
     let written: DataFiles = run
         .changes
