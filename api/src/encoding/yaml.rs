@@ -3,7 +3,7 @@
 //! variables.
 
 use serde::de::DeserializeOwned;
-use serde_saphyr::{Error, ExternalMessageSource, Options, granit_parser::ErrorKind};
+use serde_saphyr::{Error, ExternalMessageSource, NonFiniteFloatPolicy, Options, granit_parser::ErrorKind};
 
 use crate::{Message, message};
 
@@ -12,6 +12,16 @@ use crate::{Message, message};
 /// # Errors
 /// Describes the problem in a phrase that can be embedded in a sentence, with the line number if known.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
+    read_with(text, NonFiniteFloatPolicy::Reject)
+}
+
+/// Like [`read`], for a caller that inspects only the structure. A value that overflows as a number, such as the commit
+/// `123e456`, is not an error, but loses its text.
+pub(crate) fn read_structure<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
+    read_with(text, NonFiniteFloatPolicy::AsString)
+}
+
+fn read_with<T: DeserializeOwned>(text: &str, floats: NonFiniteFloatPolicy) -> Result<T, Message> {
     let describe = |error: Error| {
         let Some(number) = error.location().map(|location| location.line()) else {
             return error_text(error.without_snippet());
@@ -27,7 +37,7 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
         };
         at_line(number, &problem)
     };
-    let mut documents = serde_saphyr::from_multiple_with_options(text, limits()).map_err(describe)?;
+    let mut documents = serde_saphyr::from_multiple_with_options(text, limits(floats)).map_err(describe)?;
     match (documents.pop(), documents.is_empty()) {
         (Some(document), true) => Ok(document),
         (Some(_), false) => Err(message!(
@@ -40,8 +50,9 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
 
 /// Returns stricter parser limits, because YAML aliases can expand a small file enormously. The default limits assume
 /// more memory than a Pi has, and a larger stack than a node's threads have.
-fn limits() -> Options {
+fn limits(floats: NonFiniteFloatPolicy) -> Options {
     serde_saphyr::options! {
+        non_finite_float_policy: floats,
         budget: serde_saphyr::budget! {
             max_depth: 12,
             max_nodes: 50_000,

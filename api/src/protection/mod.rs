@@ -6,6 +6,7 @@
 mod denial;
 mod identity;
 mod policy;
+mod stray;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ pub use denial::Denial;
 pub use identity::{CallKey, Identity, KnownToken, NewCallKey, is_credential, token_in};
 pub use policy::Policy;
 pub(crate) use policy::{grant, items};
+pub use stray::StrayRule;
 
 /// The annotation that makes a function require credentials. Its only value is [`REQUIRED`].
 pub const AUTH: &str = "bramble.auth";

@@ -133,3 +133,24 @@ fn gateways_accept_a_token_only_while_it_is_valid() {
         [false, true, true, false]
     );
 }
+
+#[test]
+fn stray_rule_is_accepted_only_unchanged_in_an_edit() {
+    let stored = door(&json!({"bramble.allow_from": "10.9.9.9"})).unwrap();
+    assert!(stored.check_stray_rules(None).is_err());
+    assert_eq!(stored.ignored_settings().len(), 1);
+    for (annotations, is_accepted) in [
+        (json!({"bramble.allow_from": "10.9.9.9", "colour": "red"}), true),
+        (json!({"bramble.allow_from": "10.9.9.8"}), false),
+    ] {
+        let edited = door(&annotations).unwrap();
+        assert_eq!(edited.check_stray_rules(Some(&stored)).is_ok(), is_accepted);
+    }
+}
+
+#[test]
+fn repeated_rule_does_not_block_a_revocation() {
+    let stored = door(&json!({ALLOW: "user:ben", "bramble.alow": "user:ben"})).unwrap();
+    let edited = door(&json!({ALLOW: "user:anna", "bramble.alow": "user:ben"})).unwrap();
+    assert_eq!(edited.check_stray_rules(Some(&stored)), Ok(()));
+}

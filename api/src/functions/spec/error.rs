@@ -7,6 +7,7 @@ use crate::{
     ids::IdError,
     message,
     nodes::devices::{self, UnknownDevice},
+    protection::StrayRule,
     queue::{
         events::{self, UnknownEvent},
         schedule::{self, ScheduleError},
@@ -83,6 +84,8 @@ pub enum SpecError {
         /// A description of the valid values.
         expected: Box<Message>,
     },
+    /// A misspelt or misplaced access rule.
+    StrayRule(Box<StrayRule>),
     /// An unknown device.
     Device(#[source] UnknownDevice),
     /// An invalid egress annotation.
@@ -197,6 +200,7 @@ impl ToMessage for SpecError {
                 text,
                 expected
             ),
+            Self::StrayRule(rule) => rule.message(),
             Self::Device(error) => in_annotation(devices::ANNOTATION, error),
             Self::Egress(error) => in_annotation(namespaces::ANNOTATION, error),
             Self::Topic(error) => in_annotation(schedule::TOPIC, error),

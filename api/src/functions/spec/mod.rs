@@ -394,7 +394,7 @@ impl FunctionSpec {
 
     /// Returns warnings about labels and annotations that look like settings but have no effect.
     pub fn ignored_settings(&self) -> Vec<Message> {
-        settings::ignored(&self.labels, &self.annotations)
+        settings::ignored(&self.labels, &self.annotations, &self.stray_rules())
     }
 
     /// Whether the function may be served on the gateway's optional public port.

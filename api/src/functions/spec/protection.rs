@@ -3,10 +3,12 @@
 //! A deployment normally replaces all annotations. Access annotations that were set in another way, such as by a patch,
 //! are *pinned*: they survive deployments. Otherwise, deploying an unchanged stack file would remove the protection.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FunctionPatch, FunctionSpec};
-use crate::protection::{ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, grant, items};
+use super::{FunctionPatch, FunctionSpec, SpecError};
+use crate::protection::{
+    ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, StrayRule, grant, items,
+};
 
 impl FunctionSpec {
     /// Whether the function's own annotations restrict who may call it. Restrictions set by the namespace are not
@@ -32,6 +34,49 @@ impl FunctionSpec {
                 .collect(),
             networks: list(ALLOW_FROM).map(|items| items.filter_map(|text| text.parse().ok()).collect()),
         })
+    }
+
+    /// Returns the settings that look like access rules, but have no effect.
+    pub fn stray_rules(&self) -> Vec<StrayRule> {
+        StrayRule::in_settings(&self.annotations, &self.labels, &self.env)
+    }
+
+    /// Refuses stray rules, except those that the spec being `edited` already has, because earlier releases stored them.
+    ///
+    /// # Errors
+    /// Returns the first new stray rule.
+    pub fn check_stray_rules(&self, edited: Option<&Self>) -> Result<(), SpecError> {
+        let stored = edited.map_or_else(Vec::new, |edited| {
+            // Include the keys that only repeat a rule, so that they cannot block a change to that rule.
+            let mut others = edited.annotations.clone();
+            others.retain(|key, _| !ANNOTATIONS.contains(&key.as_str()));
+            StrayRule::in_settings(&others, &edited.labels, &edited.env)
+        });
+        let new = self.stray_rules().into_iter().find(|rule| !stored.contains(rule));
+        new.map_or(Ok(()), |rule| Err(SpecError::StrayRule(Box::new(rule))))
+    }
+
+    /// Returns a spec with only this function's name and access rules.
+    #[must_use]
+    pub fn only_rules(&self) -> Self {
+        let mut annotations = self.annotations.clone();
+        annotations.retain(|key, _| ANNOTATIONS.contains(&key.as_str()));
+        Self {
+            name: self.name.clone(),
+            annotations,
+            pinned: self.pinned.clone(),
+            image: String::new(),
+            process: None,
+            env: BTreeMap::new(),
+            labels: BTreeMap::new(),
+            constraints: Vec::new(),
+            limits: None,
+            requests: None,
+            secrets: BTreeSet::new(),
+            read_only_root: false,
+            standalone_schedule: false,
+            events: BTreeSet::new(),
+        }
     }
 
     /// Makes the function require credentials.

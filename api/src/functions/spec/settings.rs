@@ -7,7 +7,7 @@ use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{
-    Message,
+    Message, ToMessage,
     access::namespaces,
     functions::health_check,
     gateway::PUBLIC,
@@ -163,10 +163,11 @@ fn first_invalid(
 }
 
 /// Returns a warning for each unknown `bramble.*` key, and for each label that should be an annotation or vice versa.
-/// These mistakes are only warnings, because earlier releases accepted them.
+/// These mistakes are only warnings, because earlier releases accepted them. The `stray` access rules come first.
 pub(super) fn ignored(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
+    stray: &[protection::StrayRule],
 ) -> Vec<Message> {
     let label_keys = LABELS.iter().map(|(key, _)| *key);
     let label_keys: Vec<_> = label_keys.chain(["com.openfaas.scale.type"]).collect();
@@ -176,8 +177,11 @@ pub(super) fn ignored(
         .collect();
     let known = [label_keys.as_slice(), &annotation_keys].concat();
 
-    let mut warnings = Vec::new();
+    let mut warnings: Vec<_> = stray.iter().map(|rule| rule.message().sentence()).collect();
     for key in labels.keys().chain(annotations.keys()).map(String::as_str) {
+        if stray.iter().any(|rule| rule.key() == key) {
+            continue;
+        }
         if annotation_keys.contains(&key) && !annotations.contains_key(key) {
             warnings.push(message!(
                 "spec.label-is-annotation",
@@ -192,9 +196,24 @@ pub(super) fn ignored(
             ));
         } else if key.starts_with(OWN_PREFIX) && !known.contains(&key) {
             warnings.push(unknown(key, &known));
+        } else if let Some(meant) = protection::ANNOTATIONS
+            .into_iter()
+            .find(|meant| meant.strip_prefix(OWN_PREFIX) == Some(key) && !annotations.contains_key(*meant))
+        {
+            // Another tool may use a key such as `auth`, so it is not refused.
+            warnings.push(misspelt(key, meant));
         }
     }
     warnings
+}
+
+fn misspelt(key: &str, meant: &str) -> Message {
+    message!(
+        "spec.misspelt-key",
+        "The setting {key} is unknown and has no effect. Did you mean {meant}?",
+        key,
+        meant
+    )
 }
 
 fn unknown(key: &str, known: &[&str]) -> Message {
@@ -202,12 +221,7 @@ fn unknown(key: &str, known: &[&str]) -> Message {
     let names = known.iter().filter_map(|key| key.strip_prefix(OWN_PREFIX));
     let names: Vec<_> = names.map(str::to_owned).collect();
     match nearest(&key[OWN_PREFIX.len()..].to_lowercase(), &names) {
-        Some(name) => message!(
-            "spec.misspelt-key",
-            "The setting {key} is unknown and has no effect. Did you mean {meant}?",
-            key,
-            meant = format!("{OWN_PREFIX}{name}")
-        ),
+        Some(name) => misspelt(key, &format!("{OWN_PREFIX}{name}")),
         None => message!(
             "spec.unknown-key",
             "The setting {key} is unknown and has no effect: correct or remove it.",

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Stack, StackFunction, unused_keys};
 use crate::{
-    Message,
+    Message, ToMessage,
     encoding::yaml,
     functions::{fit::MAX_FUNCTIONS, openfaas::FunctionDeployment},
     i18n, message,
@@ -73,6 +73,9 @@ impl StackListing {
 
 fn functions(stack: Stack) -> Result<Vec<ListedFunction>, Message> {
     let all = stack.functions();
+    if let Some(rule) = all.values().find_map(|function| function.stray_rule.as_ref()) {
+        return Err(rule.message());
+    }
     match all.len() {
         0 => Err(message!("stack.no-functions", "the stack file has no functions")),
         1..=MAX_FUNCTIONS => Ok(all.into_iter().map(listed).collect()),

@@ -8,6 +8,7 @@
 
 mod envsubst;
 mod listing;
+mod stray;
 #[cfg(test)]
 mod tests;
 mod unused;
@@ -21,6 +22,7 @@ use crate::{
     encoding::yaml,
     functions::openfaas::{FunctionDeployment, FunctionResources},
     message,
+    protection::StrayRule,
 };
 
 pub use listing::{ListedFunction, MAX_STACK_BYTES, StackListing};
@@ -135,6 +137,9 @@ pub struct StackFunction {
     /// Whether a replica may write only to `/tmp`.
     #[serde(default)]
     pub readonly_root_filesystem: Option<bool>,
+    /// An access rule at the wrong level of the file. The function must not be deployed if there is one.
+    #[serde(skip)]
+    pub stray_rule: Option<StrayRule>,
 }
 
 impl StackFunction {
@@ -233,7 +238,7 @@ impl Stack {
             Some(value) => &envsubst::substitute(text, value).map_err(|error| error.message())?,
             None => text,
         };
-        let stack: Self = yaml::read(text)?;
+        let mut stack: Self = yaml::read(text)?;
         match stack.version.as_deref() {
             None | Some("" | "1.0") => {}
             Some(other) => {
@@ -263,6 +268,9 @@ impl Stack {
                     "provider.name is missing; it must be `openfaas`"
                 ));
             }
+        }
+        if let Some(functions) = &mut stack.functions {
+            stray::mark(text, functions);
         }
         Ok(stack)
     }
