@@ -87,6 +87,7 @@ pub use packages::PackageAction;
 pub use placement::PlacementAction;
 pub use placement::plan::{Observed, Plan, plan};
 pub use problems::ProblemAction;
+pub use protection::ProtectionAction;
 pub use queue::QueueAction;
 pub use settings::SettingsAction;
 pub use state::State;

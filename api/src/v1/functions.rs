@@ -67,6 +67,18 @@ pub struct Function {
     /// The source code in use, if the function is deployed from source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceInUse>,
+    /// Whether earlier versions of source code are stored, which a function that now runs an image can also have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_earlier_source: bool,
+}
+
+/// Response to a deployment, if there is anything to report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Deployed {
+    /// Any change in who can call the function, followed by warnings.
+    #[serde(flatten, with = "i18n::notes")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub notes: Vec<Message>,
 }
 
 /// One function in GET `/api/v1/functions`.

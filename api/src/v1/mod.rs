@@ -40,7 +40,9 @@ pub use classes::{
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;
-pub use functions::{Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep};
+pub use functions::{
+    Deployed, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
+};
 pub use history::{FunctionSample, History, NodeSample};
 pub use images::{Image, PushedImages};
 pub use kv::{KeptKey, KeptValue, KvPreview, KvSummary};

@@ -179,6 +179,7 @@ impl Change<'_> {
     /// Removes a user, with their sessions and tokens.
     pub(crate) fn delete_user(&mut self, name: &str) {
         self.state.users.remove(name);
+        self.state.retained.forget_user(name);
         self.sign_out(name);
     }
 
@@ -254,6 +255,7 @@ impl Change<'_> {
             user = token.user
         );
         self.record(None, None, text);
+        self.state.retained.forget_token(&token.user, &token.name);
         self.state.tokens.insert(id, Arc::new(token));
         Ok(())
     }

@@ -15,8 +15,16 @@ impl Change<'_> {
     /// Deploys or redeploys a function. The new spec replaces the environment, labels and all other settings. The
     /// number of replicas changes only if the spec sets an initial number or a lower maximum
     /// (docs/reference/openfaas.md, "Deploy and update").
-    pub(crate) fn put_function(&mut self, spec: Arc<FunctionSpec>, expect: Expect) -> Result<(), Refusal> {
+    pub(crate) fn put_function(
+        &mut self,
+        mut spec: Arc<FunctionSpec>,
+        expect: Expect,
+    ) -> Result<(), Refusal> {
         let name = spec.name.clone();
+        let is_new = self.state.function(&name).is_none();
+        if is_new {
+            self.state.retained.pass_on(&mut spec);
+        }
         self.check_egress(&spec)?;
         let secret = |secret: &String| SecretName::new(name.namespace(), secret);
         if let Some(missing) = spec
@@ -74,7 +82,7 @@ impl Change<'_> {
             return Err(Refusal::Quota(sentence));
         }
         let (image, is_public) = (function.spec.image.clone(), function.spec.is_public());
-        let policy = self.state.policy(&name);
+        let policy = self.state.last_policy(&name);
         let before = self.state.functions.insert(name.clone(), Arc::new(function));
         let text = match &before {
             None => message!(
@@ -100,7 +108,11 @@ impl Change<'_> {
         }
         self.emit(EventKind::FunctionDeployed, Some(&name), None, &text);
         self.record(Some(name.clone()), None, text);
-        self.announce_policy(&name, policy);
+        if is_new {
+            self.announce_first_policy(&name, policy);
+        } else {
+            self.announce_policy(&name, policy);
+        }
         Ok(())
     }
 
@@ -126,6 +138,7 @@ impl Change<'_> {
             // Update all routes, because gateways may no longer need the tokens for calling protected functions.
             self.routes_changed();
         }
+        self.state.retained.forget_function(name);
         self.state.totals.remove(name);
         self.state.kv.remove(name);
         self.forget_progress(name);

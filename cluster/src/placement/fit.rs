@@ -104,6 +104,10 @@ impl Trial<'_> {
             Ok(spec) => spec,
             Err(error) => return with_problem(fit, &error),
         };
+        let edited = self.state.function(&spec.name).map(|function| &*function.spec);
+        if let Err(error) = spec.check_stray_rules(edited) {
+            return with_problem(fit, &error);
+        }
         let is_missing = |secret: &String| self.state.secret(&SecretName::new(namespace, secret)).is_none();
         fit.missing_secrets = spec.secrets.extract_if(.., is_missing).collect();
         let lacks_source = deployment.source.is_none() && source::is_missing(&self.state, &spec);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{FunctionName, message, protection::Policy};
+use api::{FunctionName, FunctionSpec, Message, message, protection::Policy};
 
 use crate::state::apply::Change;
 
@@ -13,11 +13,7 @@ impl Change<'_> {
         let text = match (&before, &after) {
             _ if before == after => return,
             (None, _) => message!("functions.protected", "{name} is now protected.", name),
-            (_, None) => message!(
-                "functions.unprotected",
-                "{name} is no longer protected, so anyone on the network can call it.",
-                name
-            ),
+            (_, None) => opened(name),
             _ => message!(
                 "functions.access-changed",
                 "The rules for calling {name} were changed.",
@@ -26,6 +22,14 @@ impl Change<'_> {
         };
         self.record(Some(name.clone()), None, text);
         self.resend(|function| function == name);
+    }
+
+    /// Announces the rules of a function that did not exist. `last` holds the rules of its removed predecessor.
+    pub(crate) fn announce_first_policy(&mut self, name: &FunctionName, last: Option<Policy>) {
+        self.state.retained.forget_function(name);
+        // Unchanged rules are announced as new, because the nodes have dropped them.
+        let is_changed = last != self.state.policy(name);
+        self.announce_policy(name, last.filter(|_| is_changed));
     }
 
     /// Records an event and notifies the nodes if the namespace `name` has started or stopped requiring credentials.
@@ -58,16 +62,14 @@ impl Change<'_> {
         if removed.is_empty() {
             return;
         }
+        for rules in self.state.retained.functions.values_mut() {
+            let revoked = revoked_grants(&rules.spec, &removed);
+            if !revoked.is_empty() {
+                Arc::make_mut(&mut rules.spec).revoke(&revoked);
+            }
+        }
         for (name, mut function) in self.state.functions.clone() {
-            // Keep the grants to functions in the same namespace. Only the namespace's owners can recreate such a
-            // function, and `deploy --replace` does exactly that.
-            let suffix = format!(".{}", name.namespace());
-            let is_neighbour = |caller: &str| caller.starts_with("function:") && caller.ends_with(&suffix);
-            let revoked: BTreeSet<_> = function
-                .spec
-                .grants()
-                .filter(|caller| removed.contains(caller) && !is_neighbour(caller))
-                .collect();
+            let revoked = revoked_grants(&function.spec, &removed);
             if !revoked.is_empty() {
                 let policy = self.state.policy(&name);
                 Arc::make_mut(&mut Arc::make_mut(&mut function).spec).revoke(&revoked);
@@ -91,4 +93,24 @@ impl Change<'_> {
         }
         self.routes_changed();
     }
+}
+
+/// Returns the notice that the function `name` has lost its protection.
+pub(crate) fn opened(name: &FunctionName) -> Message {
+    message!(
+        "functions.unprotected",
+        "{name} is no longer protected, so anyone on the network can call it.",
+        name
+    )
+}
+
+/// Returns the grants that `spec` loses with the `removed` callers.
+fn revoked_grants(spec: &FunctionSpec, removed: &BTreeSet<String>) -> BTreeSet<String> {
+    // Keep the grants to functions in the same namespace. Only the namespace's owners can recreate such a function, and
+    // `deploy --replace` does exactly that.
+    let suffix = format!(".{}", spec.name.namespace());
+    let is_neighbour = |caller: &str| caller.starts_with("function:") && caller.ends_with(&suffix);
+    spec.grants()
+        .filter(|caller| removed.contains(caller) && !is_neighbour(caller))
+        .collect()
 }

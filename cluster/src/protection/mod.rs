@@ -1,7 +1,9 @@
 //! Derives the access rules of protected functions and the identities of their callers. Neither is sent to nodes that
 //! run an older version.
 
+mod action;
 mod apply;
+mod retained;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +23,11 @@ use crate::{
     state::{State, versions::Release},
 };
 
+pub use action::ProtectionAction;
+pub(crate) use apply::opened;
+pub use retained::Expiry;
+pub(crate) use retained::Retained;
+
 impl State {
     /// Whether an admin requires credentials for every function in `namespace`.
     pub(crate) fn requires_auth(&self, namespace: &str) -> bool {
@@ -38,6 +45,15 @@ impl State {
     pub fn policy(&self, function: &FunctionName) -> Option<Policy> {
         self.function(function)?
             .spec
+            .call_policy(self.requires_auth(function.namespace()))
+    }
+
+    /// Like [`Self::policy`], but also knows the rules of a function that was removed recently.
+    pub(crate) fn last_policy(&self, function: &FunctionName) -> Option<Policy> {
+        let current = self.function(function).map(|function| &function.spec);
+        let removed = self.retained.functions.get(function).map(|rules| &rules.spec);
+        current
+            .or(removed)?
             .call_policy(self.requires_auth(function.namespace()))
     }
 
@@ -112,6 +128,12 @@ impl State {
             .functions
             .values()
             .flat_map(|function| function.spec.grants())
+            .chain(
+                self.retained
+                    .functions
+                    .values()
+                    .flat_map(|rules| rules.spec.grants()),
+            )
             .collect();
         if granted.is_empty() {
             return granted;
@@ -126,6 +148,7 @@ impl State {
             .chain(self.functions.keys().map(Identity::function));
         callers
             .map(|caller| caller.name)
+            .chain(self.retained.tokens.keys().cloned())
             .filter(|name| granted.contains(name))
             .collect()
     }

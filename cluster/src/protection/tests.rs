@@ -20,7 +20,7 @@ fn namespace(auth_required: bool) -> Namespace {
     }
 }
 
-fn token(user: &str) -> Action {
+pub(super) fn token(user: &str) -> Action {
     let token = Token {
         user: user.to_owned(),
         name: "ci".to_owned(),
@@ -153,6 +153,7 @@ fn changes() -> Vec<Action> {
         put(DOOR, Expect::Any),
         put("lamp.home", Expect::Any),
         FunctionAction::RemoveFunction { name: name("door") }.into(),
+        super::ProtectionAction::RemoveProtectedFunction { name: name("door") }.into(),
         home(true).into(),
         home(false).into(),
         AccessAction::RemoveNamespace {

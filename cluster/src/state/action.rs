@@ -9,6 +9,7 @@ use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
     MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction, ProgressAction, QueueAction,
     SettingsAction, TaskAction, UpdateAction,
+    protection::ProtectionAction,
     roles::Requirement,
     state::{
         State,
@@ -118,6 +119,7 @@ actions! {
     Placement(PlacementAction),
     Problem(ProblemAction),
     Progress(ProgressAction),
+    Protection(ProtectionAction),
     Queue(QueueAction),
     Settings(SettingsAction),
     Task(TaskAction),

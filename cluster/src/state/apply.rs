@@ -27,6 +27,7 @@ impl State {
             Action::Access(_)
                 | Action::Lesson(_)
                 | Action::Merge(_)
+                | Action::Protection(_)
                 | Action::Function(FunctionAction::RemoveFunction { .. })
         );
         let tokens = affects_callers.then(|| self.gateway_tokens());

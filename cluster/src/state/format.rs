@@ -37,6 +37,7 @@ impl State {
             Release::newest(pupils.map(Pupil::release)),
             Release::newest(self.lessons.values().map(|lesson| lesson.release())),
             Release::newest(self.tokens.values().map(|token| token.release())),
+            Release::V0_9.when(!self.retained.is_empty()),
             self.apps.release(),
             self.settings.release(),
             Release::V0_7.when(self.mqtt.is_some()),

@@ -39,6 +39,7 @@ use crate::{
     packages::Packages,
     placement::{index::ReplicaIndex, routes::RouteJournal},
     problems::Problems,
+    protection::Retained,
     queue::{Queue, topics},
     settings::Settings,
     state::activity::Event,
@@ -70,6 +71,12 @@ pub struct State {
     pub(crate) tokens: BTreeMap<SessionId, Arc<Token>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) card_passwords: Vec<SessionId>,
+    #[serde(
+        default,
+        rename = "retained_rules",
+        skip_serializing_if = "Retained::is_empty"
+    )]
+    pub(crate) retained: Retained,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) namespaces: BTreeMap<String, Arc<Namespace>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

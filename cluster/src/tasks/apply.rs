@@ -121,7 +121,8 @@ impl Change<'_> {
     }
 
     /// Creates a pupil's copy of a task. The copy starts asleep, so it needs no container until the pupil runs it.
-    fn create_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
+    fn create_copy(&mut self, mut spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
+        self.state.retained.pass_on(&mut spec);
         self.check_egress(&spec)?;
         if let Some(reason) = self.state.quota_violation(&spec, 0) {
             return Err(Refusal::Quota(reason));
@@ -154,7 +155,7 @@ impl Change<'_> {
         };
         self.state.functions.insert(name.clone(), Arc::new(function));
         self.route_changed(&name);
-        self.announce_policy(&name, None);
+        self.announce_first_policy(&name, None);
         Ok(())
     }
 

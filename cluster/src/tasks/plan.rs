@@ -120,6 +120,8 @@ fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Messag
             limit
         ));
     }
+    let edited = trial.function(&name).map(|copy| &*copy.spec);
+    spec.check_stray_rules(edited).map_err(|error| error.message())?;
     let allowed = trial.namespace(pupil).map(|namespace| namespace.max_egress());
     if let Some((asked, allowed)) = spec.egress().zip(allowed)
         && !allowed.allows(&asked)

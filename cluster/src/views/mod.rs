@@ -2,6 +2,7 @@
 //! these responses, but pass an empty `LeaderMemory`.
 
 mod about;
+mod deployment;
 mod health_check;
 pub mod problems;
 pub mod restricted;
@@ -39,6 +40,7 @@ use crate::{
 };
 
 pub use about::about;
+pub use deployment::deployment_notes;
 pub use scene::{Audience, Scene};
 pub use source::{source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
@@ -123,6 +125,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             .collect(),
         invocations_by_code: memory.finished_by_status(name, function),
         trigger: None,
+        has_earlier_source: !function.earlier_sources.is_empty(),
         source: function.source.as_ref().map(|current| v1::SourceInUse {
             runtime: current.source.runtime,
             version: current.version,
@@ -373,10 +376,9 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
                 None => message!("status.looking-up-image", "Its image is being looked up."),
             },
         );
-        return sentences;
-    }
-    let refusals = unplaceable(state, memory, name, function);
-    if !refusals.is_empty() {
+    } else if let refusals = unplaceable(state, memory, name, function)
+        && !refusals.is_empty()
+    {
         let missing = wanted - placed(state, name, function);
         sentences.push(message!(
             "status.unplaceable",

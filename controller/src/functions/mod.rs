@@ -14,6 +14,7 @@ mod list;
 pub(crate) mod openfaas;
 mod patch;
 mod registry;
+mod rule_expiry;
 mod secrets;
 mod source;
 mod store;
@@ -131,10 +132,15 @@ impl Functions {
         routes
     }
 
-    /// While this controller is the leader, resolves image names and compresses old source code. Runs until `stop` is
-    /// cancelled.
+    /// While this controller is the leader, resolves image names, compresses old source code and forgets expired access
+    /// rules. Runs until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
+            crate::leader::run_while_leading(
+                &self.bramble,
+                stop,
+                rule_expiry::RuleExpiry::new(&self.bramble)
+            ),
             images::resolver::run(&self.bramble, &self.vault, stop),
             crate::leader::run_while_leading(&self.bramble, stop, compression::Compression(&self.bramble)),
         );

@@ -4,20 +4,25 @@ use std::sync::Arc;
 
 use api::{FunctionSpec, functions::spec::FunctionPatch};
 use axum::{
-    Extension,
+    Extension, Json,
     body::Bytes,
     extract::{Path, State},
+    response::{IntoResponse, Response},
 };
 use cluster::{
     FunctionAction, PlacementAction, access::permissions::Permission::ChangeFunctions, functions::Function,
     state::command::Expect,
 };
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use tracing::warn;
 
 use super::{
     Functions,
-    openfaas::{existing_name, functions::validate, no_such_function},
+    openfaas::{
+        existing_name,
+        functions::{report, validate},
+        no_such_function,
+    },
 };
 use crate::{
     http::{Route, SignedIn, Tag, V1Error, patch, read_json},
@@ -31,7 +36,7 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
                 Tag::Functions,
                 "Change some of a function's settings and redeploy it",
             )
-            .describe(|op| op.json_body::<FunctionPatch>()),
+            .describe(|op| op.json_body::<FunctionPatch>().returns_nothing()),
     ]
 }
 
@@ -39,8 +44,9 @@ async fn change(
     State(functions): State<Functions>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
+    headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, V1Error> {
+) -> Result<Response, V1Error> {
     let patch: FunctionPatch = read_json(&body)?;
     let (bramble, full_name) = (&functions.bramble, existing_name(&name, &namespace)?);
     let current = || {
@@ -51,7 +57,7 @@ async fn change(
     // meantime.
     loop {
         let base = current()?.spec;
-        let mut spec = validate(&functions, &patch.apply(&base), &namespace).await?;
+        let mut spec = validate(&functions, &patch.apply(&base), &namespace, Some(&base)).await?;
         if base.has_dormant_schedule() && !patch.changes_schedule() {
             spec.standalone_schedule = false;
         }
@@ -64,9 +70,17 @@ async fn change(
         let _exclusive = functions.deploying.write().await;
         let before = current()?;
         if before.spec == base {
+            let state = bramble.state();
             bramble.change(&user, action).await?;
             restore_replicas(bramble, &user, &before, &spec).await;
-            return Ok(StatusCode::NO_CONTENT);
+            let wants_notes = headers
+                .get("prefer")
+                .is_some_and(|value| value == "return=representation");
+            return Ok(if wants_notes {
+                Json(report(bramble, &state, &full_name)).into_response()
+            } else {
+                StatusCode::NO_CONTENT.into_response()
+            });
         }
     }
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Revision, message, v1::UpdatePhase};
 use cluster::{
-    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, QueueAction, Refusal, State,
+    AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
+    Refusal, State,
     access::permissions,
     state::versions::{Release, controllers_before, controllers_without},
     updates,
@@ -30,6 +31,9 @@ impl Bramble {
         let action = {
             let state = self.state();
             permissions::check(&state, user, &action)?;
+            let action = state
+                .retaining_rules(action, || self.all_controllers_have(Release::V0_9))
+                .map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
             state.adjust_for_quota(action)
         };
         self.propose_as(user, action).await
@@ -65,6 +69,7 @@ impl Bramble {
         let removes_functions = matches!(
             action,
             Action::Function(FunctionAction::RemoveFunction { .. })
+                | Action::Protection(ProtectionAction::RemoveProtectedFunction { .. })
                 | Action::Access(AccessAction::RemoveNamespace { .. })
                 | Action::Lesson(LessonAction::EndLesson { .. })
         );

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, functions::spec::TASK, message, tasks, v1};
+use api::{FunctionName, FunctionSpec, ToMessage, functions::spec::TASK, message, tasks, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -78,6 +78,10 @@ async fn copy(
         ))
         .into());
     }
+    function
+        .spec
+        .check_stray_rules(None)
+        .map_err(|error| ApiError::bad_request(error.message()))?;
     let has_checks = source.source.files.contains_key(tasks::CHECKS_FILE);
     if !tasks::is_task(&function.spec) && (has_checks || tasks::answer(&source.source).is_some()) {
         return Err(ApiError::bad_request(message!(

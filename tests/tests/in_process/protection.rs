@@ -319,3 +319,65 @@ fn protection_set_again_with_http_patch_survives_redeployment() {
     let visitor = nodes.visitor(0);
     assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
 }
+
+/// Deploys `door` with further `fields`, and returns the response's status and text.
+fn deploy_door(nodes: &mut Nodes, method: &str, mut fields: Value) -> (u16, String) {
+    fields["service"] = json!("door");
+    fields["image"] = json!("bramble/env:latest");
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    let response = nodes.request_as(&admin, method, "/system/functions", &fields);
+    nodes.advance(Duration::from_secs(3));
+    (response.status.as_u16(), response.text())
+}
+
+#[test]
+fn pinned_protection_survives_removal_and_recreation() {
+    let mut nodes = start_bramble(1, &json!({}));
+    nodes.change(
+        0,
+        "PATCH",
+        DOOR,
+        &json!({"annotations": {"bramble.auth": "required"}}),
+    );
+    let visitor = nodes.visitor(0);
+    for seconds in [0, 12] {
+        // These are the requests of `faas-cli deploy --replace`.
+        nodes.change(0, "DELETE", "/system/functions", &json!({"functionName": "door"}));
+        nodes.advance(Duration::from_secs(seconds));
+        let (_, notes) = deploy_door(&mut nodes, "POST", json!({"labels": {}, "annotations": {}}));
+        assert!(notes.contains("keeps the rules"), "{notes}");
+        assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
+    }
+}
+
+#[test]
+fn deployment_refuses_stray_rules_and_reports_changes_of_access() {
+    let mut nodes = start_bramble(1, &json!({"bramble.allow": "user:anna"}));
+    for fields in [
+        json!({"labels": {"bramble.auth": "required"}}),
+        json!({"envVars": {"bramble.allow": "user:anna"}}),
+        json!({"annotations": {"bramble.allow_from": "10.9.9.9"}}),
+        json!({"annotation": {"bramble.auth": "required"}}),
+        json!({"bramble.auth": "required"}),
+    ] {
+        let (status, text) = deploy_door(&mut nodes, "PUT", fields);
+        assert!(status == 400 && text.contains("does not restrict"), "{text}");
+    }
+    for (annotations, expected) in [
+        (json!({"bramble.allow": "user:anna"}), ""),
+        (
+            json!({"bramble.allow": "user:anna,user:ben"}),
+            "deployers, user:anna, user:ben.",
+        ),
+        (
+            json!({"bramble.allow-from": "10.0.0.0/8"}),
+            "anyone (only from 10.0.0.0/8)",
+        ),
+        (json!({}), "no longer protected"),
+        (json!({"bramble.author": "Anna"}), "bramble.author is unknown"),
+    ] {
+        let (status, text) = deploy_door(&mut nodes, "PUT", json!({"annotations": annotations}));
+        assert!(status == 202 && text.contains(expected), "{text}");
+        assert_eq!(text.is_empty(), expected.is_empty(), "{text}");
+    }
+}

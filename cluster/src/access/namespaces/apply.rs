@@ -197,6 +197,7 @@ impl Change<'_> {
         self.state.secrets.retain(|secret, _| secret.namespace() != name);
         self.delete_pupil(name);
         self.revoke_app_access(name);
+        self.state.retained.forget_namespace(name);
         for user in self.state.users.values_mut() {
             if let Some(namespaces) = &mut user.namespaces {
                 namespaces.remove(name);

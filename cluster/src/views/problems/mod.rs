@@ -1,6 +1,7 @@
 //! Finds the bramble's problems from the state and the nodes' reports, and lists them.
 
 mod nodes;
+mod protection;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -49,6 +50,7 @@ impl Evidence<'_> {
         let mut survey = Survey::default();
         nodes::check(self, &mut survey);
         workloads::check(self, &mut survey);
+        protection::check(self, &mut survey);
         upkeep::check(self, &mut survey);
         survey
     }

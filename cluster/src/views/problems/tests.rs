@@ -132,6 +132,19 @@ fn planned_downtime_is_a_problem_only_if_the_pi_fails_to_return() {
 }
 
 #[test]
+fn stored_function_with_a_misplaced_access_rule_is_a_problem_also_after_a_restore() {
+    let stored = bramble()
+        .deployed(r#"env,"labels": {"bramble.auth": "required"}"#)
+        .build();
+    let restore = crate::BackupAction::Restore {
+        revision: stored.revision(),
+        items: crate::backup::items(&stored),
+    };
+    let mut fixture = Fixture::new(bramble().nodes(1).does(restore).scaled("env", 2).settled());
+    assert_eq!(fixture.receive_report(1, |_| ()).after(60), "access-rule-ignored");
+}
+
+#[test]
 fn failing_schedule_is_a_problem_until_a_call_succeeds() {
     let world = bramble()
         .nodes(1)

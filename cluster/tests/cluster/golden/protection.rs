@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, SessionId, Timestamp, encoding::versioned::Versioned as _};
+use api::{FunctionSpec, Revision, SessionId, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
-    AccessAction, Action, BackupAction, Command, FunctionAction, LeaderAction, NodeAction, State,
-    access::{namespaces::Namespace, permissions::Role, tokens::Token},
+    AccessAction, Action, BackupAction, Command, FunctionAction, LeaderAction, NodeAction, ProtectionAction,
+    State,
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
     backup,
     state::{command::Expect, versions::controllers_without},
 };
@@ -120,4 +121,45 @@ fn function_protection_requires_updated_controllers() {
             assert_eq!(Command::by_bramble(AT, action).version(), 3, "{name}");
         }
     }
+}
+
+#[test]
+fn retained_rules_match_their_golden_files() {
+    let gate = r#"{"service":"gate","image":"gate","annotations":{"bramble.allow":"token:ada/doorbell"}}"#;
+    let mut spec = FunctionSpec::check(&serde_json::from_str(gate).unwrap(), "").unwrap();
+    spec.require_auth();
+    let name = spec.name.clone();
+    let deploy = FunctionAction::PutFunction {
+        spec: Arc::new(spec),
+        expect: Expect::Any,
+    };
+    let mut state = state_after(
+        actions()
+            .into_iter()
+            .map(|(_, action)| action)
+            .chain([deploy.into()]),
+    );
+    let user = User {
+        password_hash: "new".to_owned(),
+        role: Role::Admin,
+        namespaces: None,
+    };
+    for (file, action) in [
+        ("remove", ProtectionAction::RemoveProtectedFunction { name }),
+        (
+            "password",
+            ProtectionAction::ChangePassword {
+                name: "ada".to_owned(),
+                user,
+            },
+        ),
+        ("forget", ProtectionAction::ForgetRules { up_to: Revision(1) }),
+    ] {
+        let command = Command::by_user("ada", AT, action);
+        assert_eq!(command.version(), 4);
+        matches_golden(&format!("command-retained-{file}"), &command);
+        state.apply(command).into_result().unwrap();
+    }
+    assert_eq!(state.version(), 8);
+    matches_golden("state-retained", &state);
 }

@@ -3,17 +3,20 @@
 use std::sync::Arc;
 
 use api::{
-    FunctionSpec, Message, ToMessage,
+    FunctionName, FunctionSpec, Message, ToMessage,
     functions::{
         openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
         spec::SpecError,
     },
     message,
+    protection::StrayRule,
+    v1,
 };
 use axum::{
     Extension, Json,
     body::Bytes,
     extract::{Path, Query, State},
+    response::{IntoResponse, Response},
 };
 use cluster::{
     Action, FunctionAction,
@@ -28,6 +31,7 @@ use cluster::{
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::{NamespaceQuery, existing_name, namespace, no_such_function};
 use crate::{
@@ -50,10 +54,18 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
             .doc(Tag::Functions, "List the functions in a namespace"),
         post("/system/functions", ChangeFunctions, create)
             .doc(Tag::Functions, "Deploy a function")
-            .describe(|op| op.json_body::<FunctionDeployment>().status(StatusCode::ACCEPTED)),
+            .describe(|op| {
+                op.json_body::<FunctionDeployment>()
+                    .returns_nothing()
+                    .status(StatusCode::ACCEPTED)
+            }),
         put("/system/functions", ChangeFunctions, update)
             .doc(Tag::Functions, "Update a function")
-            .describe(|op| op.json_body::<FunctionDeployment>().status(StatusCode::ACCEPTED)),
+            .describe(|op| {
+                op.json_body::<FunctionDeployment>()
+                    .returns_nothing()
+                    .status(StatusCode::ACCEPTED)
+            }),
         delete("/system/functions", ChangeFunctions, remove)
             .doc(Tag::Functions, "Remove a function")
             .describe(|op| {
@@ -120,7 +132,7 @@ async fn create(
     Extension(signed_in): Extension<SignedIn>,
     Query(query): NamespaceParam,
     body: Bytes,
-) -> Result<StatusCode, ApiError> {
+) -> Result<Response, ApiError> {
     save(&functions, &signed_in, &query, &body, Expect::Absent).await
 }
 
@@ -129,7 +141,7 @@ async fn update(
     Extension(signed_in): Extension<SignedIn>,
     Query(query): NamespaceParam,
     body: Bytes,
-) -> Result<StatusCode, ApiError> {
+) -> Result<Response, ApiError> {
     save(&functions, &signed_in, &query, &body, Expect::Present).await
 }
 
@@ -139,40 +151,78 @@ async fn save(
     query: &NamespaceQuery,
     body: &[u8],
     expect: Expect,
-) -> Result<StatusCode, ApiError> {
+) -> Result<Response, ApiError> {
     let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
+    check_ignored_fields(&read_openfaas_json(body)?)?;
     if let Some(labels) = &mut deployment.labels {
         // Drop this generated label. Clients copy it from a status response, so it may even name a different function.
         labels.remove(FUNCTION_LABEL);
     }
     let bramble = &functions.bramble;
     let namespace = namespace(bramble, &signed_in.user, &deployment.namespace, &query.namespace)?;
-    let spec = Arc::new(validate(functions, &deployment, namespace).await?);
+    let spec = Arc::new(validate(functions, &deployment, namespace, None).await?);
+    let name = spec.name.clone();
     let mut action = Action::Function(match deployment.source.take().map(Arc::new) {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
     });
     functions.packages.prepare(&signed_in.user, &action).await?;
     let _shared = functions.deploying.read().await;
+    let before = bramble.state();
     if let Action::Function(
         FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
     ) = &mut action
-        && let Some(before) = bramble.state().function(&spec.name)
+        && let Some(function) = before.function(&name)
     {
-        Arc::make_mut(spec).keep_pinned(&before.spec);
+        Arc::make_mut(spec).keep_pinned(&function.spec);
     }
     bramble.change(&signed_in.user, action).await?;
-    Ok(StatusCode::ACCEPTED)
+    let deployed = report(bramble, &before, &name);
+    Ok(if deployed.notes.is_empty() {
+        StatusCode::ACCEPTED.into_response()
+    } else {
+        (StatusCode::ACCEPTED, Json(deployed)).into_response()
+    })
+}
+
+/// Refuses an access rule in a part of the request that a deployment ignores.
+fn check_ignored_fields(request: &Value) -> Result<(), ApiError> {
+    let is_read = |key: &str| {
+        ["annotations", "labels", "envVars", "source"]
+            .iter()
+            .any(|field| field.eq_ignore_ascii_case(key))
+    };
+    let fields = request.as_object().into_iter().flatten();
+    let stray = fields
+        .filter(|(key, _)| !is_read(key))
+        .find_map(|(key, value)| StrayRule::in_entry("", key, value));
+    stray.map_or(Ok(()), |rule| {
+        Err(invalid_deployment(&SpecError::StrayRule(Box::new(rule))))
+    })
+}
+
+/// Returns the notes on the deployment of `name` that followed the state `before`.
+pub(in crate::functions) fn report(
+    bramble: &Bramble,
+    before: &cluster::State,
+    name: &FunctionName,
+) -> v1::Deployed {
+    let notes = views::deployment_notes(before, &bramble.state(), &bramble.memory(), name);
+    v1::Deployed { notes }
 }
 
 /// Validates a deployment, checks that its secrets and source code exist, and refreshes the nodes' image lists.
+/// `edited` is the spec that a patch was applied to.
 pub(in crate::functions) async fn validate(
     functions: &Functions,
     deployment: &FunctionDeployment,
     namespace: &str,
+    edited: Option<&FunctionSpec>,
 ) -> Result<FunctionSpec, ApiError> {
     let bramble = &functions.bramble;
     let spec = FunctionSpec::check(deployment, namespace).map_err(|error| invalid_deployment(&error))?;
+    spec.check_stray_rules(edited)
+        .map_err(|error| invalid_deployment(&error))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
         bramble.state().secret(&name).is_none()
@@ -202,7 +252,9 @@ fn invalid_deployment(error: &SpecError) -> ApiError {
 }
 
 async fn remove(
-    State(bramble): State<Bramble>,
+    State(Functions {
+        bramble, deploying, ..
+    }): State<Functions>,
     Extension(signed_in): Extension<SignedIn>,
     Query(query): NamespaceParam,
     body: Bytes,
@@ -216,6 +268,8 @@ async fn remove(
         )));
     }
     let name = existing_name(&request.function_name, namespace)?;
+    // Wait for a patch that may be protecting the function.
+    let _shared = deploying.read().await;
     bramble
         .change(&signed_in.user, FunctionAction::RemoveFunction { name })
         .await?;

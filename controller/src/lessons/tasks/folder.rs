@@ -211,6 +211,9 @@ fn settings(bytes: &[u8]) -> Result<FunctionDeployment, Message> {
     let (Some((name, function)), None) = (functions.next(), functions.next()) else {
         return Err(multiple_tasks_error());
     };
+    if let Some(rule) = &function.stray_rule {
+        return Err(rule.message());
+    }
     let conventions = function.lang.as_deref().and_then(conventions_of);
     let mut deployment = function.deployment(&name);
     if deployment.secrets.is_some() {

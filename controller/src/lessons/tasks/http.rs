@@ -178,6 +178,7 @@ async fn import(
     )?;
     name.name().clone_into(&mut deployment.service);
     let spec = FunctionSpec::check(&deployment, name.namespace());
+    let spec = spec.and_then(|spec| spec.check_stray_rules(None).map(|()| spec));
     let action = Action::from(FunctionAction::DeploySource {
         spec: Arc::new(spec.map_err(|error| ApiError::bad_request(error.message()))?),
         source: Arc::new(deployment.source.expect("an unpacked task has source code")),
