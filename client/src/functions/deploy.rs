@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use api::{
-    FunctionName,
+    FunctionName, Message,
     functions::openfaas::{DeleteFunctionRequest, FunctionDeployment},
+    v1,
 };
 use clap::{ArgAction, Args};
 use http::Method;
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     connection::connect::{self, Api, Target},
     failure::{Exit, Failure},
-    output::out::Out,
+    output::{out::Out, table},
     protection,
 };
 
@@ -88,7 +89,7 @@ pub(crate) struct DeployFlags {
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     update: bool,
 
-    /// If the function already exists, remove it before deploying
+    /// If the function already exists, replace it; its access rules and stored data are kept
     #[arg(long, value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     replace: bool,
 
@@ -196,12 +197,11 @@ pub(crate) async fn send(
     {
         protection::check_support(api, &name).await?;
     }
-    if flags.replace {
-        match remove(api, &name).await {
-            Err(failure) if failure.exit != Exit::NotFound => return Err(failure),
-            _ => {}
-        }
-    }
+    let may_exist = if flags.replace {
+        !remove_for_replacement(api, &name, out).await?
+    } else {
+        flags.update
+    };
     let path = "/system/functions";
     let requirements = deployment
         .source
@@ -209,14 +209,11 @@ pub(crate) async fn send(
         .and_then(api::functions::source::Source::requirements);
     // Allow extra time, because the bramble responds only after it has downloaded the function's Python packages.
     let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
-    let updated = if flags.update && !flags.replace {
-        match api
-            .send_json_with_extra_time(Method::PUT, path, deployment, extra)
-            .await
-        {
-            Err(failure) if failure.exit == Exit::NotFound => None,
-            response => Some(response?),
-        }
+    let updated = if may_exist {
+        found(
+            api.send_json_with_extra_time(Method::PUT, path, deployment, extra)
+                .await,
+        )?
     } else {
         None
     };
@@ -233,28 +230,73 @@ pub(crate) async fn send(
         api.base(),
         connect::display_name(&name)
     ))?;
+    let v1::Deployed { notes } = serde_json::from_slice(&response.body).unwrap_or_default();
+    let print = |note: &Message| {
+        out.note(format!(
+            "{}: {}",
+            connect::display_name(&name),
+            table::plain(note)
+        ))
+    };
+    notes.iter().for_each(print);
     if flags.wait {
         let timeout = Duration::from_secs(u64::from(flags.timeout));
         wait::until_ready(api, &name, timeout, out).await?;
     }
-    if deployment.source.is_none() && api::functions::images::built_in(&deployment.image).is_none() {
-        advise_on_health_check(api, &name, out).await;
+    // Some warnings need the image, which may have arrived by now. Releases before 0.9 send no notes at all.
+    for warning in warnings(api, &name).await {
+        if !notes.contains(&warning) {
+            print(&warning);
+        }
     }
     Ok(())
 }
 
-/// Prints the bramble's advice about the image's `HEALTHCHECK`. Errors are ignored, because the deployment succeeded.
-async fn advise_on_health_check(api: &Api, name: &FunctionName, out: &Out) {
-    let Ok(function): Result<api::v1::Function, _> = api.get(&describe::path(name)).await else {
-        return;
-    };
-    for sentence in &function.why {
-        if sentence
+/// Returns the warnings in a function's status. Errors are ignored, because the deployment succeeded.
+async fn warnings(api: &Api, name: &FunctionName) -> Vec<Message> {
+    let function = api.get::<v1::Function>(&describe::path(name)).await;
+    let mut why = function.map(|function| function.why).unwrap_or_default();
+    let prefixes = ["spec.", "status.health-check-", "status.waiting-for-image"];
+    why.retain(|sentence| {
+        sentence
             .id()
-            .is_some_and(|id| id.id.starts_with("status.health-check-"))
-        {
-            out.note(format!("{}: {sentence}", connect::display_name(name)));
-        }
+            .is_some_and(|id| prefixes.iter().any(|prefix| id.id.starts_with(prefix)))
+    });
+    why
+}
+
+/// Removes a function for `--replace`, unless it has something that the deployment would not bring back. Returns
+/// whether the function is gone.
+async fn remove_for_replacement(api: &Api, name: &FunctionName, out: &Out) -> Result<bool, Failure> {
+    let path = describe::path(name);
+    let Some(function) = found(api.get::<v1::Function>(&path).await)? else {
+        found(remove(api, name).await)?;
+        return Ok(true);
+    };
+    let keys = found(api.get::<Vec<v1::KeptKey>>(&format!("{path}/kv")).await)?;
+    if function.source.is_some() || function.has_earlier_source || keys.is_some_and(|keys| !keys.is_empty()) {
+        let name = connect::display_name(name);
+        out.note(format!(
+            "{name} is replaced in place, because removing it would delete its stored code or data. To delete them, run `bramble remove {name}` and deploy again."
+        ));
+        return Ok(false);
+    }
+    // A leader before version 0.9 would discard the access rules.
+    if api::protection::ANNOTATIONS
+        .iter()
+        .any(|key| function.status.annotations.contains_key(*key))
+    {
+        return Ok(false);
+    }
+    found(remove(api, name).await)?;
+    Ok(true)
+}
+
+/// Turns a "not found" failure into `None`.
+fn found<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.exit == Exit::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 

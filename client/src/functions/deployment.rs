@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use api::functions::openfaas::FunctionDeployment;
+use api::{ToMessage, functions::openfaas::FunctionDeployment, protection::StrayRule};
 use clap::Args;
 
 use super::stack::{StackFunction, StackResources, StringMap};
@@ -118,7 +118,15 @@ pub(crate) fn build(
             .or(function.readonly_root_filesystem),
         ..function
     };
-    Ok(function.deployment(name))
+    let misplaced = function.stray_rule.clone();
+    let deployment = function.deployment(name);
+    // The bramble checks the settings too, but only after a build or a removal, and not before version 0.9.
+    let [annotations, labels, env] = [&deployment.annotations, &deployment.labels, &deployment.env_vars]
+        .map(|map| map.clone().unwrap_or_default());
+    match misplaced.or_else(|| StrayRule::in_settings(&annotations, &labels, &env).pop()) {
+        Some(rule) => Err(Failure::usage(format!("{name}: {}", rule.message()))),
+        None => Ok(deployment),
+    }
 }
 
 /// Parses a flag's `NAME=VALUE` arguments, splitting each at the first `=`.

@@ -351,6 +351,39 @@ functions:
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     let out = operator.succeeds("deploy --filter quiet --replace --wait");
     assert!(out.contains("quiet is ready"), "{out}");
+    let key = "/api/v1/functions/openfaas-fn/quiet/kv/score";
+    assert!(
+        demo.client()
+            .send("PUT", key, json!({"text": "7"}).to_string())
+            .status
+            .is_success()
+    );
+    operator.succeeds("protect quiet");
+    for (flag, code, expected) in [
+        (
+            "--label=bramble.auth=required",
+            2,
+            "does not restrict who can call",
+        ),
+        ("--label=bramble.colour=red", 0, "bramble.colour is unknown"),
+        (
+            "--annotation=bramble.allow-from=10.0.0.0/8",
+            0,
+            "deployers (only from 10.0.0.0/8)",
+        ),
+    ] {
+        let output = operator
+            .command(&["deploy", "--filter=quiet", "--replace", flag])
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stderr).matches(expected).count(),
+            1,
+            "{output:?}"
+        );
+    }
+    assert_eq!(demo.client().get(key).status, 200);
     let out = operator.succeeds("remove -f stack.yaml");
     assert!(
         out.contains("Removed: loud.") && out.contains("Removed: quiet."),
