@@ -11,9 +11,6 @@ import { t } from "./texts.js";
  */
 const TEMPLATES = { python: ["python3-http", "python3-flask", "python3"], javascript: ["node22", "node"] };
 
-/** The fields of a function that a redeployment must repeat. */
-const SETTINGS = ["namespace", "image", "envProcess", "labels", "annotations", "secrets", "constraints", "limits", "requests", "readOnlyRootFilesystem"];
-
 const POLL_MS = 500;
 const MAX_POLLS = 60;
 
@@ -44,9 +41,8 @@ export function handlerStyle({ name, namespace }, runtime, locked) {
   /** @param {string} value */
   async function redeploy(value) {
     const before = await get(path);
-    const envVars = { ...before.envVars, handler_template: value || undefined };
     if ((before.envVars?.handler_template ?? "") === value) return;
-    await send("PUT", "/system/functions", { service: name, envVars, ...Object.fromEntries(SETTINGS.map((key) => [key, before[key]])) });
+    await send("PATCH", path, { envVars: { handler_template: value || null } });
     // The old replicas serve calls until they are replaced.
     /** @type {(placement: { replica: string, phase: string }) => boolean} */
     const isOld = ({ replica, phase }) => phase === "ready" && before.placements.some((/** @type {{ replica: string }} */ old) => old.replica === replica);

@@ -4,6 +4,7 @@ import { h, list, say, set } from "./dom.js";
 import { HOME, json, send } from "./api.js";
 import { ask, fits, inWords, judge, pis, verdict, watch } from "./fit.js";
 import { pageOf } from "./format.js";
+import { notesOf } from "./functions/notes.js";
 import { missingSecret } from "./secret-form.js";
 import { t } from "./texts.js";
 
@@ -56,7 +57,7 @@ export function stackForm(form) {
         const mark = (kind, words) => set(say(state, words), "class", `status ${kind}`);
         if (result?.done) {
           mark("good", t("stack.deployed"));
-          body.replaceChildren(h("a", { href: pageOf({ namespace, name: service }) }, t("stack.open", { name: service })));
+          body.replaceChildren(...result.notes.map((note) => judge(h("p"), "warn", note)), h("a", { href: pageOf({ namespace, name: service }) }, t("stack.open", { name: service })));
           return;
         }
         if (result) mark("bad", t("stack.refused"));
@@ -188,8 +189,8 @@ export function stackForm(form) {
     let done = 0;
     for (const { deployment, fit } of chosen) {
       try {
-        await send(fit.name === "taken" ? "PUT" : "POST", "/system/functions", deployment);
-        results.set(deployment.service, { done: true });
+        const response = await send(fit.name === "taken" ? "PUT" : "POST", "/system/functions", deployment);
+        results.set(deployment.service, { done: true, notes: await notesOf(response) });
         ticks.set(deployment.service, false);
         done += 1;
       } catch (error) {

@@ -12,6 +12,7 @@ import { failureOf, parsePlace } from "../failure.js";
 import { files } from "../files.js";
 import { attempt } from "../form.js";
 import { ago, pageOf } from "../format.js";
+import { notesOf } from "../functions/notes.js";
 import { handlerStyle } from "../handler-style.js";
 import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
@@ -278,7 +279,8 @@ async function create(written) {
   for (let tried = 1; ; tried += 1) {
     const name = fresh.name();
     try {
-      await send("POST", "/system/functions", { service: name, namespace: fn.namespace, ...fresh.settings(), source: { runtime: begun.runtime, files: written } });
+      const response = await send("POST", "/system/functions", { service: name, namespace: fn.namespace, ...fresh.settings(), source: { runtime: begun.runtime, files: written } });
+      for (const note of await notesOf(response)) notify(note, "bad");
       own.forget();
       own = draftsOf(name);
       fn.name = name;

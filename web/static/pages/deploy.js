@@ -6,6 +6,7 @@ import { deploymentOf, may, send, store } from "../api.js";
 import { runOnArrival } from "../first-run.js";
 import { ask } from "../fit.js";
 import { pageOf } from "../format.js";
+import { passNotesOn } from "../functions/notes.js";
 import { specForm } from "../spec-form.js";
 import { stackForm } from "../stack.js";
 import { tabs } from "../tabs.js";
@@ -17,7 +18,7 @@ const form = specForm($("spec"), {
   button: t("deploy.deploy"),
   loading: wanted.has("store"),
   async send(deployment) {
-    await send("POST", "/system/functions", deployment);
+    await passNotesOn(await send("POST", "/system/functions", deployment));
     const made = { namespace: deployment.namespace, name: deployment.service };
     if (wanted.has("store")) runOnArrival(made);
     location.assign(pageOf(made));

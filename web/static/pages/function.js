@@ -12,6 +12,7 @@ import { byNode, dots, drawn, mark } from "../dots.js";
 import { emblem, entryOf } from "../emblem.js";
 import { events } from "../events.js";
 import { isFirstRun } from "../first-run.js";
+import { notesOf, showNotes, showPassedNotes } from "../functions/notes.js";
 import { FUNCTION, graphs } from "../graphs.js";
 import { invokePanel } from "../invoke.js";
 import { logView } from "../logs.js";
@@ -56,10 +57,11 @@ const showWanted = scaleForm(full);
 const spec = specForm($("spec"), { button: t("function.save"), locked: true, send: save });
 const triggers = triggersPanel({ ...full, path, save, reload: () => summary && details() });
 const settings = settingsPanel({ namespace, save });
+showPassedNotes();
 
 /** Changes the settings that `patch` names, and shows the result. */
 async function save(patch) {
-  await send("PATCH", path, patch);
+  showNotes(await notesOf(await send("PATCH", path, patch, undefined, { prefer: "return=representation" })));
   notify(t("function.changed", { name }));
   await fetchDetails();
 }

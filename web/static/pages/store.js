@@ -7,6 +7,7 @@ import { HOME, Refusal, deploymentOf, send, store } from "../api.js";
 import { icon } from "../emblem.js";
 import { runOnArrival } from "../first-run.js";
 import { pageOf } from "../format.js";
+import { passNotesOn } from "../functions/notes.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
 
@@ -24,7 +25,7 @@ async function deploy(entry, button, problem) {
   button.disabled = true;
   say(problem, "");
   try {
-    await send("POST", "/system/functions", deploymentOf(entry));
+    await passNotesOn(await send("POST", "/system/functions", deploymentOf(entry)));
     const fn = { namespace: HOME, name: entry.name };
     runOnArrival(fn);
     location.assign(pageOf(fn));

@@ -32,6 +32,7 @@ pub(super) fn protect_a_function(target: &Target) {
     browser.choose("#protection-form select", "Only callers with access");
     browser.type_into("[data-setting='bramble.allow']", "function:button");
     browser.click("#protection-form button.primary");
+    browser.wait_for_text("#deployment-notes", "function:button");
     target.wait("visitors to be refused", || {
         target.visitor().get("/function/door").status == 401
     });
