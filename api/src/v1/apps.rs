@@ -18,7 +18,7 @@ use crate::{
 pub struct Apps {
     /// The apps, by name.
     pub apps: Vec<App>,
-    /// The volumes that no app uses.
+    /// The earlier copies of all apps, including removed apps, newest first.
     pub kept: Vec<KeptVolumes>,
     /// The USB disks of the nodes that are up, by node name.
     pub disks: BTreeMap<String, Vec<Disk>>,
@@ -60,6 +60,9 @@ pub struct App {
     /// Notes about a deployment, such as which images changed. Only included in the response to a deployment request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Reason>,
+    /// The question that must be answered first, if the request had `ask`. Nothing has been changed in that case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question: Option<super::UpdateQuestion>,
     /// The app's standby copy, if one is configured.
     pub standby: Option<AppStandby>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
@@ -163,10 +166,10 @@ pub struct AppStandby {
     pub age_seconds: Option<u64>,
 }
 
-/// Volumes that no app uses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// An earlier copy of an app's volumes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeptVolumes {
-    /// The id for DELETE `/api/v1/app-volumes/{id}`.
+    /// The id for DELETE `/api/v1/app-volumes/{id}` and POST `/api/v1/app-volumes/{id}/use`.
     pub id: String,
     /// The app that the volumes belonged to.
     pub app: String,
@@ -180,6 +183,24 @@ pub struct KeptVolumes {
     pub for_rollback: bool,
     /// The size of the volumes, once it has been measured.
     pub bytes: Option<u64>,
+    /// The USB disk that holds the copy. Omitted for the SD card.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<String>,
+    /// The date of the copy's data, in RFC 3339 format. Bramble 0.8 recorded it only for the copy that a rollback uses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub made_at: Option<String>,
+    /// The image that each service ran on this data. If these are unknown, using the copy keeps the app's current images.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<String, String>,
+    /// Why the copy exists, such as "Before an update".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Reason>,
+    /// Whether Bramble may thin out this copy. Other copies are kept until an admin deletes them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
+    /// Why the copy cannot be used at the moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cannot_use: Option<Reason>,
 }
 
 /// Body of PUT `/api/v1/apps/{name}`.
@@ -204,6 +225,9 @@ pub struct PutApp {
     /// Keeps the exact images that the app uses, even if their tags now refer to newer ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_images: bool,
+    /// The choices that apply if the deployment changes an image.
+    #[serde(flatten)]
+    pub update: super::UpdateApp,
 }
 
 /// The node and disk for an app. Also the body of POST `/api/v1/apps/{name}/move`.

@@ -25,7 +25,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, i18n};
 
-pub use app_updates::{AppRollback, AppUpdateCheck, AppUpdateProgress, AppUpdates, ImageChange, UpdateApp};
+pub use app_updates::{
+    AppRollback, AppUpdateCheck, AppUpdateProgress, AppUpdates, ImageChange, UpdateApp, UpdateQuestion,
+    UpdateQuestionKind,
+};
 pub use apps::{
     App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
     AppVolume, AppWeb, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,

@@ -88,6 +88,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         place: args.place.into(),
         create_only: false,
         keep_images: false,
+        update: Default::default(),
         keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
     };
     let deployed: App = loop {

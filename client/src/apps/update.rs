@@ -72,6 +72,7 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     let route = path(name) + if args.check { "/update-check" } else { "/update" };
     let request = UpdateApp {
         no_copy: args.no_copy,
+        ..UpdateApp::default()
     };
     let response = api
         .send_json_with_extra_time(Method::POST, &route, &request, up::LOOKUP_EXTRA_TIME)
