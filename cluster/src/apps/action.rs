@@ -1,6 +1,9 @@
 //! The actions that change apps.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use api::{Generation, Reason};
 use serde::{Deserialize, Serialize};
@@ -44,10 +47,24 @@ pub enum AppAction {
         /// The change.
         change: AppChange,
     },
-    /// Ask a node to delete unused volumes that were kept.
+    /// Ask a node to delete an earlier copy.
     DeleteVolumes {
         /// The volume copy to delete.
         generation: Generation,
+    },
+    /// Label earlier copies from now on, and thin them out instead of replacing them at each update.
+    LabelCopies,
+    /// Store the ages of automatic copies.
+    AgeCopies {
+        /// The age of each copy.
+        seconds: BTreeMap<Generation, u64>,
+    },
+    /// Deploy a removed app again, with the data and the edition of an earlier copy.
+    RecreateApp {
+        /// The earlier copy.
+        copy: Generation,
+        /// Whether the app is stopped.
+        stopped: bool,
     },
     /// Remove the records of volume copies that their nodes have deleted.
     ForgetCopies {
@@ -100,6 +117,13 @@ pub enum AppChange {
     },
     /// Update the app, or roll it back.
     Update(Update),
+    /// Delete an automatic copy that is no longer needed.
+    ThinCopy {
+        /// The copy to delete.
+        copy: Generation,
+        /// The automatic copies that the app had when this was decided.
+        among: BTreeSet<Generation>,
+    },
     /// Keep a standby copy of the app's volumes on another node.
     Standby {
         /// The node and disk for the standby copy.
@@ -141,6 +165,7 @@ impl FeatureAction for AppAction {
     fn release(&self) -> Release {
         match self {
             Self::PutApp { .. } | Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
+            Self::LabelCopies | Self::AgeCopies { .. } | Self::RecreateApp { .. } => Release::V0_9,
             Self::ChangeApp { change, .. } => match change {
                 AppChange::Stop
                 | AppChange::Start
@@ -155,6 +180,12 @@ impl FeatureAction for AppAction {
                 | AppChange::Standby { .. }
                 | AppChange::NoStandby
                 | AppChange::Recover { .. } => Release::V0_7,
+                AppChange::ThinCopy { .. } | AppChange::Update(Update::UseCopy { .. }) => Release::V0_9,
+                AppChange::Update(Update::Begin {
+                    give_up,
+                    long_running,
+                    ..
+                }) if !give_up.is_empty() || !long_running.is_empty() => Release::V0_9,
                 AppChange::Update(_) => Release::V0_8,
             },
         }
@@ -186,6 +217,9 @@ impl fmt::Display for AppAction {
             } => write!(f, "update app {name}"),
             Self::ChangeApp { name, change } => write!(f, "change app {name}: {change:?}"),
             Self::DeleteVolumes { generation } => write!(f, "delete the volumes {generation}"),
+            Self::LabelCopies => write!(f, "start labelling earlier copies"),
+            Self::AgeCopies { seconds } => write!(f, "store the ages of {} earlier copies", seconds.len()),
+            Self::RecreateApp { copy, .. } => write!(f, "recreate an app from the copy {copy}"),
             Self::ForgetCopies { generations } => write!(f, "forget {} deleted copies", generations.len()),
         }
     }

@@ -6,13 +6,15 @@ use std::{
 };
 
 use api::{
-    Generation, Message, NodeId, Reason, ToMessage, apps::MAX_APPS, gateway::GatewaySettings, message,
-    queue::events::EventKind,
+    Generation, Message, NodeId, Reason, Timestamp, ToMessage, apps::MAX_APPS, gateway::GatewaySettings,
+    message, queue::events::EventKind,
 };
 
 use super::{
     App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
-    backup, plan, ports,
+    backup,
+    copies::{Label, Origin},
+    plan, ports,
     update::{Update, Updates, plan::check_idle},
 };
 use crate::state::{apply::Change, outcome::Refusal};
@@ -34,13 +36,22 @@ pub(super) fn changed_meanwhile(name: &str) -> Refusal {
 #[derive(Default)]
 pub(super) struct Effects {
     pub(super) event: Option<Message>,
-    pub(super) unused: Vec<(Location, Fate)>,
+    /// Further events, which are recorded before `event`.
+    pub(super) notices: Vec<Message>,
+    unused: Vec<(Location, Fate, Option<Label>)>,
+    /// The earlier copies whose origin changes.
+    pub(super) origins: Vec<(Generation, Origin)>,
 }
 
 impl Effects {
     pub(super) fn discard(&mut self, location: Option<Location>) {
         self.unused
-            .extend(location.map(|location| (location, Fate::Discarded)));
+            .extend(location.map(|location| (location, Fate::Discarded, None)));
+    }
+
+    /// Turns `location` into an earlier copy.
+    pub(super) fn keep(&mut self, location: Location, label: Option<Label>) {
+        self.unused.push((location, Fate::Superseded, label));
     }
 
     pub(super) fn cancel_transfer(&mut self, app: &mut App) {
@@ -114,15 +125,24 @@ impl Change<'_> {
                         "these volumes are in use or have already been deleted"
                     )));
                 };
-                copy.fate = Fate::Discarded;
+                (copy.fate, copy.label) = (Fate::Discarded, None);
                 let text = message!(
                     "apps.volumes-deleted",
-                    "The unused volumes of {name} were deleted.",
+                    "An earlier copy of app {name} was deleted.",
                     name = copy.app
                 );
                 self.record(None, None, text);
                 Ok(())
             }
+            AppAction::LabelCopies => {
+                self.label_copies();
+                Ok(())
+            }
+            AppAction::AgeCopies { seconds } => {
+                self.age_copies(seconds);
+                Ok(())
+            }
+            AppAction::RecreateApp { copy, stopped } => self.recreate_app(copy, stopped),
             AppAction::ForgetCopies { generations } => {
                 let unused = &mut self.state.apps.unused;
                 unused.retain(|id, copy| copy.fate != Fate::Discarded || !generations.contains(id));
@@ -163,10 +183,7 @@ impl Change<'_> {
                 images: new.images,
                 namespaces: new.namespaces,
                 stopped: new.stopped,
-                updates: Updates {
-                    failure: None,
-                    ..old.updates.clone()
-                },
+                updates: old.updates.after_deployment(),
                 ..old.clone()
             },
             None if self.state.apps.apps.len() >= MAX_APPS => {
@@ -195,7 +212,7 @@ impl Change<'_> {
         self.emit_for_app(EventKind::AppDeployed, name, &event);
         let effects = Effects {
             event: Some(event),
-            unused: Vec::new(),
+            ..Effects::default()
         };
         self.store_app(name, Some(app), effects);
         Ok(())
@@ -235,6 +252,9 @@ impl Change<'_> {
             AppChange::Ready(generation) if is_home(generation) => app.content = Content::Ready,
             AppChange::Move(place) => self.begin_move(name, &mut app, place, &mut effects)?,
             AppChange::Update(update) => self.update_app(name, &mut app, update, &mut effects)?,
+            AppChange::ThinCopy { copy, among } if app.updates.pending.is_none() => {
+                self.thin_copy(name, copy, &among, &mut effects)?
+            }
             AppChange::Copy
                 if app.transfer.is_none()
                     && app.updates.pending.is_none()
@@ -282,6 +302,7 @@ impl Change<'_> {
             AppChange::PinImages { .. }
             | AppChange::Ready(_)
             | AppChange::Copy
+            | AppChange::ThinCopy { .. }
             | AppChange::Standby { .. }
             | AppChange::Recover { .. } => return Err(changed_meanwhile(name)),
         }
@@ -296,13 +317,19 @@ impl Change<'_> {
         if volumes {
             self.forget_earlier(&mut app, &mut effects);
         }
+        // Automatic copies are deleted with the volumes, or else kept with them until an admin deletes them.
+        let copies = self.state.apps.unused.values_mut();
+        for copy in copies.filter(|copy| copy.app == name && copy.is_automatic()) {
+            if volumes {
+                effects.discard(Some(copy.location.clone()));
+            } else if let Some(label) = &mut copy.label {
+                label.age_seconds = None;
+            }
+        }
         let is_kept = !volumes && app.content == Content::Ready;
         // Keep the standby copy too. It may be the only remaining copy of the data, even if the app's node is up.
-        if is_kept {
-            let copy = app.standby.take().and_then(|standby| standby.copy);
-            effects
-                .unused
-                .extend(copy.map(|(location, _)| (location, Fate::Superseded)));
+        if is_kept && let Some(copy) = app.standby.take().and_then(|standby| standby.copy) {
+            self.keep_standby_copy(&app, copy, &mut effects);
         }
         effects.end_standby(&mut app);
         let (fate, event) = if is_kept {
@@ -324,7 +351,8 @@ impl Change<'_> {
                 ),
             )
         };
-        effects.unused.push((app.home, fate));
+        let label = self.copy_label(Origin::Removed, app.edition());
+        effects.unused.push((app.home, fate, label.filter(|_| is_kept)));
         self.emit_for_app(EventKind::AppRemoved, name, &event);
         effects.event = Some(event);
         self.store_app(name, None, effects);
@@ -394,7 +422,7 @@ impl Change<'_> {
         if !transfer.is_move {
             let standby = app.standby.as_mut().ok_or_else(|| changed_meanwhile(name))?;
             let older = standby.copy.replace((transfer.to, transfer.since));
-            effects.discard(older.map(|(location, _)| location));
+            self.retire_standby_copy(app, older, effects);
             return Ok(());
         }
         let old = std::mem::replace(&mut app.home, transfer.to);
@@ -404,7 +432,7 @@ impl Change<'_> {
             Some(standby) if standby.place.node == app.home.node => {
                 standby.place = old.place();
                 let older = standby.copy.replace((old, transfer.since));
-                effects.discard(older.map(|(location, _)| location));
+                self.retire_standby_copy(app, older, effects);
             }
             _ => effects.discard(Some(old)),
         }
@@ -416,6 +444,19 @@ impl Change<'_> {
             node
         ));
         Ok(())
+    }
+
+    /// Deletes a standby copy that a newer one has replaced, unless it is the only copy from before a failed update.
+    fn retire_standby_copy(&self, app: &App, older: Option<(Location, Timestamp)>, effects: &mut Effects) {
+        let lacks_copy = self.state.apps.labels_copies
+            && app.updates.is_on_trial()
+            && app.updates.earlier_copy().is_none();
+        match older {
+            Some(older) if lacks_copy && older.0.generation.number < app.version => {
+                self.keep_standby_copy(app, older, effects)
+            }
+            older => effects.discard(older.map(|(location, _)| location)),
+        }
     }
 
     fn cancel(
@@ -473,9 +514,8 @@ impl Change<'_> {
             .ok_or_else(|| changed_meanwhile(name))?;
         effects.cancel_transfer(app);
         effects.cancel_update(app);
-        effects
-            .unused
-            .push((std::mem::replace(&mut app.home, copy), Fate::Superseded));
+        let label = self.copy_label(Origin::Recovery, app.edition());
+        effects.keep(std::mem::replace(&mut app.home, copy), label);
         app.failure = None;
         let node = self.state.node_name(app.home.node);
         effects.event = Some(message!(
@@ -503,9 +543,22 @@ impl Change<'_> {
             Some(app) => apps.apps.insert(name.to_owned(), Arc::new(app)),
             None => apps.apps.remove(name),
         };
-        for (location, fate) in effects.unused {
+        for (location, fate, label) in effects.unused {
             let (generation, app) = (location.generation, name.to_owned());
-            apps.unused.insert(generation, UnusedCopy { app, location, fate });
+            apps.unused.insert(
+                generation,
+                UnusedCopy {
+                    app,
+                    location,
+                    fate,
+                    label,
+                },
+            );
+        }
+        for (generation, origin) in effects.origins {
+            if let Some(label) = self.copy_label_mut(generation) {
+                label.origin = origin;
+            }
         }
         for (namespace, known) in before {
             if ports::hosts(self.state, &namespace).is_subset(&known) {
@@ -521,7 +574,7 @@ impl Change<'_> {
                 .collect();
             self.state.functions.extend(renewed);
         }
-        if let Some(event) = effects.event {
+        for event in effects.notices.into_iter().chain(effects.event) {
             self.record(None, node.filter(|node| self.state.node(*node).is_some()), event);
         }
     }

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `action`, `apply` | the changes, and their transitions |
 //! | [`backup`] | the volumes that backups exclude |
+//! | [`copies`] | earlier copies, and how long they are kept |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`names`] | addresses on the local network |
@@ -19,6 +20,7 @@
 mod action;
 mod apply;
 pub mod backup;
+pub mod copies;
 pub mod names;
 pub mod orders;
 pub mod place;
@@ -62,6 +64,9 @@ pub struct Apps {
     apps: BTreeMap<String, Arc<App>>,
     /// The volume copies that no app uses.
     unused: BTreeMap<Generation, UnusedCopy>,
+    /// Whether copies are labelled and thinned out. Until then, commands have the same effects as in 0.8.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    labels_copies: bool,
 }
 
 impl Apps {
@@ -91,8 +96,7 @@ impl Apps {
 
     /// Returns the volume copy with this generation, if the copy is unused and is not being deleted.
     fn unused_copy(&self, generation: Generation) -> Option<&Location> {
-        let copy = self.unused.get(&generation)?;
-        (copy.fate != Fate::Discarded).then_some(&copy.location)
+        self.earlier_copy(generation).ok().map(|copy| &copy.location)
     }
 
     /// Returns the app that would use this volume copy after a rollback.
@@ -108,6 +112,7 @@ impl Apps {
         Release::newest([
             Release::V0_7.when(self.have_existed),
             Release::V0_8.when(has_updates || has_exclusions),
+            Release::V0_9.when(self.labels_copies),
         ])
     }
 
@@ -127,6 +132,24 @@ impl Apps {
             let nodes = [app.home.node].into_iter().chain(target);
             nodes.map(|node| (node, app.outline.memory))
         })
+    }
+
+    /// Returns the images of an app's current, incoming and earlier editions, including those of its earlier copies.
+    pub(crate) fn all_images<'a>(
+        &'a self,
+        name: &'a str,
+        app: &'a App,
+    ) -> impl Iterator<Item = &'a Arc<ImageFacts>> {
+        let incoming = app.updates.incoming().map(|(incoming, _)| &incoming.edition);
+        let earlier = app.updates.earlier.as_ref().map(|earlier| &earlier.edition);
+        let copies = self.unused().filter(move |copy| copy.app == name);
+        let others = copies
+            .filter_map(UnusedCopy::edition)
+            .chain(incoming)
+            .chain(earlier);
+        app.images
+            .values()
+            .chain(others.flat_map(|edition| edition.images.values()))
     }
 
     /// Returns the images of the apps that are on `node` or are being copied to it.
@@ -363,6 +386,9 @@ pub struct UnusedCopy {
     pub location: Location,
     /// Whether the volumes are kept or deleted.
     pub fate: Fate,
+    /// What the copy holds, unless it dates from 0.8 or is being deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<copies::Label>,
 }
 
 /// Whether an [`UnusedCopy`] is kept or deleted.
@@ -372,8 +398,8 @@ pub enum Fate {
     /// The volumes are kept for the next app with the same name.
     Kept,
     /// The volume copy was replaced, was created for an update, or was a removed app's standby copy. It may hold data
-    /// that exists nowhere else, so it is kept until an admin deletes it. The exception is an app's rollback copy,
-    /// which the next rollback copy replaces automatically.
+    /// that exists nowhere else, so it is kept until an admin deletes it. Only
+    /// [automatic copies](UnusedCopy::is_automatic) are thinned out.
     Superseded,
     /// The node must delete the volume copy.
     Discarded,

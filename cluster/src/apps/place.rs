@@ -88,13 +88,15 @@ impl<'a> Nodes<'a> {
             Some(reason) => Err(reason.message()),
             None => self
                 .check_can_run(needs, place.node, node)
-                .and_then(|()| self.check_disk_space(needs, place, node)),
+                .and_then(|()| self.check_disk_space(needs, place, node, 0)),
         })
     }
 
-    /// Checks that `place` has room for the app's images and volumes.
-    pub(super) fn check_space(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
-        self.check_node(place.node, |node| self.check_disk_space(needs, place, node))
+    /// Checks that `place` has room for the app's images and volumes, once `freed` bytes there have been deleted.
+    pub(super) fn check_space(self, needs: Needs<'_>, place: &Place, freed: u64) -> Result<(), Message> {
+        self.check_node(place.node, |node| {
+            self.check_disk_space(needs, place, node, freed)
+        })
     }
 
     /// Checks that the app can run on the node where its volumes already are.
@@ -179,7 +181,13 @@ impl<'a> Nodes<'a> {
             .saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
     }
 
-    fn check_disk_space(self, needs: Needs<'_>, place: &Place, node: &Node) -> Result<(), Message> {
+    fn check_disk_space(
+        self,
+        needs: Needs<'_>,
+        place: &Place,
+        node: &Node,
+        freed: u64,
+    ) -> Result<(), Message> {
         if self.reports.failed_cards().contains(&place.node) {
             return Err(message!("apps.card-failed", "its card has failed"));
         }
@@ -215,7 +223,7 @@ impl<'a> Nodes<'a> {
                         id
                     )
                 };
-                check_fits(needs.bytes, free.ok_or_else(unusable)?)?;
+                check_fits(needs.bytes, free.ok_or_else(unusable)?.saturating_add(freed))?;
             }
             None => on_card = on_card.saturating_add(needs.bytes),
         }
@@ -224,6 +232,9 @@ impl<'a> Nodes<'a> {
             .reports
             .vitals(place.node)
             .filter(|vitals| vitals.disk_total_bytes > 0);
-        vitals.map_or(Ok(()), |vitals| check_fits(on_card, vitals.disk_free_bytes))
+        let freed = if place.disk.is_none() { freed } else { 0 };
+        vitals.map_or(Ok(()), |vitals| {
+            check_fits(on_card, vitals.disk_free_bytes.saturating_add(freed))
+        })
     }
 }

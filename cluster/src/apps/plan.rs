@@ -9,7 +9,8 @@ use api::{
 };
 
 use super::{
-    App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, orders::orders, place::Nodes, update,
+    App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, copies::thinning, orders::orders,
+    place::Nodes, update,
 };
 use crate::{
     nodes::NodePhase,
@@ -82,6 +83,9 @@ fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Optio
     }
     if !is_present || !is_available(nodes.state, app.home.node) {
         return None;
+    }
+    if let Some(change) = thinning::next(nodes, name, app) {
+        return Some(change);
     }
     let failure = app.failure.as_ref();
     let failure = failure.filter(|failure| !has_passed(failure.at, RETRY_AFTER, now));
@@ -183,7 +187,7 @@ pub fn check_removal(state: &State, id: NodeId) -> Result<(), Message> {
     {
         Some(node) => Err(message!(
             "apps.node-has-apps",
-            "{node} still has apps, standby copies or unused volumes ({apps}); move or remove them first",
+            "{node} still has apps, standby copies or earlier copies ({apps}); move or remove them first",
             node = node.facts.name,
             apps
         )),

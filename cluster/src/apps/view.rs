@@ -10,7 +10,7 @@ use api::{
 };
 
 use super::{
-    App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports, update,
+    App, Content, Place, Step, Transfer, copies, orders::home_task, place::Nodes, plan, ports, update,
     volumes::unused,
 };
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
@@ -18,18 +18,9 @@ use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 /// The number of bytes written per day that would wear out a typical card within a few years.
 const HEAVY_DAILY_WRITE_BYTES: u64 = 1 << 30;
 
-/// Lists all apps, the unused volumes that are being kept, and the disks.
+/// Lists all apps, the earlier copies, and the disks.
 pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
     let state = nodes.state;
-    let kept = state.apps.unused().filter(|copy| copy.fate != Fate::Discarded);
-    let kept = kept.map(|copy| v1::KeptVolumes {
-        id: copy.location.generation.to_string(),
-        app: copy.app.clone(),
-        node: state.node_name(copy.location.node),
-        reusable: copy.fate == Fate::Kept,
-        for_rollback: state.apps.rolls_back_to(copy.location.generation).is_some(),
-        bytes: nodes.apps.bytes(&copy.location),
-    });
     let up = state
         .nodes()
         .iter()
@@ -41,7 +32,7 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
             .iter()
             .map(|(name, stored)| app(nodes, name, stored, now))
             .collect(),
-        kept: kept.collect(),
+        kept: copies::view::list(nodes, &state.apps.earlier_copies()),
         disks: disks.filter(|(_, disks)| !disks.is_empty()).collect(),
     }
 }
@@ -89,7 +80,11 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         .as_ref()
         .filter(|failure| !failure.is_move || !has_passed(failure.at, plan::RETRY_AFTER, now));
     let mut warnings = warnings(nodes, name, app, &volumes);
-    warnings.extend(update::view::warnings(app, status).into_iter().map(Reason::from));
+    warnings.extend(
+        update::view::warnings(nodes, app, status)
+            .into_iter()
+            .map(Reason::from),
+    );
     v1::App {
         name: name.to_owned(),
         status,
@@ -104,8 +99,9 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         volumes,
         transfer: app.transfer.as_ref().map(|pending| transfer(nodes, app, pending)),
         transfer_error: failure.map(|failure| failure.reason.clone()),
-        updates: update::view::updates(nodes, app, now),
+        updates: update::view::updates(nodes, name, app, now),
         notes: Vec::new(),
+        question: None,
         standby,
         targets: targets(nodes, app),
     }
@@ -126,6 +122,8 @@ fn services(nodes: Nodes<'_>, name: &str, app: &App, report: Option<&CopyReport>
     let report = report.filter(|report| !should_run || report.version == app.version);
     let services = app.outline.services.iter().map(|(service, outline)| {
         let reported = report.and_then(|report| report.services.get(service));
+        let exit = reported.and_then(|reported| update::view::unexpected_exit(app, service, reported));
+        let reported = exit.as_ref().or(reported);
         v1::AppService {
             name: service.clone(),
             image: outline.image.clone(),

@@ -324,7 +324,12 @@ fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     let functions = state.functions().values();
     let of_functions =
         functions.flat_map(|function| function.image.iter().chain(function.older_images.values()));
-    of_functions.chain(state.apps().iter().flat_map(|(_, app)| app.all_images()))
+    of_functions.chain(
+        state
+            .apps()
+            .iter()
+            .flat_map(|(name, app)| state.apps().all_images(name, app)),
+    )
 }
 
 /// Returns the images of functions and apps that were resolved in a registry.

@@ -208,6 +208,7 @@ impl Apps {
                 },
                 ports: ports.clone(),
                 restored_bytes: Some(bytes),
+                choices: v1::UpdateApp::default(),
                 stopped,
             };
             Box::pin(self.deploy(user, deployment))

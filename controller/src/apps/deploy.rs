@@ -18,9 +18,10 @@ use cluster::{
     AppAction,
     access::permissions::Permission::ChangeNodes,
     apps::{
-        Images, Outline, Place,
+        AppChange, Images, Outline, Place,
         place::{Needs, Nodes},
         ports,
+        update::begin::Decision,
     },
     state::versions::Release,
 };
@@ -130,9 +131,10 @@ async fn deploy(
         place: request.place,
         ports: ports::Published::new(),
         restored_bytes: None,
+        choices: request.update,
         stopped: false,
     };
-    let notes = Box::pin(apps.deploy(&user, deployment)).await?;
+    let (notes, question) = Box::pin(apps.deploy(&user, deployment)).await?;
     let status = if exists {
         StatusCode::OK
     } else {
@@ -143,6 +145,7 @@ async fn deploy(
         status,
         Json(v1::App {
             notes,
+            question,
             ..apps.view(&name)?
         }),
     ))
@@ -175,15 +178,18 @@ pub(super) struct Deployment<'a> {
     /// When restoring a backup, the size of the volume data that is about to be uploaded.
     pub(super) restored_bytes: Option<u64>,
     pub(super) stopped: bool,
+    /// The choices that apply if the deployment is an update.
+    pub(super) choices: v1::UpdateApp,
 }
 
 impl Apps {
-    /// Looks up the app's images, chooses its node and commits the deployment. Returns notes for the user.
+    /// Looks up the app's images, chooses its node and commits the deployment. Returns notes for the user, or
+    /// the question that kept it from deploying.
     pub(super) async fn deploy(
         &self,
         user: &str,
         deployment: Deployment<'_>,
-    ) -> Result<Vec<Message>, ApiError> {
+    ) -> Result<(Vec<Message>, Option<v1::UpdateQuestion>), ApiError> {
         let (bramble, name) = (&self.bramble, deployment.name);
         // A newly updated controller that is still in its trial period may roll back to a version that cannot read
         // apps.
@@ -211,7 +217,7 @@ impl Apps {
             )
             .await?;
         let definition = self.seal(name, &deployment.definition)?;
-        let action = {
+        let mut action = {
             let state = bramble.state();
             // Assign the ports again, because another app may have taken one while the images were looked up.
             let (outline, _) = with_ports(&state);
@@ -247,9 +253,33 @@ impl Apps {
                 place,
             }
         };
-        let update = self.as_update(&action, &mut notes);
-        bramble.change(user, update.unwrap_or(action)).await?;
-        Ok(notes)
+        let mut choices = deployment.choices;
+        if let AppAction::PutApp {
+            replaces,
+            outline,
+            images,
+            restoring: false,
+            ..
+        } = &mut action
+            && replaces.is_none()
+        {
+            *replaces = self.recreate_for_update(user, name, outline, images).await;
+            // A question promises that nothing has changed yet.
+            choices.ask = false;
+        }
+        match self
+            .as_update(user, &action, &deployment.definition.model, &choices, &mut notes)
+            .await?
+        {
+            Some(Decision::Ask(question)) => return Ok((Vec::new(), Some(question))),
+            Some(Decision::Begin(begin, more)) => {
+                action = AppAction::change(name, AppChange::Update(begin));
+                notes.extend(more);
+            }
+            None => {}
+        }
+        bramble.change(user, action).await?;
+        Ok((notes, None))
     }
 
     /// Looks up the app's images that are not in `images`. A missing image is an error if `required` is set, and is

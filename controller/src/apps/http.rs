@@ -34,7 +34,7 @@ type StatusResult = Result<StatusCode, V1Error>;
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
     vec![
-        get("/api/v1/apps", ChangeNodes, list).doc(Tag::Apps, "List apps, unused volumes and USB disks"),
+        get("/api/v1/apps", ChangeNodes, list).doc(Tag::Apps, "List apps, earlier copies and USB disks"),
         get("/api/v1/apps/{name}", ChangeNodes, show).doc(Tag::Apps, "Get an app"),
         delete("/api/v1/apps/{name}", ChangeNodes, remove).doc(Tag::Apps, "Remove an app"),
         get("/api/v1/apps/{name}/project", ChangeNodes, project)
@@ -93,6 +93,12 @@ impl Apps {
         name: &str,
         change: AppChange,
     ) -> StatusResult {
+        if matches!(
+            change,
+            AppChange::Remove { volumes: false } | AppChange::Recover { .. }
+        ) {
+            self.label_copies(&user).await?;
+        }
         self.bramble
             .change(&user, AppAction::change(name, change))
             .await?;

@@ -3,6 +3,7 @@
 
 mod access;
 mod backup;
+mod copies;
 mod deploy;
 mod exclusions;
 mod http;
@@ -22,7 +23,7 @@ use api::{
 use axum::body::{Body, to_bytes};
 use cluster::{
     AppAction, Refusal, State,
-    apps::{App, AppChange, plan::plan, update::plan::Trials},
+    apps::{App, AppChange, copies::thinning::Ages, plan::plan, update::plan::Trials},
     sealed::Sealed,
 };
 use tokio_util::sync::CancellationToken;
@@ -70,6 +71,7 @@ impl Apps {
             [
                 access::routes(),
                 http::routes(),
+                copies::routes(),
                 deploy::routes(),
                 update::routes(),
                 exclusions::routes(),
@@ -87,7 +89,11 @@ impl Apps {
 
     /// Runs the app planner and looks for missing images, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        let planner = run_while_leading(&self.bramble, stop, Planner(self, Trials::default()));
+        let planner = run_while_leading(
+            &self.bramble,
+            stop,
+            Planner(self, Trials::default(), Ages::default()),
+        );
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
         stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) })
             .await;
@@ -158,7 +164,7 @@ fn find<'a>(state: &'a State, name: &str) -> Result<&'a App, ApiError> {
         .ok_or_else(|| Refusal::NoSuchApp(name.to_owned()).into())
 }
 
-struct Planner<'a>(&'a Apps, Trials);
+struct Planner<'a>(&'a Apps, Trials, Ages);
 
 impl LeaderTask for Planner<'_> {
     const INTERVAL: Duration = Duration::from_secs(1);
@@ -172,6 +178,7 @@ impl LeaderTask for Planner<'_> {
                 self.1
                     .observe(bramble.memory().nodes(&state), bramble.clock.now()),
             );
+            actions.extend(self.2.observe(&state, bramble.clock.now()));
             let is_busy = |app: &App| app.transfer.is_some() || app.updates.pending.is_some();
             (actions, state.apps().iter().any(|(_, app)| is_busy(app)))
         };
@@ -183,7 +190,7 @@ impl LeaderTask for Planner<'_> {
     }
 
     fn reset(&mut self) {
-        self.1 = Trials::default();
+        (self.1, self.2) = (Trials::default(), Ages::default());
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use api::{
-    Message, Reason,
+    Message, Reason, ToMessage,
     apps::{Model, PullPolicy},
     functions::images::{ImageFacts, ImageSource},
     message, v1,
@@ -18,8 +18,13 @@ use cluster::{
     access::permissions::Permission::ChangeNodes,
     apps::{
         App, AppChange, Content, Images,
+        copies::room,
         plan::check_source,
-        update::{Copying, Edition, Retention, Update, image_changes, plan},
+        update::{
+            Edition, Update,
+            begin::{self, Decision, Request},
+            image_changes, plan,
+        },
     },
     functions::images::{Resolution, resolve_name},
     state::versions::Release,
@@ -107,7 +112,14 @@ impl Apps {
 
     /// Converts a deployment to an app update if the deployment changes an image, or if an update is already in
     /// progress. Adds messages for the user to `notes`.
-    pub(super) fn as_update(&self, deployment: &AppAction, notes: &mut Vec<Message>) -> Option<AppAction> {
+    pub(super) async fn as_update(
+        &self,
+        user: &str,
+        deployment: &AppAction,
+        model: &Model,
+        choices: &v1::UpdateApp,
+        notes: &mut Vec<Message>,
+    ) -> Result<Option<Decision>, ApiError> {
         let AppAction::PutApp {
             name,
             replaces: Some(replaces),
@@ -119,7 +131,7 @@ impl Apps {
             ..
         } = deployment.clone()
         else {
-            return None;
+            return Ok(None);
         };
         let edition = Edition {
             definition,
@@ -127,16 +139,17 @@ impl Apps {
             images,
         };
         let state = self.bramble.state();
-        let app = state
-            .apps()
-            .get(&name)
-            .filter(|app| app.content == Content::Ready)?;
+        // A deployment that replaces another version is refused when it is applied.
+        let app = state.apps().get(&name);
+        let Some(app) = app.filter(|app| app.content == Content::Ready && app.version == replaces) else {
+            return Ok(None);
+        };
         let (changes, is_updating) = (
             image_changes(&state, app, &edition),
             app.updates.incoming().is_some(),
         );
         if changes.is_empty() && !is_updating {
-            return None;
+            return Ok(None);
         }
         notes.extend(changes.into_iter().map(|v1::ImageChange { service, from, to }| {
             message!(
@@ -153,44 +166,34 @@ impl Apps {
                 "Warning: this update cannot be undone ({reason}).",
                 reason
             ));
-            return None;
+            return Ok(None);
         }
-        let copying = match self.check_room(&name, app, &edition) {
-            Err(reason) if !is_updating => {
-                notes.push(message!(
-                    "apps.copy-skipped",
-                    "Warning: the volumes are not copied first ({reason}).",
-                    reason
-                ));
-                Copying::Skipped(Some(reason.into()))
-            }
-            _ => Copying::Preferred,
+        let request = Request {
+            edition,
+            model,
+            choices,
+            deployment: Some(namespaces),
         };
-        let begin = Update::Begin {
-            replaces,
-            edition: Box::new(edition),
-            copying,
-            retention: self.retention(app),
-            namespaces: Some(namespaces),
-            starts: true,
-        };
-        Some(AppAction::change(&name, AppChange::Update(begin)))
+        self.decide(user, &name, app, request).await.map(Some)
     }
 
-    fn check_room(&self, name: &str, app: &App, edition: &Edition) -> Result<(), Message> {
-        let (bramble, state) = (&self.bramble, self.bramble.state());
-        plan::check_room(
-            bramble.memory().nodes(&state),
+    async fn decide(
+        &self,
+        user: &str,
+        name: &str,
+        app: &App,
+        request: Request<'_>,
+    ) -> Result<Decision, ApiError> {
+        self.label_copies(user).await?;
+        let (state, memory) = (self.bramble.state(), self.bramble.memory());
+        begin::decide(
+            memory.nodes(&state),
             name,
             app,
-            edition,
-            bramble.clock.wall(),
+            request,
+            self.bramble.clock.wall(),
         )
-    }
-
-    fn retention(&self, app: &App) -> Retention {
-        let (bramble, state) = (&self.bramble, self.bramble.state());
-        plan::retention(bramble.memory().nodes(&state), app, bramble.clock.wall())
+        .map_err(ApiError::conflict)
     }
 
     async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {
@@ -230,7 +233,9 @@ impl Apps {
         let mut edition = app.edition();
         edition.images.extend(found);
         let newer = image_changes(&self.bramble.state(), app, &edition);
-        let cannot_copy = self.check_room(name, app, &edition).err();
+        let cannot_copy = self.inspect(name, |nodes, app| {
+            Ok(room::check(nodes, name, app, plan::needs(nodes, app, &edition), &[]).err())
+        })?;
         let check = v1::AppUpdateCheck {
             cannot_copy: cannot_copy.filter(|_| !newer.is_empty()).map(Reason::from),
             newer,
@@ -238,6 +243,7 @@ impl Apps {
                 .into_iter()
                 .map(|problem| problem.sentence().into())
                 .collect(),
+            ..v1::AppUpdateCheck::default()
         };
         Ok((edition, check))
     }
@@ -257,7 +263,7 @@ async fn update(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<Json<v1::AppUpdateCheck>, V1Error> {
-    let v1::UpdateApp { no_copy } = if body.is_empty() {
+    let choices = if body.is_empty() {
         v1::UpdateApp::default()
     } else {
         read_json(&body)?
@@ -265,7 +271,7 @@ async fn update(
     let app = find(&apps.bramble.state(), &name)?.clone();
     apps.check_versions(&app).map_err(ApiError::conflict)?;
     plan::check_idle(&name, &app).map_err(ApiError::conflict)?;
-    let (edition, check) = apps.look_for_updates(&name, &app).await?;
+    let (edition, mut check) = apps.look_for_updates(&name, &app).await?;
     if check.newer.is_empty() {
         return Ok(Json(check));
     }
@@ -274,27 +280,37 @@ async fn update(
             .and_then(|()| nodes.check_home(plan::needs(nodes, app, &edition), app.home.node))
             .map_err(ApiError::conflict)
     })?;
-    let copying = match (no_copy, apps.check_room(&name, &app, &edition)) {
-        (true, _) => Copying::Skipped(None),
-        (false, Ok(())) => Copying::Required,
-        (false, Err(reason)) => {
-            return Err(ApiError::conflict(message!(
-                "apps.no-room-for-copy",
-                "there is no room to copy the volumes ({reason}); delete unused volumes, or update with --no-copy",
-                reason
-            ))
-            .into());
+    if !check.problems.is_empty() {
+        let text = message!(
+            "apps.partial-update",
+            "Only some of the app's images could be checked, so its services may end up on versions that do not work together."
+        );
+        let kind = v1::UpdateQuestionKind::Partial;
+        if choices.ask && !choices.confirmed.contains(&kind) {
+            let text = Message::join(" ", check.problems.iter().map(ToMessage::message).chain([text]));
+            check.question = Some(v1::UpdateQuestion {
+                kind,
+                text: text.into(),
+                copies: Vec::new(),
+            });
+            return Ok(Json(check));
         }
+        check.notes.push(text.into());
+    }
+    let model = apps.open(&apps.bramble.state(), &name, &app)?.model;
+    let request = Request {
+        edition,
+        model: &model,
+        choices: &choices,
+        deployment: None,
     };
-    let begin = Update::Begin {
-        replaces: app.version,
-        edition: Box::new(edition),
-        copying,
-        retention: apps.retention(&app),
-        namespaces: None,
-        starts: false,
-    };
-    apps.change_updates(&user, &name, begin).await?;
+    match apps.decide(&user, &name, &app, request).await? {
+        Decision::Ask(question) => check.question = Some(question),
+        Decision::Begin(begin, notes) => {
+            apps.change_updates(&user, &name, begin).await?;
+            check.notes.extend(notes.into_iter().map(Reason::from));
+        }
+    }
     Ok(Json(check))
 }
 
@@ -329,6 +345,7 @@ async fn roll_back(
     let update = apps.inspect(&name, |nodes, app| {
         plan::roll_back(nodes, &name, app).map_err(ApiError::conflict)
     })?;
+    apps.label_copies(&user).await?;
     apps.change_updates(&user, &name, update).await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -9,7 +9,7 @@ use axum::{
     body::Body,
     extract::{Path, State},
 };
-use cluster::{AppAction, BackupAction, access::permissions::Permission::ChangeNodes, apps::volumes};
+use cluster::{BackupAction, access::permissions::Permission::ChangeNodes, apps::volumes};
 use http::{Request, StatusCode};
 
 use super::Apps;
@@ -17,7 +17,6 @@ use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, delete};
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
     vec![
-        delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_kept).doc(Tag::Apps, "Delete unused volumes"),
         delete("/api/v1/apps/{name}/volumes/{volume}", ChangeNodes, delete_unused)
             .doc(Tag::Apps, "Delete a volume that an app no longer uses"),
     ]
@@ -41,24 +40,6 @@ impl Apps {
         );
         Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question))
     }
-}
-
-async fn delete_kept(
-    State(apps): State<Apps>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Path(id): Path<String>,
-) -> Result<StatusCode, V1Error> {
-    let generation = id.parse().map_err(|_| {
-        ApiError::not_found(message!(
-            "apps.no-such-volumes",
-            "no unused volumes have the id {id}; use an id that `bramble app volumes` lists",
-            id
-        ))
-    })?;
-    apps.bramble
-        .change(&user, AppAction::DeleteVolumes { generation })
-        .await?;
-    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn delete_unused(

@@ -155,7 +155,7 @@ impl Backups {
             if displaces_volumes {
                 let warning = message!(
                     "backup.app-left-waiting",
-                    "App {name} is waiting for its volumes, which this backup lacks. Restore it from an earlier backup. The volumes that were kept for it are listed as unused.",
+                    "App {name} is waiting for its volumes, which this backup lacks. Restore it from an earlier backup. The volumes that were kept for it are listed as an earlier copy.",
                     name
                 );
                 restored.warnings.push(warning.into());
@@ -173,6 +173,13 @@ impl Backups {
                 .change(user, BackupAction::note(warning.clone(), None, false))
                 .await;
             warnings.push(warning);
+        }
+        if displaces_volumes {
+            warnings.push(message!(
+                "backup.volumes-set-aside",
+                "The volumes that were kept for app {name} are still available as an earlier copy.",
+                name
+            ));
         }
         let emptied = exclusions.emptied.iter().map(|volume| format!("{name}/{volume}"));
         restored.empty_volumes.extend(emptied);

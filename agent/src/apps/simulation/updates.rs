@@ -30,6 +30,8 @@ impl Simulation {
             retention: plan::retention(leader.nodes(), app, leader.wall()),
             namespaces: None,
             starts: false,
+            give_up: [].into(),
+            long_running: [].into(),
         };
         let update = match roll {
             0..3 => Some(begin(Copying::Required)),

@@ -2,23 +2,32 @@
 
 use std::mem::replace;
 
-use api::{Reason, ToMessage, message};
+use api::{Generation, Reason, ToMessage, message};
 
-use super::{Copying, Earlier, Edition, Incoming, Pending, Retention, Update, plan::check_idle};
+use super::{
+    Copying, Earlier, Edition, Incoming, Pending, Retention, Update,
+    plan::{check_idle, destination},
+};
 use crate::{
     apps::{
-        App, Content, Fate, Location, Step,
+        App, Content, Step,
         apply::{Effects, changed_meanwhile, refused},
+        copies::Origin,
         plan::is_up,
         ports,
     },
     state::{apply::Change, outcome::Refusal},
 };
 
-/// The result of copying the volumes: the copy, or the reason why there is none.
-type CopyResult = Result<Location, Option<Reason>>;
+/// Whether the volumes were copied, or the reason why not.
+type CopyResult = Result<(), Option<Reason>>;
 
 impl Effects {
+    fn mark_reverted(&mut self, copies: Vec<Generation>) {
+        self.origins
+            .extend(copies.into_iter().map(|copy| (copy, Origin::RevertedUpdate)));
+    }
+
     pub(in crate::apps) fn cancel_update(&mut self, app: &mut App) {
         let update = app.updates.pending.take().and_then(|pending| pending.update);
         self.discard(update.map(|incoming| incoming.copy));
@@ -47,9 +56,19 @@ impl Change<'_> {
                 retention,
                 namespaces,
                 starts,
+                give_up,
+                long_running,
             } if replaces == app.version && app.content == Content::Ready => {
                 crate::apps::backup::check_not_emptied(name, app).map_err(refused)?;
-                self.begin_update(name, app, (*edition, copying, retention), effects)?;
+                self.give_up_copies(name, app, &give_up, effects)?;
+                let incoming = Incoming {
+                    edition: *edition,
+                    copy: self.new_copy(app.home.place()),
+                    is_copy_required: copying == Copying::Required,
+                    retention,
+                    long_running,
+                };
+                self.begin_update(name, app, incoming, copying, effects)?;
                 app.stopped &= !starts;
                 if let Some(namespaces) = namespaces {
                     namespaces
@@ -59,47 +78,59 @@ impl Change<'_> {
                 }
             }
             Update::RollBack { replaces } if replaces == app.version && app.updates.earlier.is_some() => {
-                check_idle(name, app).map_err(refused)?;
-                effects.cancel_transfer(app);
-                app.updates.failure = None;
-                app.updates.pending = Some(Pending {
-                    id: self.revision,
-                    step: Step::Stopping,
-                    update: None,
-                });
+                self.begin_switch(name, app, None, effects)?;
                 effects.event = Some(message!(
                     "apps.rollback-started",
                     "App {name} is being rolled back.",
                     name
                 ));
             }
+            Update::UseCopy { replaces, copy }
+                if replaces == app.version && app.content == Content::Ready =>
+            {
+                if self.state.apps.earlier_copy(copy).map_err(refused)?.app != name {
+                    return Err(changed_meanwhile(name));
+                }
+                self.begin_switch(name, app, Some(copy), effects)?;
+                effects.event = Some(message!(
+                    "apps.switch-started",
+                    "App {name} is switching to the earlier copy {copy}.",
+                    name,
+                    copy
+                ));
+            }
             Update::Advance { id, done }
                 if current == Some((id, done)) && is_up(self.state, app.home.node) =>
             {
-                match (
-                    app.updates.pending.take().and_then(|pending| pending.update),
-                    done,
-                ) {
-                    (None, _) => self.finish_rollback(name, app, effects)?,
+                let Pending { update, copy, .. } = app
+                    .updates
+                    .pending
+                    .take()
+                    .ok_or_else(|| changed_meanwhile(name))?;
+                match (update, done) {
+                    (None, _) => self.finish_switch(name, app, copy, effects)?,
                     (Some(incoming), Step::Copying) => {
-                        let copy = Ok(incoming.copy);
-                        self.finish_update(name, app, (incoming.edition, copy, incoming.retention), effects)?;
+                        self.finish_update(name, app, incoming, Ok(()), effects)?
                     }
                     (update, Step::Preparing | Step::Stopping) => {
                         let step = match done {
                             Step::Preparing => Step::Stopping,
                             _ => Step::Copying,
                         };
-                        app.updates.pending = Some(Pending { id, step, update });
+                        app.updates.pending = Some(Pending {
+                            id,
+                            step,
+                            update,
+                            copy,
+                        });
                     }
                 }
             }
             Update::SkipCopy { id, reason } if is_pending(id) => {
                 let incoming = app.updates.pending.take().and_then(|pending| pending.update);
                 let incoming = incoming.ok_or_else(|| changed_meanwhile(name))?;
-                effects.discard(Some(incoming.copy));
-                let copy = Err(Some(reason));
-                self.finish_update(name, app, (incoming.edition, copy, incoming.retention), effects)?;
+                effects.discard(Some(incoming.copy.clone()));
+                self.finish_update(name, app, incoming, Err(Some(reason)), effects)?;
             }
             Update::Cancel { id, failure } if is_pending(id) => cancel(name, app, failure, effects),
             Update::Healthy { version } if version == app.version && app.updates.is_on_trial() => {
@@ -130,21 +161,22 @@ impl Change<'_> {
         &self,
         name: &str,
         app: &mut App,
-        (edition, copying, retention): (Edition, Copying, Retention),
+        new: Incoming,
+        copying: Copying,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
-        ports::check(self.state, name, &edition.outline).map_err(refused)?;
+        ports::check(self.state, name, &new.edition.outline).map_err(refused)?;
         // If an update is already in progress, only replace its edition. Scripts may deploy twice in a row, and the
         // same volume copy works for the second deployment.
         let pending = app.updates.pending.as_mut();
         if let Some(incoming) = pending.and_then(|pending| pending.update.as_mut()) {
-            incoming.edition = edition;
+            (incoming.edition, incoming.long_running) = (new.edition, new.long_running);
             return Ok(());
         }
         check_idle(name, app).map_err(refused)?;
         app.updates.failure = None;
         if let Copying::Skipped(reason) = copying {
-            return self.finish_update(name, app, (edition, Err(reason), retention), effects);
+            return self.finish_update(name, app, new, Err(reason), effects);
         }
         effects.cancel_transfer(app);
         app.updates.pending = Some(Pending {
@@ -155,12 +187,8 @@ impl Change<'_> {
             } else {
                 Step::Preparing
             },
-            update: Some(Incoming {
-                edition,
-                copy: self.new_copy(app.home.place()),
-                is_copy_required: copying == Copying::Required,
-                retention,
-            }),
+            update: Some(new),
+            copy: None,
         });
         effects.event = Some(message!(
             "apps.update-started",
@@ -174,12 +202,33 @@ impl Change<'_> {
         &self,
         name: &str,
         app: &mut App,
-        (edition, copied, retention): (Edition, CopyResult, Retention),
+        Incoming {
+            edition,
+            copy,
+            retention,
+            long_running,
+            ..
+        }: Incoming,
+        copied: CopyResult,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
+        let apps = &self.state.apps;
+        if retention != Retention::Replace
+            && let Some(previous) = apps.automatic_copies(name).first()
+        {
+            effects
+                .origins
+                .push((previous.location.generation, Origin::FailedUpdate));
+        }
+        let matching = apps.matching_copy(name, &app.edition(), &edition);
+        effects.mark_reverted(matching.map(|copy| apps.undone_by(copy)).unwrap_or_default());
+        let matching_copy = matching.map(|copy| copy.location.generation);
         let old = self.switch_edition(name, app, edition)?;
+        if copied.is_ok() {
+            effects.keep(copy.clone(), self.copy_label(Origin::Update, old.clone()));
+        }
         effects.event = Some(match &copied {
-            Ok(_) => message!("apps.updated", "App {name} was updated.", name),
+            Ok(()) => message!("apps.updated", "App {name} was updated.", name),
             Err(_) => message!(
                 "apps.updated-without-copy",
                 "App {name} was updated without a copy of its volumes.",
@@ -188,38 +237,63 @@ impl Change<'_> {
         });
         match &mut app.updates.earlier {
             Some(earlier) if retention == Retention::Keep => {
-                (earlier.updated_at, earlier.is_on_trial) = (self.at, true)
+                (earlier.updated_at, earlier.is_on_trial) = (self.at, true);
+                (earlier.long_running, earlier.matching_copy) = (long_running, matching_copy);
             }
             _ => {
-                // Delete the previous rollback copy only if a new copy replaces it. Otherwise it is kept as unused
-                // volumes.
-                if copied.is_ok() && retention == Retention::Replace {
+                // Release 0.8 kept only one copy of a healthy app.
+                if copied.is_ok() && retention == Retention::Replace && !apps.labels_copies() {
                     self.forget_earlier(app, effects);
                 }
                 app.updates.earlier = Some(Earlier {
                     edition: old,
-                    copy: copied.as_ref().ok().map(|copy| copy.generation),
+                    copy: copied.is_ok().then_some(copy.generation),
                     no_copy: copied.as_ref().err().cloned().flatten(),
                     replaced_at: self.at,
                     updated_at: self.at,
                     is_on_trial: true,
+                    long_running,
+                    matching_copy,
                 });
             }
         }
-        effects
-            .unused
-            .extend(copied.ok().map(|copy| (copy, Fate::Superseded)));
         Ok(())
     }
 
-    fn finish_rollback(&self, name: &str, app: &mut App, effects: &mut Effects) -> Result<(), Refusal> {
-        let earlier = app
-            .updates
-            .earlier
-            .take()
-            .ok_or_else(|| changed_meanwhile(name))?;
-        self.switch_edition(name, app, earlier.edition)?;
-        let Some(copy) = earlier.copy else {
+    /// Stops the app for a switch to `copy`, or for a rollback.
+    fn begin_switch(
+        &self,
+        name: &str,
+        app: &mut App,
+        copy: Option<Generation>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        check_idle(name, app).map_err(refused)?;
+        effects.cancel_transfer(app);
+        app.updates.failure = None;
+        app.updates.pending = Some(Pending {
+            id: self.revision,
+            step: Step::Stopping,
+            update: None,
+            copy,
+        });
+        Ok(())
+    }
+
+    fn finish_switch(
+        &self,
+        name: &str,
+        app: &mut App,
+        chosen: Option<Generation>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let (apps, before) = (&self.state.apps, app.clone());
+        let (edition, copy) =
+            destination(self.state, name, &before, chosen).map_err(|_| changed_meanwhile(name))?;
+        app.updates.earlier = None;
+        let replaced =
+            self.switch_edition(name, app, edition.cloned().unwrap_or_else(|| before.edition()))?;
+        let Some(copy) = copy else {
             effects.event = Some(message!(
                 "apps.rolled-back-without-data",
                 "App {name} was rolled back, and keeps its current data.",
@@ -227,31 +301,42 @@ impl Change<'_> {
             ));
             return Ok(());
         };
-        let copy = self.state.apps.unused_copy(copy);
-        let copy = copy.filter(|copy| is_up(self.state, copy.node));
-        let newer = replace(
-            &mut app.home,
-            copy.ok_or_else(|| changed_meanwhile(name))?.clone(),
-        );
+        if !is_up(self.state, copy.location.node) {
+            return Err(changed_meanwhile(name));
+        }
+        effects.mark_reverted(apps.undone_by(copy));
+        let newer = replace(&mut app.home, copy.location.clone());
         if let Some(standby) = &mut app.standby {
-            // The rollback may move the app to the node that holds its standby copy.
+            // The app may have moved to the node that holds its standby copy.
             let is_at_home = standby.place.node == app.home.node;
             if is_at_home {
                 standby.place = newer.place();
             }
-            // Discard a standby copy that is newer than the restored volumes, so that a recovery cannot run the earlier
-            // images on newer data.
+            // A recovery must not run the earlier images on the replaced data. That data may be damaged, so its
+            // standby copy is kept.
             let outdated = standby
                 .copy
-                .take_if(|(copy, _)| is_at_home || copy.generation > app.home.generation);
-            effects.discard(outdated.map(|(copy, _)| copy));
+                .take_if(|(copy, _)| is_at_home || chosen.is_some() || copy.generation > app.home.generation);
+            match outdated {
+                Some(outdated) if apps.labels_copies() => self.keep_standby_copy(&before, outdated, effects),
+                outdated => effects.discard(outdated.map(|(copy, _)| copy)),
+            }
         }
-        effects.unused.push((newer, Fate::Superseded));
-        effects.event = Some(message!(
-            "apps.rolled-back",
-            "App {name} was rolled back. Its newer data is kept as unused volumes.",
-            name
-        ));
+        effects.event = Some(match chosen {
+            Some(copy) => message!(
+                "apps.switched",
+                "App {name} now uses the copy {copy}. Its previous data is kept as the earlier copy {kept}.",
+                name,
+                copy,
+                kept = newer.generation
+            ),
+            None => message!(
+                "apps.rolled-back",
+                "App {name} was rolled back. Its newer data is kept as an earlier copy.",
+                name
+            ),
+        });
+        effects.keep(newer, self.copy_label(Origin::Replaced, replaced));
         Ok(())
     }
 

@@ -7,13 +7,15 @@
 //!
 //! An update first duplicates the app's volumes on the same disk, using the same node orders as a move. One command
 //! then deploys the new [`Edition`] on the original volumes, and records the old edition and the duplicate as
-//! [`Earlier`]. A rollback switches back to that edition and those volumes, also in one command.
+//! [`Earlier`]. A rollback switches back to that edition and those volumes, also in one command. Using any other
+//! [earlier copy](super::copies) takes the same steps as a rollback.
 
 mod apply;
+pub mod begin;
 pub mod plan;
 pub(super) mod view;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use api::{Generation, Reason, Timestamp, functions::images::ImageFacts, v1::ImageChange};
 use serde::{Deserialize, Serialize};
@@ -54,6 +56,26 @@ impl Updates {
         self.earlier.as_ref()?.copy
     }
 
+    /// Whether the last update has failed if `service` exits.
+    pub(super) fn must_keep_running(&self, service: &str) -> bool {
+        self.earlier
+            .as_ref()
+            .is_some_and(|earlier| earlier.long_running.contains(service))
+    }
+
+    /// Returns what remains after a deployment that changes no image. It may turn a server into a one-shot service, but
+    /// cannot make a failed update succeed that way.
+    pub(super) fn after_deployment(&self) -> Self {
+        let mut updates = Self {
+            failure: None,
+            ..self.clone()
+        };
+        if let Some(earlier) = updates.earlier.as_mut().filter(|earlier| !earlier.is_on_trial) {
+            earlier.long_running.clear();
+        }
+        updates
+    }
+
     /// Whether the app must be stopped for the step in progress.
     pub(super) fn needs_stop(&self) -> bool {
         self.pending
@@ -73,6 +95,35 @@ pub struct Edition {
     pub images: Images,
 }
 
+/// A service's image.
+pub(super) struct Image<'a> {
+    pub(super) name: &'a str,
+    /// The digest, or the name if the image is not pinned.
+    pub(super) id: &'a str,
+}
+
+impl<'a> Image<'a> {
+    fn of(service: &str, outline: &'a Outline, images: &'a Images) -> Option<Self> {
+        let name = &outline.services.get(service)?.image;
+        let id = images.get(name).map_or(name, |facts| &facts.digest);
+        Some(Self { name, id })
+    }
+}
+
+impl Edition {
+    pub(super) fn image(&self, service: &str) -> Option<Image<'_>> {
+        Image::of(service, &self.outline, &self.images)
+    }
+
+    /// Whether every service of `outline` has the same image in this edition.
+    pub fn has_images_of(&self, outline: &Outline, images: &Images) -> bool {
+        outline.services.keys().all(|service| {
+            let both = self.image(service).zip(Image::of(service, outline, images));
+            both.is_some_and(|(own, other)| own.id == other.id)
+        })
+    }
+}
+
 /// An update or a rollback in progress.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Pending {
@@ -82,6 +133,9 @@ pub struct Pending {
     pub step: Step,
     /// The update, or `None` for a rollback.
     pub update: Option<Incoming>,
+    /// The earlier copy to use, unless it is the one in [`Updates::earlier`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<Generation>,
 }
 
 /// A new edition of an app, which is deployed once the app's volumes have been copied.
@@ -95,17 +149,20 @@ pub struct Incoming {
     pub is_copy_required: bool,
     /// What to do with the existing rollback version, [`Updates::earlier`].
     pub retention: Retention,
+    /// The services that must not exit after the update.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub long_running: BTreeSet<String>,
 }
 
 /// How an update treats the existing rollback version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// Replace the rollback version, and delete its volume copy.
+    /// Replace the rollback version of a healthy app. Its copy is deleted unless copies are labelled.
     Replace,
-    /// Replace the rollback version, but keep its volume copy and list it as unused.
+    /// Replace the rollback version, but keep its volume copy.
     SetAside,
-    /// Keep the existing rollback version. The volume copy that this update makes is kept and listed as unused.
+    /// Keep the existing rollback version. The volume copy that this update makes is kept too.
     Keep,
 }
 
@@ -125,6 +182,12 @@ pub struct Earlier {
     pub updated_at: Timestamp,
     /// Whether the app has yet to become healthy after the last update.
     pub is_on_trial: bool,
+    /// The services that must not exit after the last update, even with code 0.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub long_running: BTreeSet<String>,
+    /// If the last update put an earlier image back, the copy that this image last ran on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matching_copy: Option<Generation>,
 }
 
 /// Whether an update copies the volumes first.
@@ -157,11 +220,24 @@ pub enum Update {
         namespaces: Option<BTreeSet<String>>,
         /// Whether a stopped app starts afterwards.
         starts: bool,
+        /// The earlier copies to delete, to make room.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        give_up: BTreeSet<Generation>,
+        /// The services that must not exit after the update.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        long_running: BTreeSet<String>,
     },
     /// Start a rollback.
     RollBack {
         /// The version to replace.
         replaces: u64,
+    },
+    /// Start switching to an earlier copy.
+    UseCopy {
+        /// The version to replace.
+        replaces: u64,
+        /// The earlier copy.
+        copy: Generation,
     },
     /// Finish a step.
     Advance {
@@ -208,16 +284,6 @@ impl App {
         let incoming = self.updates.incoming();
         incoming.map_or(&self.images, |(incoming, _)| &incoming.edition.images)
     }
-
-    /// Returns the images of the app's current, incoming and earlier editions.
-    pub(crate) fn all_images(&self) -> impl Iterator<Item = &Arc<ImageFacts>> {
-        let incoming = self.updates.incoming().map(|(incoming, _)| &incoming.edition);
-        let earlier = self.updates.earlier.as_ref().map(|earlier| &earlier.edition);
-        let others = incoming.into_iter().chain(earlier);
-        self.images
-            .values()
-            .chain(others.flat_map(|edition| edition.images.values()))
-    }
 }
 
 /// Returns the services whose image would change, for the platform of the app's node, if `new` were deployed.
@@ -260,7 +326,7 @@ pub fn image_changes(state: &State, app: &App, new: &Edition) -> Vec<ImageChange
     changes.collect()
 }
 
-fn describe(image: &str, images: &Images) -> String {
+pub(super) fn describe(image: &str, images: &Images) -> String {
     match images.get(image) {
         Some(facts) => format!("{image} ({:.12})", facts.digest.trim_start_matches("sha256:")),
         None => image.to_owned(),

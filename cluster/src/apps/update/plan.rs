@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    Message, Timestamp, ToMessage,
+    Generation, Message, Timestamp, ToMessage,
     apps::sync::{CopyPhase, ServicePhase},
     message,
 };
@@ -12,7 +12,7 @@ use api::{
 use super::{Earlier, Edition, Pending, Retention, Update};
 use crate::{
     apps::{
-        App, AppAction, AppChange, Fate, Location, Step,
+        App, AppAction, AppChange, Content, Fate, Location, Step, UnusedCopy,
         place::{Needs, Nodes},
         plan::{is_available, is_up},
         ports,
@@ -26,9 +26,6 @@ pub const TRIAL: Duration = Duration::from_secs(10);
 
 /// The period after an update in which health problems are attributed to that update.
 const RECENT_UPDATE_WINDOW: Duration = Duration::from_secs(86_400);
-
-/// The maximum number of unused volume copies that updates may leave behind per app, not counting the rollback copy.
-const MAX_SPARE_COPIES: usize = 3;
 
 /// Checks that the app is not being moved, updated or rolled back.
 ///
@@ -77,34 +74,8 @@ pub fn needs<'a>(nodes: Nodes<'a>, app: &'a App, edition: &'a Edition) -> Needs<
     }
 }
 
-/// Checks that there is room for the images of `edition` and a copy of the volumes.
-///
-/// # Errors
-/// If there is not enough space, or the app has too many unused copies.
-pub fn check_room(
-    nodes: Nodes<'_>,
-    name: &str,
-    app: &App,
-    edition: &Edition,
-    now: Timestamp,
-) -> Result<(), Message> {
-    let spare = nodes.state.apps.unused().filter(|copy| {
-        copy.app == name
-            && copy.fate == Fate::Superseded
-            && Some(copy.location.generation) != app.updates.earlier_copy()
-    });
-    if retention(nodes, app, now) != Retention::Replace && spare.count() >= MAX_SPARE_COPIES {
-        return Err(message!(
-            "apps.too-many-copies",
-            "the app already has {max} unused copies of its volumes",
-            max = MAX_SPARE_COPIES
-        ));
-    }
-    nodes.check_space(needs(nodes, app, edition), &app.home.place())
-}
-
-/// Decides what an update does with the existing rollback version. That version's volume copy is deleted only if the
-/// app is known to be healthy. An app that is stopped, or whose node is silent, does not count as healthy.
+/// Decides what an update does with the existing rollback version. An app that is stopped, or whose node is silent, does
+/// not count as healthy.
 pub fn retention(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Retention {
     if app.updates.is_on_trial() {
         Retention::Keep
@@ -132,27 +103,49 @@ pub(in crate::apps) fn holds_standby(app: &App, now: Timestamp) -> bool {
 /// # Errors
 /// Fails if there is no earlier version, or if it cannot run at the moment.
 pub fn roll_back(nodes: Nodes<'_>, name: &str, app: &App) -> Result<Update, Message> {
-    check_idle(name, app)?;
-    let earlier = earlier(name, app)?;
-    let home = earlier_home(nodes.state, app, earlier);
-    let is_missing = nodes
-        .apps
-        .copy(home)
-        .is_some_and(|copy| copy.phase == CopyPhase::Missing);
-    let mut both = [app.home.node, home.node].into_iter();
-    let unavailable = both.find(|node| !is_available(nodes.state, *node));
-    if let Some(node) = unavailable.or(is_missing.then_some(home.node)) {
-        return Err(message!(
-            "apps.source-unavailable",
-            "the app's volumes on {node} are not available at the moment",
-            node = nodes.state.node_name(node)
-        ));
-    }
-    ports::check(nodes.state, name, &earlier.edition.outline)?;
-    nodes.check_home(needs(nodes, app, &earlier.edition), home.node)?;
+    check_switch(nodes, name, app, None)?;
     Ok(Update::RollBack {
         replaces: app.version,
     })
+}
+
+/// Checks that the app can switch to the `chosen` copy, or be rolled back.
+pub(in crate::apps) fn check_switch(
+    nodes: Nodes<'_>,
+    name: &str,
+    app: &App,
+    chosen: Option<Generation>,
+) -> Result<(), Message> {
+    check_idle(name, app)?;
+    let (edition, copy) = destination(nodes.state, name, app, chosen)?;
+    let home = copy.map_or(&app.home, |copy| &copy.location);
+    check_available(nodes, home)?;
+    // The app's volumes may be missing, but its node must confirm that it has stopped.
+    if app.content != Content::Ready || !is_available(nodes.state, app.home.node) {
+        return Err(message!(
+            "apps.home-unavailable",
+            "the app's volumes on {node} are not available; wait for them, or remove the app without its volumes and then use an earlier copy",
+            node = nodes.state.node_name(app.home.node)
+        ));
+    }
+    let needs = edition.map_or(nodes.needs(app), |edition| needs(nodes, app, edition));
+    ports::check(nodes.state, name, needs.outline)?;
+    nodes.check_home(needs, home.node)
+}
+
+pub(in crate::apps) fn check_available(nodes: Nodes<'_>, copy: &Location) -> Result<(), Message> {
+    let is_missing = nodes
+        .apps
+        .copy(copy)
+        .is_some_and(|copy| copy.phase == CopyPhase::Missing);
+    if is_missing || !is_available(nodes.state, copy.node) {
+        return Err(message!(
+            "apps.source-unavailable",
+            "the app's volumes on {node} are not available at the moment",
+            node = nodes.state.node_name(copy.node)
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the version that a rollback returns to.
@@ -169,10 +162,30 @@ pub fn earlier<'a>(name: &str, app: &'a App) -> Result<&'a Earlier, Message> {
     })
 }
 
-/// Returns the volume copy that the app would run on after a rollback.
-fn earlier_home<'a>(state: &'a State, app: &'a App, earlier: &Earlier) -> &'a Location {
-    let copy = earlier.copy.and_then(|copy| state.apps.unused_copy(copy));
-    copy.unwrap_or(&app.home)
+/// Returns the app's edition and data after a switch to the `chosen` copy, or after a rollback. `None` means unchanged.
+pub(super) fn destination<'a>(
+    state: &'a State,
+    name: &str,
+    app: &'a App,
+    chosen: Option<Generation>,
+) -> Result<(Option<&'a Edition>, Option<&'a UnusedCopy>), Message> {
+    if let Some(chosen) = chosen {
+        let copy = state.apps.earlier_copy(chosen)?;
+        return Ok((copy.edition(), Some(copy)));
+    }
+    let earlier = earlier(name, app)?;
+    let copy = earlier.copy.map(|copy| state.apps.earlier_copy(copy));
+    Ok((Some(&earlier.edition), copy.transpose()?))
+}
+
+/// Whether the app's node is still deleting copies whose space an update may need.
+fn is_making_room(nodes: Nodes<'_>, app: &App) -> bool {
+    nodes.state.apps.unused().any(|copy| {
+        let report = nodes.apps.copy(&copy.location);
+        copy.fate == Fate::Discarded
+            && copy.location.place() == app.home.place()
+            && report.is_some_and(|report| report.phase == CopyPhase::Present && report.reason.is_none())
+    })
 }
 
 /// Returns the next step of an update or rollback. Unlike a move, an update waits for an offline node to return,
@@ -188,11 +201,14 @@ pub(in crate::apps) fn next(nodes: Nodes<'_>, name: &str, app: &App, pending: &P
 
 fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Result<Option<Update>, Message> {
     let (state, id, done) = (nodes.state, pending.id, pending.step);
-    let (edition, target) = match &pending.update {
-        Some(incoming) => (&incoming.edition, &incoming.copy),
+    let (outline, target) = match &pending.update {
+        Some(incoming) => (&incoming.edition.outline, &incoming.copy),
         None => {
-            let earlier = earlier(name, app)?;
-            (&earlier.edition, earlier_home(state, app, earlier))
+            let (edition, copy) = destination(state, name, app, pending.copy)?;
+            (
+                edition.map_or(&app.outline, |edition| &edition.outline),
+                copy.map_or(&app.home, |copy| &copy.location),
+            )
         }
     };
     if state.node(app.home.node).is_none() {
@@ -205,7 +221,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
         let node = state.node_name(target.node);
         return Err(message!("apps.transfer-node-lost", "{node} went offline", node));
     }
-    ports::check(state, name, &edition.outline)?;
+    ports::check(state, name, outline)?;
     let Some(report) = nodes
         .apps
         .copy(target)
@@ -226,7 +242,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
         };
     }
     let is_present = report.phase == CopyPhase::Present;
-    let is_prepared = report.phase == CopyPhase::Prepared;
+    let is_prepared = report.phase == CopyPhase::Prepared && !is_making_room(nodes, app);
     let is_done = match done {
         Step::Preparing => is_prepared,
         // Also wait for the images, because the update of a stopped app skips `Preparing` and starts at this step.
@@ -266,7 +282,8 @@ impl Trials {
     }
 }
 
-/// Returns the total number of restarts if every service of the current version is running or has completed.
+/// Returns the total number of restarts if every service of the current version is running, or has completed as
+/// expected.
 fn restarts_if_healthy(nodes: Nodes<'_>, app: &App) -> Option<u32> {
     let report = nodes.apps.copy(&app.home)?;
     if report.version != app.version || !is_up(nodes.state, app.home.node) {
@@ -274,7 +291,8 @@ fn restarts_if_healthy(nodes: Nodes<'_>, app: &App) -> Option<u32> {
     }
     app.outline.services.keys().try_fold(0, |sum: u32, name| {
         let service = report.services.get(name)?;
-        matches!(service.phase, ServicePhase::Running | ServicePhase::Completed)
+        let has_finished = service.phase == ServicePhase::Completed && !app.updates.must_keep_running(name);
+        (service.phase == ServicePhase::Running || has_finished)
             .then_some(sum.saturating_add(service.restarts))
     })
 }

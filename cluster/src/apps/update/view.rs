@@ -1,11 +1,19 @@
 //! Describes an app's updates for the API.
 
-use api::{Message, Timestamp, ToMessage, message, v1};
+use api::{
+    Message, Timestamp, ToMessage,
+    apps::sync::{ServicePhase, ServiceReport},
+    message, v1,
+};
 
 use super::{Pending, image_changes};
-use crate::apps::{App, Step, place::Nodes};
+use crate::apps::{
+    App, Step, UnusedCopy,
+    copies::view::{list, title},
+    place::Nodes,
+};
 
-pub(in crate::apps) fn updates(nodes: Nodes<'_>, app: &App, now: Timestamp) -> v1::AppUpdates {
+pub(in crate::apps) fn updates(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::AppUpdates {
     let updates = &app.updates;
     let progress = updates.pending.as_ref().map(|pending| {
         let copy = pending
@@ -30,12 +38,53 @@ pub(in crate::apps) fn updates(nodes: Nodes<'_>, app: &App, now: Timestamp) -> v
         error: updates.failure.clone(),
         on_trial: updates.is_on_trial(),
         rollback,
+        copies: list(nodes, &nodes.state.apps.copies_of(name)),
+        matching_copy: matching_copy(nodes, app).map(|copy| copy.location.generation.to_string()),
     }
+}
+
+fn matching_copy<'a>(nodes: Nodes<'a>, app: &App) -> Option<&'a UnusedCopy> {
+    let copy = app.updates.earlier.as_ref()?.matching_copy?;
+    nodes.state.apps.earlier_copy(copy).ok()
+}
+
+pub(super) fn matching_advice(copy: &UnusedCopy) -> Message {
+    message!(
+        "apps.matching-copy",
+        "An earlier image is back, but the data is from the newer one. To return to the matching data, use the earlier copy {copy} in the portal, or run `bramble app use-copy {name} {id}`.",
+        copy = title(copy),
+        name = copy.app,
+        id = copy.location.generation
+    )
+}
+
+/// Returns a report of failure for a service that has exited with code 0, but should have kept running.
+pub(in crate::apps) fn unexpected_exit(
+    app: &App,
+    service: &str,
+    report: &ServiceReport,
+) -> Option<ServiceReport> {
+    let reason = || {
+        message!(
+            "apps.exited-after-update",
+            "it exited with code 0 after the update, but should keep running; see its logs"
+        )
+    };
+    (report.phase == ServicePhase::Completed && app.updates.must_keep_running(service)).then(|| {
+        ServiceReport {
+            phase: ServicePhase::Failing,
+            reason: Some(reason().into()),
+            restarts: report.restarts,
+        }
+    })
 }
 
 /// Returns the app's status sentence for the step in progress.
 pub(in crate::apps) fn sentence(pending: &Pending) -> Message {
     match (&pending.update, pending.step) {
+        (None, _) if pending.copy.is_some() => {
+            message!("apps.switch-stopping", "Stopping to switch to an earlier copy.")
+        }
         (None, _) => message!("apps.rollback-stopping", "Stopping for the rollback."),
         (_, Step::Preparing) => message!("apps.update-preparing", "Fetching the new images."),
         (_, Step::Stopping) => message!("apps.update-stopping", "Stopping for the update."),
@@ -43,7 +92,7 @@ pub(in crate::apps) fn sentence(pending: &Pending) -> Message {
     }
 }
 
-pub(in crate::apps) fn warnings(app: &App, status: v1::AppPhase) -> Vec<Message> {
+pub(in crate::apps) fn warnings(nodes: Nodes<'_>, app: &App, status: v1::AppPhase) -> Vec<Message> {
     let updates = &app.updates;
     let mut warnings = Vec::from_iter(updates.failure.as_ref().map(ToMessage::message));
     if let Some(reason) = updates
@@ -57,7 +106,9 @@ pub(in crate::apps) fn warnings(app: &App, status: v1::AppPhase) -> Vec<Message>
             reason = reason.message()
         ));
     }
-    if status == v1::AppPhase::Failing && updates.is_on_trial() {
+    if let Some(copy) = matching_copy(nodes, app).filter(|_| status == v1::AppPhase::Failing) {
+        warnings.push(matching_advice(copy));
+    } else if status == v1::AppPhase::Failing && updates.is_on_trial() {
         warnings.push(message!(
             "apps.update-unhealthy",
             "The app has not been healthy since its update. Check its logs, or roll it back."

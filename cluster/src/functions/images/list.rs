@@ -130,10 +130,12 @@ fn view(state: &State, images: &[NodeImage<'_>], name: &str, entry: &Entry<'_>) 
         .functions()
         .iter()
         .filter(|(_, function)| uses(function, images, name, entry));
-    let apps = state
-        .apps()
-        .iter()
-        .filter(|(_, app)| app.all_images().any(|facts| entry.matches(facts, images)));
+    let apps = state.apps().iter().filter(|(name, app)| {
+        state
+            .apps()
+            .all_images(name, app)
+            .any(|facts| entry.matches(facts, images))
+    });
     v1::Image {
         digest: entry.digest.to_owned(),
         platforms: entry.platforms.iter().map(ToString::to_string).collect(),

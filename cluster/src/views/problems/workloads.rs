@@ -1,4 +1,4 @@
-//! Finds apps that have stopped and schedules that fail.
+//! Finds apps that have stopped or have no room for a copy, and schedules that fail.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,6 +29,7 @@ const CLOCK_TIME: Duration = Duration::from_mins(5);
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     check_apps(evidence, survey);
+    check_copies(evidence, survey);
     check_schedules(evidence, survey);
 }
 
@@ -65,6 +66,43 @@ fn check_apps(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Surve
             Problem::new(&id, Severity::Serious, &format!("/ui/apps/{name}"), texts),
             onset,
         );
+    }
+}
+
+fn check_copies(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
+    let nodes = memory.nodes(state);
+    for (name, app) in state
+        .apps()
+        .iter()
+        .filter(|(_, app)| state.node(app.home.node).is_some())
+    {
+        let id = format!("app-copies:{name}");
+        // The free space means little while a copy is being written, or while the volumes are out of reach.
+        if app.updates.pending.is_some()
+            || nodes.apps.copy(&app.home).is_none()
+            || apps::plan::check_source(nodes, app).is_err()
+        {
+            survey.unknown.insert(id);
+        } else if let Some(reason) = apps::copies::room::shortage(nodes, name, app) {
+            let texts = [
+                message!(
+                    "problems.app-copies",
+                    "There is no room for another copy of the app {name}",
+                    name
+                ),
+                message!(
+                    "problems.app-copies-text",
+                    "Its next update must give up an earlier copy, or go without a new one ({reason}).",
+                    reason
+                ),
+                message!(
+                    "problems.app-copies-fix",
+                    "Delete the earlier copies that you no longer need, or move the app to a larger disk."
+                ),
+            ];
+            let problem = Problem::new(&id, Severity::Warning, &format!("/ui/apps/{name}"), texts);
+            survey.add(problem, Onset::After(RECOVERY_TIME));
+        }
     }
 }
 

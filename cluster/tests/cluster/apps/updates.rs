@@ -13,6 +13,7 @@ use cluster::{
     Action, AppAction, LeaderMemory,
     apps::{
         AppChange, Fate, Step,
+        copies::room,
         orders::{digest, orders},
         update::{
             Copying, Edition, Retention, Update, image_changes,
@@ -230,6 +231,8 @@ impl World {
             retention: plan::retention(leader.nodes(), app, leader.wall()),
             namespaces: None,
             starts: false,
+            give_up: [].into(),
+            long_running: [].into(),
         };
         AppAction::change("shop", AppChange::Update(begin))
     }
@@ -255,13 +258,8 @@ impl World {
 
     fn room(&self) -> Result<(), api::Message> {
         let leader = &self.leader;
-        plan::check_room(
-            leader.nodes(),
-            "shop",
-            leader.shop(),
-            &edition("9"),
-            leader.wall(),
-        )
+        let (nodes, app) = (leader.nodes(), leader.shop());
+        room::check(nodes, "shop", app, nodes.needs(app), &[])
     }
 
     fn home(&self) -> &Data {
@@ -349,7 +347,6 @@ fn updating_an_unhealthy_app_keeps_the_existing_rollback_version() {
         world.room().unwrap();
         world.update(version);
     }
-    assert_contains(world.room().unwrap_err(), "already has 3 unused copies");
     world.begin("bad7", Copying::Skipped(None));
     world.settle();
     assert_eq!(Vec::from_iter(used(&world.leader.state).ids), ["2", "bad7"]);

@@ -49,6 +49,8 @@ fn app_updates_match_their_golden_files() {
         retention: Retention::Replace,
         namespaces: Some([].into()),
         starts: true,
+        give_up: [].into(),
+        long_running: [].into(),
     };
     let advance = |done| Update::Advance { id: 5, done };
     let full = || Reason::from(message!("example.full", "the card is full"));

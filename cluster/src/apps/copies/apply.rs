@@ -1,0 +1,156 @@
+//! State transitions of earlier copies.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use api::{Generation, Timestamp, message};
+
+use super::{Label, Origin, view::title};
+use crate::{
+    apps::{
+        App, AppAction, Fate, Location,
+        apply::{Effects, changed_meanwhile, refused},
+        update::Edition,
+    },
+    state::{apply::Change, outcome::Refusal},
+};
+
+impl Change<'_> {
+    /// Returns the label for a copy that this command sets aside.
+    pub(in crate::apps) fn copy_label(&self, origin: Origin, edition: Edition) -> Option<Label> {
+        self.state.apps.labels_copies.then(|| Label {
+            at: self.at,
+            revision: self.revision,
+            origin,
+            edition: Some(Arc::new(edition)),
+            age_seconds: (origin == Origin::Update).then_some(0),
+        })
+    }
+
+    /// Turns the app's standby copy into an earlier copy.
+    pub(in crate::apps) fn keep_standby_copy(
+        &self,
+        app: &App,
+        (copy, at): (Location, Timestamp),
+        effects: &mut Effects,
+    ) {
+        let edition = match &app.updates.earlier {
+            Some(earlier) if copy.generation.number < app.version && at <= earlier.replaced_at => {
+                earlier.edition.clone()
+            }
+            _ => app.edition(),
+        };
+        let label = self.copy_label(Origin::Standby, edition);
+        effects.keep(copy, label.map(|label| Label { at, ..label }));
+    }
+
+    /// Starts labelling copies, beginning with the only ones that 0.8 described: those for a rollback.
+    pub(in crate::apps) fn label_copies(&mut self) {
+        let apps = &mut self.state.apps;
+        apps.labels_copies = true;
+        for earlier in apps.apps.values().filter_map(|app| app.updates.earlier.as_ref()) {
+            if let Some(copy) = earlier.copy.and_then(|copy| apps.unused.get_mut(&copy)) {
+                copy.label.get_or_insert_with(|| Label {
+                    at: earlier.replaced_at,
+                    revision: copy.location.generation.number,
+                    origin: Origin::Update,
+                    edition: Some(Arc::new(earlier.edition.clone())),
+                    age_seconds: Some(0),
+                });
+            }
+        }
+    }
+
+    pub(in crate::apps) fn age_copies(&mut self, seconds: BTreeMap<Generation, u64>) {
+        for (generation, seconds) in seconds {
+            if let Some(label) = self.copy_label_mut(generation) {
+                label.age_seconds = label.age_seconds.map(|age| age.max(seconds));
+            }
+        }
+    }
+
+    pub(in crate::apps) fn copy_label_mut(&mut self, generation: Generation) -> Option<&mut Label> {
+        self.state.apps.unused.get_mut(&generation)?.label.as_mut()
+    }
+
+    /// Deletes the app's automatic copy `copy`, provided that its automatic copies are still `among`.
+    pub(in crate::apps) fn thin_copy(
+        &self,
+        name: &str,
+        copy: Generation,
+        among: &BTreeSet<Generation>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let copies = self.state.apps.automatic_copies(name);
+        let is_current = *among == BTreeSet::from_iter(copies.iter().map(|copy| copy.location.generation));
+        let copy = copies
+            .iter()
+            .find(|other| is_current && other.location.generation == copy);
+        let copy = copy.ok_or_else(|| changed_meanwhile(name))?;
+        effects.discard(Some(copy.location.clone()));
+        effects.event = Some(message!(
+            "apps.copy-thinned",
+            "The earlier copy {copy} of app {name} was deleted, because newer copies have taken its place.",
+            copy = title(copy),
+            name
+        ));
+        Ok(())
+    }
+
+    /// Deletes earlier copies to make room for an update's copy.
+    pub(in crate::apps) fn give_up_copies(
+        &self,
+        name: &str,
+        app: &mut App,
+        copies: &BTreeSet<Generation>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        for generation in copies {
+            let copy = self.state.apps.earlier_copy(*generation).map_err(refused)?;
+            if copy.app != name {
+                return Err(changed_meanwhile(name));
+            }
+            app.updates
+                .earlier
+                .take_if(|earlier| earlier.copy == Some(*generation));
+            effects.discard(Some(copy.location.clone()));
+            effects.notices.push(super::room::given_up(copy));
+        }
+        Ok(())
+    }
+
+    /// Deploys a removed app again, on one of its earlier copies.
+    pub(in crate::apps) fn recreate_app(
+        &mut self,
+        generation: Generation,
+        stopped: bool,
+    ) -> Result<(), Refusal> {
+        let copy = self.state.apps.earlier_copy(generation).map_err(refused)?;
+        let name = copy.app.clone();
+        let edition = copy.edition().ok_or_else(|| changed_meanwhile(&name))?.clone();
+        let put = AppAction::PutApp {
+            name: name.clone(),
+            replaces: None,
+            definition: edition.definition,
+            outline: edition.outline,
+            images: edition.images,
+            namespaces: BTreeSet::new(),
+            place: copy.location.place(),
+            restoring: false,
+            stopped,
+        };
+        // A new app runs on the copy that is kept for its name.
+        let before = self.state.apps.unused.clone();
+        for (id, copy) in &mut self.state.apps.unused {
+            if *id == generation {
+                copy.fate = Fate::Kept;
+            } else if copy.app == name && copy.fate == Fate::Kept {
+                copy.fate = Fate::Superseded;
+            }
+        }
+        self.change_apps(put)
+            .inspect_err(|_| self.state.apps.unused = before)
+    }
+}

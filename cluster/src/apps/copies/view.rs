@@ -1,0 +1,74 @@
+//! Describes earlier copies for the API and for messages.
+
+use std::collections::BTreeSet;
+
+use api::{Message, Timestamp, message, v1};
+
+use super::{Origin, use_copy};
+use crate::apps::{Fate, UnusedCopy, place::Nodes, update::describe};
+
+pub(in crate::apps) fn list(nodes: Nodes<'_>, copies: &[&UnusedCopy]) -> Vec<v1::KeptVolumes> {
+    copies.iter().map(|copy| entry(nodes, copy)).collect()
+}
+
+fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
+    let (state, generation) = (nodes.state, copy.location.generation);
+    let rollback = state
+        .apps
+        .get(&copy.app)
+        .and_then(|app| app.updates.earlier.as_ref());
+    let rollback = rollback.filter(|earlier| earlier.copy == Some(generation));
+    // A copy from 0.8 has no label, but its use may reveal the same facts.
+    let at = copy.label.as_ref().map(|label| label.at);
+    let edition = copy.edition().or(rollback.map(|earlier| &earlier.edition));
+    let origin = copy.origin().or(rollback.map(|_| Origin::Update));
+    let origin = origin.or((copy.fate == Fate::Kept).then_some(Origin::Removed));
+    let images = edition.into_iter().flat_map(|edition| {
+        let services = edition.outline.services.iter();
+        services.map(|(name, service)| (name.clone(), describe(&service.image, &edition.images)))
+    });
+    v1::KeptVolumes {
+        id: generation.to_string(),
+        app: copy.app.clone(),
+        node: state.node_name(copy.location.node),
+        reusable: copy.fate == Fate::Kept,
+        for_rollback: rollback.is_some(),
+        bytes: nodes.apps.bytes(&copy.location),
+        disk: copy.location.disk.clone(),
+        made_at: at
+            .or(rollback.map(|earlier| earlier.replaced_at))
+            .map(Timestamp::to_rfc3339),
+        images: images.collect(),
+        reason: Some(reason(origin).into()),
+        automatic: copy.is_automatic() || rollback.is_some(),
+        cannot_use: use_copy(nodes, generation).err().map(Into::into),
+    }
+}
+
+fn reason(origin: Option<Origin>) -> Message {
+    match origin {
+        Some(Origin::Update) => message!("apps.origin-update", "Before an update"),
+        Some(Origin::FailedUpdate) => message!("apps.origin-failed-update", "Before a failed update"),
+        Some(Origin::RevertedUpdate) => message!("apps.origin-reverted-update", "Before a reverted update"),
+        Some(Origin::Replaced) => message!("apps.origin-replaced", "Replaced by an earlier copy"),
+        Some(Origin::Removed) => message!("apps.origin-removed", "Kept when the app was removed"),
+        Some(Origin::Recovery) => message!("apps.origin-recovery", "Replaced by the standby copy"),
+        Some(Origin::Standby) => message!("apps.origin-standby", "Former standby copy"),
+        None => message!("apps.origin-unknown", "Kept by an older version of Bramble"),
+    }
+}
+
+/// Names a copy in a message, by its id, date and images.
+pub(in crate::apps) fn title(copy: &UnusedCopy) -> String {
+    let id = copy.location.generation;
+    let Some((label, edition)) = copy.label.as_ref().zip(copy.edition()) else {
+        return id.to_string();
+    };
+    let images = edition
+        .outline
+        .services
+        .values()
+        .map(|service| service.image.as_str());
+    let images = Vec::from_iter(BTreeSet::from_iter(images)).join(", ");
+    format!("{id} ({:.10}, {images})", label.at.to_rfc3339())
+}
