@@ -75,6 +75,12 @@ pub struct JoinRequest {
     pub name: String,
     /// The browser, such as `Safari on iPad`.
     pub device: String,
+    /// The symbol that the waiting device shows. Devices that claim the same name have different symbols.
+    #[serde(default)]
+    pub symbol: String,
+    /// Whether another waiting device claims the same name.
+    #[serde(default)]
+    pub disputed: bool,
     /// When the device first asked to join, in RFC 3339 format.
     pub since: String,
 }
@@ -83,7 +89,8 @@ pub struct JoinRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JoinRequestIds {
-    /// The ids of the requests. Those that are no longer waiting are skipped.
+    /// The ids of the requests. Those that are no longer waiting are skipped. A disputed request is approved only if it
+    /// is the only one listed, and the other requests for that name are then refused.
     pub ids: Vec<String>,
 }
 
@@ -118,8 +125,11 @@ pub struct SimilarNames {
 
 /// Response to POST `/api/v1/join` with status 202. Repeat the request, with the cookie from this response, until the
 /// teacher approves or refuses it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WaitingToJoin {
     /// Always true.
     pub waiting: bool,
+    /// The symbol to show on this device. The teacher sees it beside the request.
+    #[serde(default)]
+    pub symbol: String,
 }

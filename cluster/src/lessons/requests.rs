@@ -16,6 +16,11 @@ const EXPIRY: Duration = Duration::from_secs(75);
 /// is bounded.
 const MAX_PER_PUPIL: usize = 3;
 
+/// The pictures in the symbols that tell waiting devices apart.
+const PICTURES: [char; 12] = [
+    '🐸', '🐙', '🐝', '🐧', '🍎', '🍋', '🌵', '🌈', '🚀', '🚲', '🎈', '🎸',
+];
+
 /// A pupil's request to rejoin a class on a new device.
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -34,15 +39,16 @@ pub struct Request {
 #[derive(Clone, Debug)]
 struct Entry {
     request: Request,
+    symbol: String,
     last_seen: Moment,
     is_refused: bool,
 }
 
 /// The response to a device that has not been approved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The teacher has not decided yet.
-    Wait,
+    /// The teacher has not decided yet. The device shows this symbol.
+    Wait(String),
     /// The teacher has refused the request. The device may send a new one.
     Refused,
 }
@@ -59,7 +65,7 @@ impl Requests {
         if let Some(entry) = self.0.get_mut(&id) {
             entry.last_seen = now;
             if !entry.is_refused {
-                return Reply::Wait;
+                return Reply::Wait(entry.symbol.clone());
             }
             self.0.remove(&id);
             return Reply::Refused;
@@ -68,6 +74,9 @@ impl Requests {
             .0
             .iter()
             .filter(|(_, other)| other.request.namespace == request.namespace);
+        let symbol = choose_symbol(&id, |picture| {
+            others.clone().any(|(_, other)| other.symbol.starts_with(picture))
+        });
         if others.clone().count() >= MAX_PER_PUPIL
             && let Some((oldest, _)) = others.min_by_key(|(_, other)| other.last_seen)
         {
@@ -78,11 +87,12 @@ impl Requests {
             id,
             Entry {
                 request,
+                symbol: symbol.clone(),
                 last_seen: now,
                 is_refused: false,
             },
         );
-        Reply::Wait
+        Reply::Wait(symbol)
     }
 
     /// Lists the undecided requests in the class `code`, oldest first.
@@ -90,29 +100,37 @@ impl Requests {
         self.sweep(state, now);
         let mut open: Vec<_> = self.undecided(code).collect();
         open.sort_by_key(|(_, entry)| entry.request.since);
-        let view = open.into_iter().filter_map(|(id, Entry { request, .. })| {
-            Some(v1::JoinRequest {
-                id: id.clone(),
-                namespace: request.namespace.clone(),
-                name: state.pupil(&request.namespace)?.name.clone(),
-                device: request.client.clone(),
-                since: request.since.to_rfc3339(),
-            })
-        });
+        let view = open
+            .into_iter()
+            .filter_map(|(id, Entry { request, symbol, .. })| {
+                Some(v1::JoinRequest {
+                    id: id.clone(),
+                    namespace: request.namespace.clone(),
+                    name: state.pupil(&request.namespace)?.name.clone(),
+                    device: request.client.clone(),
+                    symbol: symbol.clone(),
+                    disputed: self.is_disputed(request),
+                    since: request.since.to_rfc3339(),
+                })
+            });
         view.collect()
     }
 
-    /// Returns the namespace and the device of each undecided request among `ids`.
+    /// Returns the namespace and the device of each undecided request among `ids`. A disputed request counts only if
+    /// the teacher has picked it: it is the only id, and `skip_disputed` is not set.
     pub fn devices(
         &mut self,
         state: &State,
         code: &str,
         ids: &[String],
+        skip_disputed: bool,
         now: Moment,
     ) -> Vec<(String, SessionId)> {
         self.sweep(state, now);
         let chosen = self.undecided(code).filter(|(id, _)| ids.contains(id));
+        let is_picked = ids.len() == 1 && !skip_disputed;
         chosen
+            .filter(|(_, entry)| is_picked || !self.is_disputed(&entry.request))
             .map(|(_, entry)| (entry.request.namespace.clone(), entry.request.device))
             .collect()
     }
@@ -122,6 +140,25 @@ impl Requests {
         for (id, entry) in &mut self.0 {
             entry.is_refused |= entry.request.code == code && ids.contains(id);
         }
+    }
+
+    /// Refuses the other devices that claim the names of the `approved` ones. Otherwise they would no longer look
+    /// disputed, and the next *Approve all* would admit them.
+    pub fn refuse_rivals(&mut self, approved: &[(String, SessionId)]) {
+        for Entry {
+            request, is_refused, ..
+        } in self.0.values_mut()
+        {
+            *is_refused |= approved
+                .iter()
+                .any(|(namespace, device)| request.namespace == *namespace && request.device != *device);
+        }
+    }
+
+    fn is_disputed(&self, request: &Request) -> bool {
+        self.undecided(&request.code).any(|(_, other)| {
+            other.request.namespace == request.namespace && other.request.device != request.device
+        })
     }
 
     fn undecided(&self, code: &str) -> impl Iterator<Item = (&String, &Entry)> {
@@ -149,4 +186,15 @@ impl Requests {
             },
         );
     }
+}
+
+/// Returns a free picture, and a number for devices that cannot draw it. Both are derived from the request's `id`, so
+/// a new leader usually chooses the same.
+fn choose_symbol(id: &str, is_taken: impl Fn(char) -> bool) -> String {
+    let sum: usize = id.bytes().map(usize::from).sum();
+    let mut indexes = (sum..sum + PICTURES.len()).map(|index| index % PICTURES.len());
+    let index = indexes
+        .find(|index| !is_taken(PICTURES[*index]))
+        .unwrap_or_default();
+    format!("{} {}", PICTURES[index], index + 1)
 }

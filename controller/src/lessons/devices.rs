@@ -8,11 +8,13 @@ use api::{SessionId, access::tokens, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
-    extract::{Path, State},
+    extract::{Path, Query, State},
 };
 use cluster::{LessonAction, access::permissions::Permission::Teach, lessons::requests::Requests};
 use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::{Lessons, http::no_such_lesson};
 use crate::{
@@ -88,19 +90,31 @@ async fn list(
     Ok(Json(waiting.requests().list(&state, &code, bramble.clock.now())))
 }
 
+/// The query parameters of POST `/api/v1/lessons/{code}/requests/approve`.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Approval {
+    /// Skips a disputed request even if it is the only one listed. Use it to approve everyone.
+    #[serde(default)]
+    skip_disputed: bool,
+}
+
 async fn approve(
     State(bramble): State<Bramble>,
     State(waiting): State<WaitingDevices>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
+    Query(Approval { skip_disputed }): Query<Approval>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let v1::JoinRequestIds { ids } = read_json(&body)?;
     let state = bramble.state();
     state.lessons().get(&code).ok_or_else(no_such_lesson)?;
-    let devices = waiting
-        .requests()
-        .devices(&state, &code, &ids, bramble.clock.now());
+    let devices = {
+        let mut requests = waiting.requests();
+        let devices = requests.devices(&state, &code, &ids, skip_disputed, bramble.clock.now());
+        requests.refuse_rivals(&devices);
+        devices
+    };
     drop(state);
     if !devices.is_empty() {
         bramble

@@ -244,9 +244,14 @@ impl Lessons {
             .requests()
             .submit(state, request, self.bramble.clock.now())
         {
-            Reply::Wait => {
-                Ok((StatusCode::ACCEPTED, Json(v1::WaitingToJoin { waiting: true })).into_response())
-            }
+            Reply::Wait(symbol) => Ok((
+                StatusCode::ACCEPTED,
+                Json(v1::WaitingToJoin {
+                    waiting: true,
+                    symbol,
+                }),
+            )
+                .into_response()),
             Reply::Refused => Err(ApiError::forbidden(message!(
                 "lessons.device-refused",
                 "your teacher did not approve this device for {name}; check the name, or ask your teacher",

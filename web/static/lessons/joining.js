@@ -36,7 +36,7 @@ export const findClass = async (code) => (await accepted(await postPatiently("/a
 /**
  * Asks to join. The result is the pupil's namespace, or says that the name is taken, resembles others or awaits approval.
  * @param {{ code: string, name: string, again?: boolean, suggest?: boolean }} body
- * @returns {Promise<{ namespace?: string, function?: string, taken?: boolean, similar?: string[], waiting?: boolean }>}
+ * @returns {Promise<{ namespace?: string, function?: string, taken?: boolean, similar?: string[], waiting?: boolean, symbol?: string }>}
  */
 export async function askToJoin(body) {
   const response = await postPatiently("/api/v1/join", body);

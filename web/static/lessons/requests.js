@@ -1,35 +1,42 @@
 // Pupils who are waiting for the teacher to let them continue on a new device.
 
-import { send } from "../api.js";
+import { get, send } from "../api.js";
 import { h, list, say } from "../dom.js";
 import { attempt } from "../form.js";
 import { t } from "../texts.js";
 import { classPath, part } from "./parts.js";
 
-/** @typedef {{ id: string, name: string, device?: string }} JoinRequest */
+/** @typedef {{ id: string, name: string, device?: string, symbol?: string }} JoinRequest */
 
 /** @type {JoinRequest[]} */
 let shown = [];
 
+/** @param {JoinRequest} request */
+const isDisputed = ({ id, name }) => shown.some((other) => other.id !== id && other.name === name);
+
 /**
  * Decides only on requests that the teacher has seen.
- * @param {"approve" | "refuse"} decision
+ * @param {"approve" | "approve?skip_disputed=true" | "refuse"} decision
  * @param {string[]} ids
  */
 const decide = (decision, ids) => attempt(async () => {
   await send("POST", classPath(`/requests/${decision}`), { ids });
-  showRequests(shown.filter(({ id }) => !ids.includes(id)));
+  showRequests(await get(classPath("/requests")));
 });
 
 const showRows = list(part("request-list"), (/** @type {JoinRequest} */ { id }) => id, (/** @type {JoinRequest} */ { id, name, device = "" }) => {
   const [browser, system] = device.split(" on ");
   const twice = h("span", { class: "status warn" });
+  const symbol = h("b", { id: `symbol-${id}`, class: "symbol" });
   return {
-    element: h("li", null,
+    element: h("li", null, symbol,
       h("span", null, h("b", null, h("bdi", null, name)), " ", twice, h("span", { class: "note" }, system ? t("people.client", { browser, system }) : browser)),
-      h("button", { type: "button", class: "approve", "aria-label": t("lessons.approve_named", { name }), onclick: () => decide("approve", [id]) }, t("lessons.approve")),
-      h("button", { type: "button", class: "refuse", "aria-label": t("lessons.refuse_named", { name }), onclick: () => decide("refuse", [id]) }, t("lessons.refuse"))),
-    update: () => say(twice, shown.some((other) => other.id !== id && other.name === name) ? t("lessons.asked_twice") : ""),
+      h("button", { type: "button", class: "approve", "aria-describedby": symbol.id, "aria-label": t("lessons.approve_named", { name }), onclick: () => decide("approve", [id]) }, t("lessons.approve")),
+      h("button", { type: "button", class: "refuse", "aria-describedby": symbol.id, "aria-label": t("lessons.refuse_named", { name }), onclick: () => decide("refuse", [id]) }, t("lessons.refuse"))),
+    update(/** @type {JoinRequest} */ request) {
+      say(symbol, request.symbol);
+      say(twice, isDisputed(request) ? t("lessons.asked_twice") : "");
+    },
   };
 });
 
@@ -38,7 +45,8 @@ export function showRequests(requests) {
   shown = requests;
   part("requests").hidden = !requests.length;
   say(part("requests-title"), t("lessons.requests", { count: requests.length }));
+  part("disputed").hidden = !requests.some(isDisputed);
   showRows(requests);
 }
 
-part("approve-all").addEventListener("click", () => decide("approve", shown.map(({ id }) => id)));
+part("approve-all").addEventListener("click", () => decide("approve?skip_disputed=true", shown.filter((request) => !isDisputed(request)).map(({ id }) => id)));

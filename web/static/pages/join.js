@@ -100,13 +100,14 @@ async function join(body) {
   // A second press would find the name taken.
   busy(true);
   const own = turn;
-  const { namespace, function: last, taken, similar, waiting } = await askToJoin({ code: code.value, ...body });
+  const { namespace, function: last, taken, similar, waiting, symbol } = await askToJoin({ code: code.value, ...body });
   const comeBack = (known) => () => join({ name: known, again: true });
   const asNew = () => join({ name: body.name });
   if (namespace) {
     setJoinedClass(code.value);
     location.assign(last ? `${pageOf({ namespace, name: last })}/code` : "/ui/new");
   } else if (waiting) {
+    say($("symbol"), symbol);
     if (own === turn) await awaitApproval(body);
   } else if (taken) {
     ask(t("join.taken", { name: body.name }), [[t("join.yes"), comeBack(body.name)], [t("join.no"), () => chooseAnother(body.name)]]);

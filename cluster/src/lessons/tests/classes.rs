@@ -197,10 +197,8 @@ fn join_requests_are_kept_until_decided_expired_or_evicted() {
     };
     let mut requests = Requests::default();
     for (ms, device) in (0..).zip(["a", "b", "c", "a", "d"]) {
-        assert_eq!(
-            requests.submit(&world.state, request(device), moment(ms)),
-            Reply::Wait
-        );
+        let reply = requests.submit(&world.state, request(device), moment(ms));
+        assert!(matches!(reply, Reply::Wait(_)));
     }
     let listed = requests.list(&world.state, CODE, moment(5));
     let id = |device: &str| {
@@ -213,12 +211,15 @@ fn join_requests_are_kept_until_decided_expired_or_evicted() {
     };
     assert_eq!((listed.len(), id("b").len()), (3, 0));
     assert_eq!(
-        requests.devices(&world.state, "other-class", &id("a"), moment(5)),
+        requests.devices(&world.state, "other-class", &id("a"), false, moment(5)),
         []
     );
 
     requests.refuse(CODE, &id("c"));
-    assert_eq!(requests.devices(&world.state, CODE, &id("c"), moment(5)), []);
+    assert_eq!(
+        requests.devices(&world.state, CODE, &id("c"), false, moment(5)),
+        []
+    );
     assert_eq!(
         requests.submit(&world.state, request("c"), moment(6)),
         Reply::Refused
@@ -226,6 +227,26 @@ fn join_requests_are_kept_until_decided_expired_or_evicted() {
     let world = world.does(approve("a"));
     assert_eq!(requests.list(&world.state, CODE, moment(7)).len(), 1);
     assert_eq!(requests.list(&world.state, CODE, moment(100_000)), []);
+}
+
+#[test]
+fn devices_that_claim_one_name_show_different_symbols() {
+    let world = changed(lesson(), r#"{"private":true}"#);
+    let mut requests = Requests::default();
+    for number in 0..100 {
+        let request = Request {
+            code: CODE.to_owned(),
+            namespace: "zoe".to_owned(),
+            device: SessionId::from_token(&number.to_string()),
+            client: String::new(),
+            since: Timestamp::default(),
+        };
+        let reply = requests.submit(&world.state, request.clone(), moment(number));
+        assert_eq!(requests.submit(&world.state, request, moment(number)), reply);
+        let mut rows = requests.list(&world.state, CODE, moment(number));
+        rows.retain(|row| Reply::Wait(row.symbol.clone()) == reply);
+        assert_eq!((rows.len(), rows[0].disputed), (1, number > 0));
+    }
 }
 
 #[test]

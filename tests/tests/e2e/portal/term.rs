@@ -74,6 +74,8 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     pupil.wait_for_text("#yes", "Zoë");
     pupil.click("#yes");
     teacher.wait_for_text("#request-list", "Zoë");
+    pupil.wait_for_text("#symbol", " ");
+    assert_eq!(teacher.text("#request-list .symbol"), pupil.text("#symbol"));
     teacher.click("#approve-all");
     pupil.wait_for_text(".cm-content", "first");
     pupil.wait_for_text("#class", "Class 7b");

@@ -165,8 +165,8 @@ fn private_class_remembers_the_devices_of_its_pupils() {
 
     let waiting = class.request_join(&mut nodes, &visitor, "zoe\u{308}", "again");
     assert_eq!(
-        (waiting.status.as_u16(), waiting.json()),
-        (202, json!({"waiting": true}))
+        (waiting.status.as_u16(), &waiting.json()["waiting"]),
+        (202, &json!(true))
     );
     let laptop = visitor.clone().with("cookie", &device_cookie(&waiting));
     assert_eq!(class.decide(&mut nodes, "refuse"), 1);
@@ -280,6 +280,46 @@ fn private_class_remembers_the_devices_of_its_pupils() {
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
     assert_eq!(status, 200, "{restored}");
     next_week(&mut nodes);
+}
+
+#[test]
+fn disputed_name_admits_only_the_device_that_the_teacher_picks() {
+    let mut nodes = fresh_bramble();
+    let class = Class::start(&mut nodes, true);
+    class.join(&mut nodes, "Ben");
+    let ada = class.join(&mut nodes, "Ada");
+    let visitor = nodes.visitor(0);
+    let devices = ["Ben", "Ben", "Ada"].map(|name| {
+        let waiting = class.request_join(&mut nodes, &visitor, name, "again");
+        let device = visitor.clone().with("cookie", &device_cookie(&waiting));
+        (name, device, waiting.json()["symbol"].clone())
+    });
+    let statuses = |nodes: &mut Nodes| {
+        devices
+            .each_ref()
+            .map(|(name, device, _)| class.request_join(nodes, device, name, "again").status.as_u16())
+    };
+    assert_eq!(class.decide(&mut nodes, "approve"), 3);
+    assert_eq!(statuses(&mut nodes), [202, 202, 200]);
+
+    let rows = class.get(&mut nodes, "/requests");
+    let row = rows
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|row| row["symbol"] == devices[1].2);
+    let picked = json!({"ids": [row.unwrap()["id"]]});
+    class.change(
+        &mut nodes,
+        "POST",
+        "/requests/approve?skip_disputed=true",
+        &picked,
+    );
+    assert_eq!(statuses(&mut nodes), [202, 202, 200]);
+    class.change(&mut nodes, "POST", "/requests/approve", &picked);
+    assert_eq!(class.decide(&mut nodes, "approve"), 0);
+    assert_eq!(statuses(&mut nodes), [403, 200, 200]);
+    assert_accepted(&mut nodes, &ada, "GET", "/api/v1/drafts/ada", &Value::Null);
 }
 
 #[test]
