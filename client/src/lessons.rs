@@ -46,6 +46,14 @@ pub(crate) enum ClassCommand {
     /// Reopen a closed class
     #[command(after_help = "Examples:\n  bramble class open 'Class 7b'")]
     Open(ClassArgs),
+    /// Sign a pupil out everywhere, and withdraw the approval of their devices
+    #[command(after_help = "Examples:\n  bramble class forget-devices 'Class 7b' Ben")]
+    ForgetDevices {
+        #[command(flatten)]
+        class: ClassArgs,
+        /// The pupil's name or namespace
+        pupil: String,
+    },
     /// Give every pupil a copy of a task
     #[command(after_help = "Examples:\n  bramble class hand-out 'Class 7b' greeting")]
     HandOut {
@@ -128,6 +136,7 @@ pub(crate) async fn run(command: ClassCommand, out: &Out) -> Result<(), Failure>
         }
         ClassCommand::Close(class) => set_closed(&class, true, out).await,
         ClassCommand::Open(class) => set_closed(&class, false, out).await,
+        ClassCommand::ForgetDevices { class, pupil } => forget_devices(&class, &pupil, out).await,
         ClassCommand::HandOut {
             class,
             task,
@@ -197,6 +206,29 @@ async fn set_closed(class: &ClassArgs, closed: bool, out: &Out) -> Result<(), Fa
     api.send_json(Method::PATCH, &path, &json!({"closed": closed}))
         .await?;
     out.line(format!("{title} is {}.", if closed { "closed" } else { "open" }))
+}
+
+async fn forget_devices(class: &ClassArgs, query: &str, out: &Out) -> Result<(), Failure> {
+    let api = class.target.connect(None).await?;
+    let class = choose(api.get(LESSONS).await?, &class.class)?;
+    let named = class
+        .pupils
+        .iter()
+        .find(|(_, pupil)| pupil.name.to_lowercase() == query.to_lowercase());
+    let Some((namespace, pupil)) = named.or_else(|| class.pupils.get_key_value(query)) else {
+        return Err(Failure::not_found(format!(
+            "pupil {query} not found in this class; see `bramble class list --json`"
+        )));
+    };
+    let path = format!("{LESSONS}/{}/pupils/{namespace}/devices", class.code);
+    api.send_json(Method::DELETE, &path, &json!({})).await?;
+    if !class.private {
+        out.note("This class is not private, so anyone with its code can return under this name.");
+    }
+    out.line(format!(
+        "Signed {} out and forgot their devices.",
+        plain(&pupil.name)
+    ))
 }
 
 async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -> Result<(), Failure> {

@@ -101,6 +101,13 @@ pub enum LessonAction {
         /// Each pupil's namespace, with the hash of a device's key.
         devices: Vec<(String, SessionId)>,
     },
+    /// Withdraw the approval of all of a pupil's devices, and end the pupil's sessions.
+    ForgetDevices {
+        /// The code of the class.
+        code: String,
+        /// The pupil's namespace.
+        namespace: String,
+    },
 }
 
 impl LessonAction {
@@ -152,6 +159,7 @@ impl FeatureAction for LessonAction {
             } => change.rename_pupil(&code, &namespace, name),
             Self::RemovePupil { code, namespace } => change.remove_pupil(&code, &namespace),
             Self::ApproveDevices { code, devices } => change.approve_devices(&code, devices),
+            Self::ForgetDevices { code, namespace } => change.forget_devices(&code, &namespace),
         }
     }
 
@@ -170,6 +178,7 @@ impl FeatureAction for LessonAction {
             | Self::RenamePupil { .. }
             | Self::RemovePupil { .. }
             | Self::ApproveDevices { .. } => Release::V0_8,
+            Self::ForgetDevices { .. } => Release::V0_9,
         }
     }
 
@@ -198,6 +207,7 @@ impl fmt::Display for LessonAction {
             Self::RenamePupil { .. } => f.write_str("rename a pupil"),
             Self::RemovePupil { .. } => f.write_str("remove a pupil"),
             Self::ApproveDevices { devices, .. } => write!(f, "approve {} devices", devices.len()),
+            Self::ForgetDevices { .. } => f.write_str("forget a pupil's devices"),
         }
     }
 }

@@ -63,6 +63,19 @@ impl Change<'_> {
         Ok(())
     }
 
+    pub(crate) fn forget_devices(&mut self, code: &str, namespace: &str) -> Result<(), Refusal> {
+        let title = self.state.check_pupil(code, namespace)?;
+        self.with_pupil(namespace, |pupil| pupil.devices.clear());
+        self.state.sessions.retain(|_, session| session.user != namespace);
+        let text = message!(
+            "lessons.devices-forgotten",
+            "A pupil in {title} was signed out, and their devices were forgotten.",
+            title
+        );
+        self.record(None, None, text);
+        Ok(())
+    }
+
     /// Approves pupils' new devices. Pupils who have been removed since their request are skipped.
     pub(crate) fn approve_devices(
         &mut self,

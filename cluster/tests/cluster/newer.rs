@@ -125,6 +125,7 @@ const NEW: &[&str] = &[
     "command-class-approve",
     "command-class-change",
     "command-class-delete",
+    "command-class-forget-devices",
     "command-class-join",
     "command-class-merge",
     "command-class-remove",

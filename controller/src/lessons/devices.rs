@@ -19,7 +19,7 @@ use serde::Deserialize;
 use super::{Lessons, http::no_such_lesson};
 use crate::{
     access::auth::{cookies, new_token},
-    http::{Route, SignedIn, Tag, V1Error, get, post, read_json},
+    http::{Route, SignedIn, Tag, V1Error, delete, get, post, read_json},
     leader::Bramble,
 };
 
@@ -77,6 +77,8 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
         post("/api/v1/lessons/{code}/requests/refuse", Teach, refuse)
             .doc(Tag::Lessons, "Refuse the requests of waiting pupils")
             .describe(|op| op.json_body::<v1::JoinRequestIds>()),
+        delete("/api/v1/lessons/{code}/pupils/{pupil}/devices", Teach, forget)
+            .doc(Tag::Lessons, "Forget a pupil's devices, and sign the pupil out"),
     ]
 }
 
@@ -133,5 +135,18 @@ async fn refuse(
     let v1::JoinRequestIds { ids } = read_json(&body)?;
     bramble.state().lessons().get(&code).ok_or_else(no_such_lesson)?;
     waiting.requests().refuse(&code, &ids);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn forget(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((code, namespace)): Path<(String, String)>,
+) -> Result<StatusCode, V1Error> {
+    bramble.state().check_pupil(&code, &namespace)?;
+    bramble.flush_last_keystrokes().await;
+    bramble
+        .change(&user, LessonAction::ForgetDevices { code, namespace })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }

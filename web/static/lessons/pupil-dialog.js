@@ -98,6 +98,16 @@ function merging({ namespace, name }) {
 }
 
 /** @param {Seat} seat */
+function forgetting({ namespace, name }) {
+  const hint = shownClass()?.private ? t("lessons.forget_hint", { name }) : t("lessons.forget_hint_shared", { name });
+  return foldedForm("pupil-devices", t("lessons.forget"), [h("p", null, hint), h("button", { id: "forget-devices" }, t("lessons.forget"))], async () => {
+    await changeClass("DELETE", `/pupils/${namespace}/devices`);
+    dialog.close();
+    notify(t("lessons.forgotten", { name }));
+  }).element;
+}
+
+/** @param {Seat} seat */
 function removal({ namespace, name }) {
   const button = riskyButton({ id: "remove-pupil", label: t("lessons.remove"), question: t("lessons.remove_sure") }, () => form.requestSubmit());
   const { form, element } = foldedForm("pupil-remove", t("lessons.remove"), [h("p", null, t("lessons.remove_hint", { name })), button], async () => {
@@ -111,7 +121,7 @@ function removal({ namespace, name }) {
 /** @param {Seat} seat */
 export function openPupil(seat) {
   show(seat);
-  part("pupil-actions").replaceChildren(renaming(seat), merging(seat), removal(seat));
+  part("pupil-actions").replaceChildren(renaming(seat), merging(seat), forgetting(seat), removal(seat));
   dialog.showModal();
 }
 

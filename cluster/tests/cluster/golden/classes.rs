@@ -112,5 +112,12 @@ fn classes_match_their_golden_files() {
             namespace: namespace(),
         },
     );
+    command(
+        "forget-devices",
+        LessonAction::ForgetDevices {
+            code: code(),
+            namespace: namespace(),
+        },
+    );
     command("delete", LessonAction::DeleteClass { code: code() });
 }

@@ -526,6 +526,7 @@ fn commands_have_help_examples_and_shell_completions() {
         "class create",
         "class close",
         "class open",
+        "class forget-devices",
         "class hand-out",
         "class export",
         "class import",

@@ -97,6 +97,15 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     teacher.fill("#pupil-rename input", "Zoë B.\u{e007}");
     teacher.wait_for_text("#pupils", "Zoë B.");
 
+    teacher.click(&tile(&zoe));
+    teacher.click("#pupil-devices summary");
+    teacher.click("#forget-devices");
+    pupil.wait_for_text("#news", "signed out");
+    pupil.type_into("[name=name]", "Zoë B.\n");
+    pupil.click("#yes");
+    teacher.click("#request-list .approve");
+    pupil.wait_for_text("#class", "Class 7b");
+
     teacher.click("#close");
     pupil.wait_for_text("#news", "Class 7b is closed");
     teacher.wait_for_text("#pupils", "hello");

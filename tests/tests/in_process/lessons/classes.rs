@@ -319,6 +319,14 @@ fn disputed_name_admits_only_the_device_that_the_teacher_picks() {
     class.change(&mut nodes, "POST", "/requests/approve", &picked);
     assert_eq!(class.decide(&mut nodes, "approve"), 0);
     assert_eq!(statuses(&mut nodes), [403, 200, 200]);
+
+    let joined = class.request_join(&mut nodes, &devices[1].1, "Ben", "again");
+    let ben = pupil_client(&nodes, 0, &joined);
+    assert_accepted(&mut nodes, &ben, "GET", "/api/v1/drafts/ben", &Value::Null);
+    class.change(&mut nodes, "DELETE", "/pupils/ben/devices", &Value::Null);
+    assert_eq!(statuses(&mut nodes), [202, 202, 200]);
+    let drafts = nodes.request_as(&ben, "GET", "/api/v1/drafts/ben", &Value::Null);
+    assert_eq!(drafts.status, 401);
     assert_accepted(&mut nodes, &ada, "GET", "/api/v1/drafts/ada", &Value::Null);
 }
 
