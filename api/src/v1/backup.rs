@@ -79,7 +79,7 @@ pub struct Restored {
     /// The volumes that were restored empty because the backup excludes them, as `APP/VOLUME`. Their apps are stopped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub empty_volumes: Vec<String>,
-    /// Warnings about the restored apps, as sentences.
+    /// Warnings about the restored apps and pupils, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::Reason>,
 }

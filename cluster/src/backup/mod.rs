@@ -9,6 +9,7 @@ mod action;
 pub(crate) mod apply;
 mod exclusions;
 mod item;
+mod pupils;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use api::{FunctionName, Message, Revision, ToMessage, functions::images::ImageSo
 pub use action::BackupAction;
 pub use exclusions::Exclusions;
 pub use item::{Item, SavedFunction};
+pub use pupils::DisplacedPupils;
 
 use crate::{
     settings::SavedSetting,
@@ -240,38 +242,4 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
         added: added.collect(),
         kept: existing.iter().map(ToMessage::message).collect(),
     }
-}
-
-/// Checks that restoring `items` would not give a pupil's private work to someone else. This could happen after a class
-/// or pupil is deleted, because the next pupil with the same first name gets the same namespace.
-///
-/// # Errors
-/// A message that names the namespace.
-pub fn check_owners<'a>(state: &State, items: impl Iterator<Item = &'a Item> + Clone) -> Result<(), Message> {
-    let private = items.clone().filter_map(|item| match item {
-        Item::Class { code, lesson } if lesson.is_private => Some(code),
-        _ => None,
-    });
-    let private: BTreeSet<_> = private.collect();
-    for item in items {
-        if let Item::Namespace { name, namespace }
-        | Item::PupilNamespace { name, namespace }
-        | Item::ProtectedNamespace { name, namespace } = item
-            && namespace
-                .pupil
-                .as_ref()
-                .is_some_and(|pupil| private.contains(&pupil.lesson))
-            && state
-                .namespaces
-                .get(name)
-                .is_some_and(|current| current.created != namespace.created)
-        {
-            return Err(message!(
-                "backup.namespace-reused",
-                "the backup holds a pupil's private work in namespace {name}, which now belongs to someone else; remove that namespace, or restore the backup on another bramble",
-                name
-            ));
-        }
-    }
-    Ok(())
 }

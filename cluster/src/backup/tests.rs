@@ -257,18 +257,3 @@ fn recording_a_backup_event_does_not_change_the_backup_items() {
     assert_eq!(last.unwrap().node, noted.state.node_name(node));
     assert_eq!(items(&noted.state), before);
 }
-
-#[test]
-fn private_work_is_not_restored_to_a_later_pupil_of_the_same_name() {
-    let mut world = bramble().lesson(&["zoe"]);
-    Arc::make_mut(world.state.lessons.get_mut("class").unwrap()).is_private = true;
-    let backup = items(&world.state);
-    assert_eq!(check_owners(&world.state, backup.iter()), Ok(()));
-
-    let code = "class".to_owned();
-    let mut world = world.does(LessonAction::DeleteClass { code });
-    assert_eq!(check_owners(&world.state, backup.iter()), Ok(()));
-    world.wait_ms(1000);
-    let refusal = check_owners(&world.lesson(&["zoe"]).state, backup.iter()).unwrap_err();
-    assert!(refusal.contains("namespace zoe"), "{refusal}");
-}

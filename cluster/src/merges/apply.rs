@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, message};
 
-use super::{Merge, is_edited};
+use super::{Merge, change_author, is_edited};
 use crate::{
     functions::{Function, secrets::Secret},
-    state::{State, apply::Change, command::Actor, outcome::Refusal},
+    state::{State, apply::Change, outcome::Refusal},
 };
 
 impl Merge {
@@ -120,22 +120,18 @@ impl Change<'_> {
         if self.state.requires_auth(&merge.from) {
             Arc::make_mut(&mut function.spec).require_auth();
         }
-        let (former, owner) = (Actor::User(merge.from.clone()), Actor::User(merge.into.clone()));
-        let mut earlier = function.earlier_sources.versions();
-        for version in earlier.iter_mut().chain(&mut function.source) {
-            let version = Arc::make_mut(version);
-            let files = version.data.values_mut().map(|file| &mut file.by);
-            for author in files.chain([&mut version.by]).filter(|author| **author == former) {
-                author.clone_from(&owner);
-            }
-        }
+        change_author(
+            &mut function.source,
+            &mut function.earlier_sources,
+            &merge.from,
+            &merge.into,
+        );
         let function = Function {
             version: self.revision,
             wanted: 0,
             scaled_by_load: false,
             // The new creation time resets the function's totals and schedules.
             created: self.at,
-            earlier_sources: earlier.into(),
             older: BTreeMap::new(),
             older_images: BTreeMap::new(),
             older_sources: BTreeMap::new(),

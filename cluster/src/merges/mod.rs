@@ -22,7 +22,11 @@ use serde::{Deserialize, Serialize};
 pub use action::MergeAction;
 
 use crate::{
-    functions::{Function, secrets::SecretName},
+    functions::{
+        Function,
+        secrets::SecretName,
+        source::{SourceVersion, earlier::EarlierSources},
+    },
     sealed::Sealed,
     state::{State, command::Actor},
 };
@@ -129,6 +133,26 @@ fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<Fun
         moves.push((old.clone(), new));
     }
     moves
+}
+
+/// Credits the code and data files of the user `from` to `into`, so that they still count as the pupil's own work in
+/// another namespace.
+pub(crate) fn change_author(
+    current: &mut Option<Arc<SourceVersion>>,
+    earlier: &mut EarlierSources,
+    from: &str,
+    into: &str,
+) {
+    let (former, owner) = (Actor::User(from.to_owned()), Actor::User(into.to_owned()));
+    let mut versions = earlier.versions();
+    for version in versions.iter_mut().chain(current) {
+        let version = Arc::make_mut(version);
+        let files = version.data.values_mut().map(|file| &mut file.by);
+        for author in files.chain([&mut version.by]).filter(|author| **author == former) {
+            author.clone_from(&owner);
+        }
+    }
+    *earlier = versions.into();
 }
 
 /// Whether the function's owner has edited the function or has a draft for it.

@@ -15,7 +15,7 @@ use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
     Action, BackupAction, Command, State,
-    backup::{self, Changes, Item},
+    backup::{self, Changes, DisplacedPupils, Item},
     problems::Receiver,
     queue::QueuedCall,
     settings::{SavedSetting, sticks::StickBackups},
@@ -36,6 +36,7 @@ use super::{
 use crate::{
     http::ApiError,
     leader::VaultError,
+    lessons::names::is_same,
     packages::seal_index,
     problems::URL_PURPOSE,
     settings::https::{GIVEN_PURPOSE, seal_chain},
@@ -135,6 +136,14 @@ fn read_backup(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
         }
     }
     Ok(backup)
+}
+
+fn displaced_pupils(state: &State, records: &[(usize, Record)]) -> DisplacedPupils {
+    let items = records.iter().filter_map(|(_, record)| match record {
+        Record::Item(item) => Some(item),
+        _ => None,
+    });
+    DisplacedPupils::plan(state, &Vec::from_iter(items), is_same)
 }
 
 /// Splits the items into batches of one Raft command each, preserving their order.
@@ -314,11 +323,11 @@ impl Backups {
             .unwrap_or_else(|error| Err(BadBackup::Io(io::Error::other(error))));
         let (backup, file, key) = read?;
         let state = self.bramble.state();
+        let displaced = displaced_pupils(&state, &backup.records);
         let mut items = Vec::new();
         for (length, record) in backup.records {
-            items.extend(self.item(&state, record)?.map(|item| (length, item)));
+            items.extend(self.item(&state, &displaced, record)?.map(|item| (length, item)));
         }
-        backup::check_owners(&state, items.iter().map(|(_, item)| item)).map_err(ApiError::conflict)?;
         let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
         // No confirmation is needed if only queued calls are missing, because they are left over from an interrupted
         // restore that was already confirmed.
@@ -396,18 +405,25 @@ impl Backups {
             added: changes.added,
             kept: changes.kept,
             images: backup.about.images.into_iter().collect(),
+            warnings: displaced.notices().into_iter().map(Into::into).collect(),
             ..v1::Restored::default()
         })
     }
 
-    /// Converts a record to a state item, or returns `None` if it is not part of the state.
-    fn item(&self, state: &State, record: Record) -> Result<Option<Item>, VaultError> {
+    /// Converts a record to a state item, or returns `None` if it is not part of the state or not needed.
+    fn item(
+        &self,
+        state: &State,
+        displaced: &DisplacedPupils,
+        record: Record,
+    ) -> Result<Option<Item>, VaultError> {
         Ok(Some(match record {
-            Record::Item(item) => item,
-            Record::Secret { name, value } => Item::Secret {
-                value: self.vault.seal(state, &name, &value.0)?,
-                name,
-            },
+            Record::Item(item) => return Ok(displaced.relocate(item)),
+            Record::Secret { name, value } => {
+                let name = displaced.secret(&name);
+                let value = self.vault.seal(state, &name, &value.0)?;
+                Item::Secret { name, value }
+            }
             Record::Sticks { salt, key } => Item::Setting(SavedSetting::Sticks(StickBackups {
                 salt,
                 key: self.vault.seal_for(state, stick::KEY_PURPOSE, &key.0)?,

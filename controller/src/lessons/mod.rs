@@ -15,7 +15,7 @@ mod drafts;
 mod export;
 mod http;
 mod join;
-mod names;
+pub(crate) mod names;
 mod progress;
 mod pupils;
 mod seats;

@@ -17,7 +17,7 @@ const MAX_SIMILAR: usize = 5;
 const MIN_FOR_TYPO: usize = 3;
 
 /// Whether two names are the same apart from case and encoding.
-pub(super) fn is_same(left: &str, right: &str) -> bool {
+pub(crate) fn is_same(left: &str, right: &str) -> bool {
     folded(left) == folded(right)
 }
 

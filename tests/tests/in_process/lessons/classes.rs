@@ -411,6 +411,79 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
 }
 
 #[test]
+fn old_work_of_a_pupil_who_rejoined_is_restored_for_merging() {
+    let mut nodes = fresh_bramble();
+    let class = Class::start(&mut nodes, true);
+    let emil = class.join(&mut nodes, "Emil");
+    class.join(&mut nodes, "Ada");
+    let mut dice = python("dice", "emil", "print('old')");
+    dice["secrets"] = json!(["key"]);
+    let draft = json!({"function": "dice", "source": python("", "", "print('unsaved')")["source"]});
+    for (method, path, body) in [
+        (
+            "POST",
+            "/system/secrets",
+            json!({"name": "key", "namespace": "emil", "value": "s3cret"}),
+        ),
+        ("POST", "/system/functions", dice),
+        (
+            "PUT",
+            "/api/v1/functions/emil/dice/files/diary.db",
+            json!("Monday"),
+        ),
+        ("PUT", "/api/v1/drafts/emil/tablet", draft),
+    ] {
+        assert_accepted(&mut nodes, &emil, method, path, &body);
+    }
+    let file = back_up(&mut nodes);
+    for path in ["/pupils/emil", "/pupils/ada"] {
+        class.change(&mut nodes, "DELETE", path, &Value::Null);
+    }
+    let emil = class.join(&mut nodes, "Emil");
+    let dice = python("dice", "emil", "print('new')");
+    assert_accepted(&mut nodes, &emil, "POST", "/system/functions", &dice);
+
+    for is_repeated in [false, true] {
+        let (status, restored) = restore(&mut nodes, file.clone(), PASSPHRASE, true);
+        assert_eq!(
+            (status, restored["added"] == json!([])),
+            (200, is_repeated),
+            "{restored}"
+        );
+        assert!(
+            restored["warnings"]
+                .to_string()
+                .contains("“Emil (backup)” under “Merge")
+        );
+    }
+    assert_eq!(class.get(&mut nodes, "")["pupils"]["ada"]["name"], "Ada");
+    let old = nodes.request_as(
+        &emil,
+        "GET",
+        "/api/v1/functions/emil-backup/dice/source",
+        &Value::Null,
+    );
+    assert_eq!(old.status, 403, "he may be another Emil");
+
+    class.change(
+        &mut nodes,
+        "POST",
+        "/pupils/emil/merge",
+        &json!({"from": "emil-backup"}),
+    );
+    assert_eq!(restore(&mut nodes, file, PASSPHRASE, true).1["added"], json!([]));
+    for (path, text) in [
+        ("functions/emil/dice/source", "'new'"),
+        ("functions/emil/dice-2/source", "'old'"),
+        ("functions/emil/dice-2/files/diary.db", "Monday"),
+        ("drafts/emil", "'unsaved'"),
+    ] {
+        let response = assert_accepted(&mut nodes, &emil, "GET", &format!("/api/v1/{path}"), &Value::Null);
+        assert!(response.text().contains(text), "{path}: {}", response.text());
+    }
+}
+
+#[test]
 fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     // This text matches both the pupil's name and her namespace, and appears in all of her work.
     const MARKER: &str = "ilhelmina";
