@@ -2,9 +2,11 @@
 // of it: the next person at this device must not see it.
 //
 // For code that is not saved yet, each page has an entry of its own. Entries of earlier pages are offered to the same user until they
-// are opened or deleted.
+// are opened or deleted. When someone else signs in, the previous user's pages close, and their entries stay.
 
-/** Changes when somebody signs out: that is how other pages learn of it. */
+import { t } from "./texts.js";
+
+/** Holds the time and the user of the last sign-out, so that other pages learn of it. */
 const SIGNED_OUT = "bramble-signed-out";
 
 /** What is kept: code that is not saved, the last request to each function, and earlier calls. */
@@ -13,6 +15,7 @@ const KINDS = ["text", "request", "call"];
 const user = encodeURIComponent(document.querySelector("header .user").dataset.user);
 
 let isOut = false;
+let isSigningOut = false;
 
 /** Browsers that keep nothing throw. */
 function attempt(what, otherwise) {
@@ -80,15 +83,51 @@ export const unsaved = () => [...new Set(texts.names().map((name) => name.split(
 
 /** Deletes all that is kept of this user; no page keeps anything from now on. */
 export function signOut() {
-  isOut = true;
+  isOut = isSigningOut = true;
   for (const { names, forget } of KINDS.map(shelf)) names().forEach(forget);
-  attempt(() => localStorage.setItem(SIGNED_OUT, Date.now()));
+  attempt(() => localStorage.setItem(SIGNED_OUT, `${Date.now()} ${user}`));
 }
 
-// Other pages still show their text, and so does this one if the browser has kept it for "back".
-addEventListener("storage", ({ key }) => {
-  if (key !== SIGNED_OUT) return;
-  isOut = true;
-  location.reload();
-});
-addEventListener("pageshow", () => isOut && location.reload());
+const lastSignOut = () => attempt(() => localStorage.getItem(SIGNED_OUT));
+const signOutAtStart = lastSignOut();
+const cover = Object.assign(document.createElement("p"), { className: "banner", textContent: t("frame.covered") });
+
+/** Closes this page for the next user. If it has the only copy of some text, it is hidden until its user returns. */
+export function closePage() {
+  if (cover.isConnected) return;
+  const isPupil = "pupil" in document.body.dataset;
+  const isKept = dispatchEvent(new Event("closing", { cancelable: true }));
+  document.activeElement?.blur();
+  document.body.style.display = "none";
+  document.body.after(cover);
+  if (isOut || (isKept && (isPupil || !window.hasTyped()))) location.replace(isPupil ? "/ui/join?replaced" : "/ui/");
+}
+
+const announced = () => encodeURIComponent(attempt(() => localStorage.getItem("bramble-user")) ?? "") || user;
+let wasReplaced = false;
+
+/** Shows a hidden page again, once its user is back. */
+export function reopenPage() {
+  if (!cover.isConnected || announced() !== user) return;
+  wasReplaced = false;
+  cover.remove();
+  document.body.style.display = "";
+}
+
+/** @param {Event} event */
+function checkUser(event) {
+  isOut ||= lastSignOut() !== signOutAtStart && lastSignOut()?.endsWith(` ${user}`);
+  if (announced() !== user) {
+    wasReplaced = true;
+    if (!cover.isConnected) event.preventDefault();
+    closePage();
+  } else if (isOut) {
+    // A reload would interrupt this page's own request to sign out.
+    if (!isSigningOut || event.type === "pageshow") location.reload();
+  } else if (wasReplaced) {
+    reopenPage();
+  }
+}
+
+// A tab that was suspended, or kept for "back", may have missed the storage event.
+for (const type of ["storage", "pageshow", "resume", "visibilitychange", "focus", "keydown", "beforeinput"]) addEventListener(type, checkUser, true);

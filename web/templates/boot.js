@@ -18,6 +18,10 @@ HTMLFormElement.prototype.requestSubmit ??= function (submitter) {
 window.sessionKey = () => attempt(() => localStorage["bramble-key"] ??= crypto.getRandomValues(new Uint32Array(8)).join("-")) ?? "";
 addEventListener("formdata", ({ target, formData }) => target.method === "post" && formData.set("session_key", sessionKey()));
 
+{#- Tells other tabs who is signed in now (kept.js). #}
+window.announceUser = (name) => name && attempt(() => localStorage.setItem("bramble-user", name));
+announceUser(document.documentElement.dataset.viewer);
+
 {#- Whether a reload would lose something. #}
 addEventListener("input", ({ target }) => target.matches("textarea, input:not([type=search], [type=checkbox], [type=radio], [type=range])") && target.toggleAttribute("data-edited", true), true);
 window.hasTyped = () => [...document.querySelectorAll("[data-typed], [data-edited]")].some((it) => "typed" in it.dataset || it.value);

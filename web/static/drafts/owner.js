@@ -28,7 +28,7 @@ try {
     if (owner || entries.some((key) => writtenAt(key) < Number(joined))) {
       for (const key of entries) if (owner || !(writtenAt(key) >= Number(joined))) localStorage.removeItem(key);
       // Stops the earlier pupil's open pages from keeping anything more.
-      localStorage.setItem("bramble-signed-out", String(Date.now()));
+      localStorage.setItem("bramble-signed-out", `${Date.now()} ${user}`);
     }
     localStorage.setItem(OWNER, joined);
   }

@@ -5,6 +5,7 @@
 
 import { Refusal, accepted, get, request } from "../api.js";
 import { notify } from "../dom.js";
+import { closePage, reopenPage } from "../kept.js";
 import { t } from "../texts.js";
 
 /** @typedef {{ runtime: string, version?: number, files: Record<string, string> }} Code */
@@ -25,6 +26,12 @@ const TIMEOUT_MS = 10_000;
 /** The statuses with which the bramble refuses the draft itself. */
 const REFUSED = [400, 404, 413, 507];
 
+/** Notices a new user even if no other tab could announce them. @param {unknown} error */
+function closeIfReplaced(error) {
+  if (error instanceof Refusal && error.id?.id === "drafts.not-yours") closePage();
+  return undefined;
+}
+
 /**
  * Loads the drafts of `namespace`, and returns a function that extends a store from kept.js to the bramble.
  * @param {string} namespace
@@ -44,7 +51,7 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
 
   async function load() {
     /** @type {Listed[] | undefined} */
-    const all = await get(address).catch(() => undefined);
+    const all = await get(address).catch(closeIfReplaced);
     if (all) known = new Map(all.map((draft) => [draft.editor, draft]));
   }
 
@@ -62,11 +69,13 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
     let pause = REPEAT_MS;
     try {
       const { stored, tag } = await (await accepted(await transmit(editor, change, { signal: AbortSignal.timeout(TIMEOUT_MS) }))).json();
+      reopenPage();
       if (change.draft) known.set(editor, { ...change.draft, editor, tag, at: new Date().toISOString() });
       else if (!tag) known.delete(editor);
       Object.assign(change, { isStored: stored, problem: undefined });
       if (stored && changes.get(editor) === change) change.stored?.();
     } catch (error) {
+      closeIfReplaced(error);
       const { message } = /** @type {Error} */ (error);
       const isRefused = error instanceof Refusal && REFUSED.includes(error.status);
       if (isRefused && message !== change.problem) notify(message, "bad");
@@ -98,9 +107,11 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
     schedule();
   }
 
-  addEventListener("pagehide", () => {
+  function sendNow() {
     for (const [editor, change] of changes) if (!change.isStored) transmit(editor, change, { keepalive: true }).catch(() => {});
-  });
+  }
+  addEventListener("pagehide", sendNow);
+  document.addEventListener("visibilitychange", () => document.hidden && sendNow());
   addEventListener("focus", async () => {
     await load();
     // Another device may have taken over a draft that is still open here.

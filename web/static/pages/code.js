@@ -98,10 +98,11 @@ function changed() {
   pause = setTimeout(settle, SETTLED);
 }
 
+/** Keeps what has been typed. Returns whether it would outlast this page. */
 function settle() {
   clearTimeout(pause);
   unsettledSince = undefined;
-  if (!begun || locked) return;
+  if (!begun || locked) return true;
   mode.follow(text.read());
   const typed = isTyped();
   if (!typed) own.forget();
@@ -109,8 +110,12 @@ function settle() {
   set($("text"), "data-typed", typed && !own.isStored?.());
   if (typed) say($("state"), own.status?.(safe) ?? (safe ? t("code.not_saved") : t("code.not_kept")));
   else say($("state"), fn.name ? t("code.saved") : "");
+  return safe;
 }
 addEventListener("pagehide", settle);
+// A tablet may suspend or discard a hidden tab before any timer fires.
+document.addEventListener("visibilitychange", settle);
+addEventListener("closing", (event) => settle() || event.preventDefault());
 
 /** Puts code into the editor as what this person begins with. */
 function open(code) {

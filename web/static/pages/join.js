@@ -104,6 +104,7 @@ async function join(body) {
   const comeBack = (known) => () => join({ name: known, again: true });
   const asNew = () => join({ name: body.name });
   if (namespace) {
+    window.announceUser(namespace);
     setJoinedClass(code.value);
     location.assign(last ? `${pageOf({ namespace, name: last })}/code` : "/ui/new");
   } else if (waiting) {
@@ -147,3 +148,4 @@ addEventListener("pageshow", ({ persisted }) => persisted && show(step === "code
 
 if (step === "name") attempt(enterClass);
 else if (new URLSearchParams(location.search).has("ended")) attempt(explainEnd);
+else if (new URLSearchParams(location.search).has("replaced")) say($("news"), t("join.replaced"));

@@ -85,6 +85,41 @@ fn pupil_can_continue_a_draft_on_another_device() {
     browser.click("#save");
     browser.click("#clash .line > :first-child");
     wait_for_drafts(0);
+
+    the_next_pupil_closes_the_editor_and_its_text_is_kept(&visit, &code);
+}
+
+fn the_next_pupil_closes_the_editor_and_its_text_is_kept(visit: &Visit, code: &str) {
+    let browser = &visit.browser;
+    let sign_in = |name: &str| {
+        let pupil = json!({"code": code, "name": name, "again": true});
+        assert_eq!(send(browser, "POST", "/api/v1/join", &pupil), 200);
+    };
+    paste(browser, "print('delivered')");
+    visit.demo.wait("the draft", || {
+        let drafts = visit.demo.client().get("/api/v1/drafts/ada");
+        drafts.text().contains("delivered").then_some(())
+    });
+    // A page gets no storage event for its own write, which imitates a tab that slept through the event.
+    for (text, next_pupil) in [
+        ("print('awake')", "open('/ui/join', '', 'noopener')"),
+        (
+            "print('asleep')",
+            "announceUser('yusuf'); dispatchEvent(new Event('pageshow'))",
+        ),
+    ] {
+        let block_drafts = "const send = fetch;
+            window.fetch = (path, options) => path.includes('/drafts/') ? Promise.reject(new TypeError()) : send(path, options);";
+        browser.run(block_drafts, Vec::new());
+        paste(browser, text);
+        sign_in("Yusuf");
+        browser.run(next_pupil, Vec::new());
+        browser.wait_for_text("#news", "someone else signed in");
+        browser.cdp("Page.bringToFront", json!({}));
+        sign_in("Ada");
+        visit.open("/ui/functions/ada/hello/code");
+        wait_for_code(browser, text);
+    }
 }
 
 #[test]
