@@ -26,6 +26,17 @@ const TIMEOUT_MS = 10_000;
 /** The statuses with which the bramble refuses the draft itself. */
 const REFUSED = [400, 404, 413, 507];
 
+/**
+ * Whether each file of `newer` is that of `older` with text inserted in at most one place, so that nothing is lost.
+ * @type {(newer: Code, older: Code) => boolean}
+ */
+const contains = (newer, older) => Object.entries(older.files).every(([name, before]) => {
+  const after = newer.files[name] ?? "";
+  let same = 0;
+  while (same < before.length && before[same] === after[same]) same += 1;
+  return after.slice(same).endsWith(before.slice(same));
+});
+
 /** Notices a new user even if no other tab could announce them. @param {unknown} error */
 function closeIfReplaced(error) {
   if (error instanceof Refusal && error.id?.id === "drafts.not-yours") closePage();
@@ -130,13 +141,11 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
     /** The drafts that the text in the editor continues. @type {Record<string, number>} */
     let replaces = {};
 
-    /** Stops offering a draft, and returns its tag if the bramble has it. @param {string} editor */
-    function withdraw(editor) {
-      const tag = known.get(editor)?.tag;
-      local.drop(editor);
+    /** Stops offering a draft in this browser or, if it has a tag, on the bramble. @type {(editor: string, tag: number) => void} */
+    function withdraw(editor, tag) {
       changes.delete(editor);
       if (tag) gone.set(editor, tag);
-      return tag;
+      else local.drop(editor);
     }
 
     return {
@@ -168,15 +177,19 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
       /** The function's other drafts, newest first. Those with the same text count as one. */
       others() {
         const remote = listed().filter((draft) => draft.function === name && draft.editor !== local.id())
-          .map(({ editor, at, based_on: version, source }) => ({ id: editor, at, version, ...source }));
-        // An editor's local copy is never older than the bramble's.
-        const all = [...new Map([...remote, ...local.others()].map((one) => [one.id, one])).values()];
+          .map(({ editor, tag, at, based_on: version, source }) => ({ id: editor, tag, at, version, ...source }));
+        const unsent = local.others().map((one) => ({ ...one, tag: 0 }));
+        // An editor's local copy is never older than the bramble's, whatever the clocks say. It stands for both only if
+        // it contains the other, or if this page is about to send it.
+        const all = [...new Map([...remote, ...unsent].map((one) => [one.id, one])).values()];
         all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
+        all.push(...remote.filter((sent) => !changes.has(sent.id) && unsent.some((one) => one.id === sent.id && !contains(one, sent))));
         return all.flatMap((one) => {
           const copies = all.filter(({ files }) => JSON.stringify(files) === JSON.stringify(one.files));
+          copies.push(...remote.filter((sent) => !all.includes(sent) && copies.some(({ id }) => id === sent.id)));
           const withdrawAll = (/** @type {(editor: string, tag: number) => void} */ remove) => () => {
-            for (const { id } of copies) {
-              const tag = withdraw(id);
+            for (const { id, tag } of copies) {
+              withdraw(id, tag);
               if (tag) remove(id, tag);
             }
           };

@@ -120,6 +120,8 @@ fn the_next_pupil_closes_the_editor_and_its_text_is_kept(visit: &Visit, code: &s
         visit.open("/ui/functions/ada/hello/code");
         wait_for_code(browser, text);
     }
+    browser.click("#offers p:last-child button");
+    wait_for_code(browser, "delivered");
 }
 
 #[test]
