@@ -75,6 +75,33 @@ pub enum DraftAction {
     },
 }
 
+impl DraftAction {
+    /// Returns the action that gives new editor ids to the drafts of `from` whose ids `into` also uses, if there are
+    /// any. After a merge, a change to one such draft would otherwise replace both.
+    pub fn before_merge(state: &State, from: &str, into: &str) -> Option<Self> {
+        let (moving, staying) = (stored(state, from), stored(state, into));
+        let ids = (1..).map(|number: u32| format!("merged{number}"));
+        let free = ids.filter(|id| moving.iter().chain(staying).all(|draft| draft.editor != *id));
+        let clashing = moving
+            .iter()
+            .filter(|draft| staying.iter().any(|other| other.editor == draft.editor));
+        let mut changes = DraftChanges::new();
+        for (draft, editor) in clashing.zip(free) {
+            changes.insert(draft.editor.clone(), None);
+            changes.insert(
+                editor.clone(),
+                Some(Arc::new(Draft {
+                    editor,
+                    ..Draft::clone(draft)
+                })),
+            );
+        }
+        (!changes.is_empty()).then(|| Self::WriteDrafts {
+            pupils: [(from.to_owned(), changes)].into(),
+        })
+    }
+}
+
 impl FeatureAction for DraftAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         let Self::WriteDrafts { pupils } = self;

@@ -7,7 +7,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    LessonAction,
+    DraftAction, LessonAction,
     access::permissions::Permission::Teach,
     merges::{Merge, MergeAction, leftovers},
 };
@@ -110,6 +110,10 @@ async fn merge(
     check_merge(&bramble.state(), &code, &from, &into)?;
     bramble.flush_last_keystrokes().await;
     bramble.flush_progress().await;
+    let renaming = DraftAction::before_merge(&bramble.state(), &from, &into);
+    if let Some(action) = renaming {
+        bramble.change(&user, action).await?;
+    }
     let state = bramble.state();
     check_merge(&state, &code, &from, &into)?;
     let merge = Merge::plan(&state, &from, &into, |old, new| {

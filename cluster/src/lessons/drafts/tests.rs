@@ -234,3 +234,16 @@ fn drafts_stay_in_order_after_the_clock_is_set_back() {
     put_in_1970(&mut class, "c", draft("hello", "third"));
     assert_eq!(class.stored("ada"), ["first", "second", "third"]);
 }
+
+#[test]
+fn drafts_get_distinct_editor_ids_before_a_merge() {
+    let mut class = Class::of(&["ada", "ben"]);
+    for (pupil, editor) in [("ada", "tablet"), ("ada", "merged1"), ("ben", "tablet")] {
+        class.put(pupil, editor, draft("", pupil)).unwrap();
+    }
+    class.flush();
+    let action = DraftAction::before_merge(&class.world.state, "ben", "ada");
+    class.world.apply(action.unwrap());
+    assert_eq!(class.stored("ben"), ["ben"]);
+    assert_eq!(DraftAction::before_merge(&class.world.state, "ben", "ada"), None);
+}
