@@ -1,8 +1,8 @@
 //! The actions that change lessons.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
-use api::{FunctionName, SessionId};
+use api::{FunctionName, FunctionSpec, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -50,6 +50,11 @@ pub enum LessonAction {
     ExemptFromPause {
         /// The function.
         function: FunctionName,
+    },
+    /// Turn drafts into functions, so that they outlast their lesson.
+    SaveDrafts {
+        /// Each draft's editor, with the function to create in its pupil's namespace.
+        drafts: Vec<(String, Arc<FunctionSpec>)>,
     },
     /// End a lesson. Its pupils can no longer sign in.
     EndLesson {
@@ -149,6 +154,10 @@ impl FeatureAction for LessonAction {
                 change.exempt_from_pause(Some(function));
                 Ok(())
             }
+            Self::SaveDrafts { drafts } => {
+                change.save_drafts(drafts);
+                Ok(())
+            }
             Self::EndLesson { code, keep } => change.end_lesson(&code, keep),
             Self::ChangeClass { code, change: new } => change.change_class(&code, new),
             Self::DeleteClass { code } => change.delete_class(&code),
@@ -178,7 +187,7 @@ impl FeatureAction for LessonAction {
             | Self::RenamePupil { .. }
             | Self::RemovePupil { .. }
             | Self::ApproveDevices { .. } => Release::V0_8,
-            Self::ForgetDevices { .. } => Release::V0_9,
+            Self::ForgetDevices { .. } | Self::SaveDrafts { .. } => Release::V0_9,
         }
     }
 
@@ -200,6 +209,7 @@ impl fmt::Display for LessonAction {
             Self::PauseLesson { paused: true, .. } => f.write_str("pause a lesson"),
             Self::PauseLesson { paused: false, .. } => f.write_str("resume a lesson"),
             Self::ExemptFromPause { function } => write!(f, "let {function} run during a pause"),
+            Self::SaveDrafts { drafts } => write!(f, "save {} drafts as functions", drafts.len()),
             Self::EndLesson { keep: true, .. } => f.write_str("end a lesson and keep its work"),
             Self::EndLesson { keep: false, .. } => f.write_str("end a lesson and remove its work"),
             Self::ChangeClass { .. } => f.write_str("change the settings of a class"),

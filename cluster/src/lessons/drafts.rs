@@ -143,7 +143,7 @@ impl Change<'_> {
         self.set_drafts(name.namespace(), drafts);
     }
 
-    fn set_drafts(&mut self, namespace: &str, drafts: Vec<Arc<Draft>>) {
+    pub(crate) fn set_drafts(&mut self, namespace: &str, drafts: Vec<Arc<Draft>>) {
         if stored(self.state, namespace) != drafts
             && let Some(namespace) = self.state.namespaces.get_mut(namespace)
             && let Some(pupil) = &mut Arc::make_mut(namespace).pupil
@@ -172,7 +172,7 @@ pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
 }
 
 /// Returns the drafts of `namespace` that have been written to the state, oldest first.
-fn stored<'a>(state: &'a State, namespace: &str) -> &'a [Arc<Draft>] {
+pub(crate) fn stored<'a>(state: &'a State, namespace: &str) -> &'a [Arc<Draft>] {
     state.pupil(namespace).map_or(&[], |pupil| &pupil.drafts)
 }
 

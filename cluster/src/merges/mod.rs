@@ -7,6 +7,7 @@
 
 mod action;
 mod apply;
+pub mod drafts;
 pub mod leftovers;
 #[cfg(test)]
 mod tests;

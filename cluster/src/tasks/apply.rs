@@ -137,6 +137,12 @@ impl Change<'_> {
             let (file, version, by) = (stored.file.clone(), self.revision, self.actor.clone());
             source.data.insert(path.clone(), StoredFile { file, version, by });
         }
+        self.insert_asleep(spec, source);
+        Ok(())
+    }
+
+    /// Adds a function that has no replicas until it is called.
+    pub(crate) fn insert_asleep(&mut self, spec: Arc<FunctionSpec>, source: SourceVersion) {
         let name = spec.name.clone();
         let function = Function {
             spec,
@@ -156,7 +162,6 @@ impl Change<'_> {
         self.state.functions.insert(name.clone(), Arc::new(function));
         self.route_changed(&name);
         self.announce_first_policy(&name, None);
-        Ok(())
     }
 
     fn update_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {

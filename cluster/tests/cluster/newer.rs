@@ -131,6 +131,7 @@ const NEW: &[&str] = &[
     "command-class-remove",
     "command-class-rename",
     "command-class-restore",
+    "command-class-save-drafts",
     "command-class-start",
     "command-data-change-files",
     "command-data-keep-files",

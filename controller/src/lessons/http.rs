@@ -12,6 +12,7 @@ use cluster::{
     LessonAction,
     access::permissions::Permission::Teach,
     lessons::{ClassChange, Lesson},
+    merges::drafts::save_as_functions,
     state::versions::{Release, controllers_before, nodes_before},
 };
 use http::StatusCode;
@@ -203,7 +204,7 @@ async fn pause(
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Work {
-    /// Keep the pupils' functions.
+    /// Keep the pupils' functions, and save their drafts as functions.
     #[default]
     Keep,
     /// Remove the pupils' work, and every mention of their names.
@@ -240,6 +241,13 @@ async fn end(
             "ending a private class would let every user read its work; close the class instead, or delete it with work=remove"
         ))
         .into());
+    }
+    if keep {
+        bramble.flush_drafts().await;
+        let saving = save_as_functions(&bramble.state(), &code);
+        if let Some(action) = saving {
+            bramble.change(&user, action).await?;
+        }
     }
     // Older controllers cannot read `DeleteClass`, so `erase` is refused while there are any. `EndLesson` still removes
     // the work, but leaves the pupils' names in the activity list and the log.

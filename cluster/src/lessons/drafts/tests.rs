@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     FunctionAction,
+    merges::drafts::save_as_functions,
     state::command::Expect,
     testing::{World, bramble, spec},
 };
@@ -246,4 +247,29 @@ fn drafts_get_distinct_editor_ids_before_a_merge() {
     class.world.apply(action.unwrap());
     assert_eq!(class.stored("ben"), ["ben"]);
     assert_eq!(DraftAction::before_merge(&class.world.state, "ben", "ada"), None);
+}
+
+#[test]
+fn drafts_are_saved_as_protected_functions_beside_the_saved_code() {
+    let mut class = Class::of(&["ada"]);
+    for (editor, function) in [("a", "hello"), ("b", "hello"), ("c", "")] {
+        class.put("ada", editor, draft(function, editor)).unwrap();
+    }
+    class.flush();
+    let action = save_as_functions(&class.world.state, "class").unwrap();
+    let state = class.world.does(action).state;
+    for (name, text) in [
+        ("hello", "saved"),
+        ("hello-draft-1", "a"),
+        ("hello-draft-2", "b"),
+        ("new-draft-1", "c"),
+    ] {
+        let name = FunctionName::new(name, "ada").unwrap();
+        assert_eq!(*state.current_source(&name).unwrap().source, code(text));
+        assert_eq!(
+            state.is_protected(&state.function(&name).unwrap().spec),
+            text != "saved"
+        );
+    }
+    assert_eq!(save_as_functions(&state, "class"), None);
 }

@@ -119,5 +119,9 @@ fn classes_match_their_golden_files() {
             namespace: namespace(),
         },
     );
+    let deployment = serde_json::from_str(r#"{"service":"dice-draft-1","image":"bramble/python"}"#).unwrap();
+    let spec = api::FunctionSpec::check(&deployment, "zoe").unwrap();
+    let drafts = vec![("tablet".to_owned(), spec.into())];
+    command("save-drafts", LessonAction::SaveDrafts { drafts });
     command("delete", LessonAction::DeleteClass { code: code() });
 }

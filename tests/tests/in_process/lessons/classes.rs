@@ -360,6 +360,8 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
             status
         );
     }
+    let draft = json!({"function": "dice", "source": python("", "", "print(6)")["source"]});
+    assert_accepted(&mut nodes, &at_home, "PUT", "/api/v1/drafts/ada/laptop", &draft);
     old.change(&mut nodes, "DELETE", "?work=keep", &Value::Null);
 
     let class = Class::start(&mut nodes, true);
@@ -375,7 +377,7 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
     let leftovers = class.get(&mut nodes, "/leftovers");
     assert_eq!(
         (&leftovers[0]["namespace"], &leftovers[0]["functions"]),
-        (&json!("ada"), &json!(["dice"]))
+        (&json!("ada"), &json!(["dice", "dice-draft-1"]))
     );
     let pupil = format!("{}/pupils/ada-2", class.path);
     let mut merge = |from: &str| nodes.request(0, "POST", &format!("{pupil}/merge"), &json!({"from": from}));
