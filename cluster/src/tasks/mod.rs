@@ -5,6 +5,7 @@
 
 mod action;
 mod apply;
+pub mod customised;
 pub mod plan;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{Message, Timestamp, ToMessage, message, v1};
 
-use super::{CopyState, Delivery, Task, TaskAction};
+use super::{CopyState, Delivery, Task, TaskAction, customised::is_customised};
 use crate::{
     Actor, Command, FunctionAction,
     functions::{
@@ -47,6 +47,7 @@ pub fn hand_out(
         let name = pupil.name.clone();
         match state.copy_state(task, namespace) {
             CopyState::Edited => report.kept.push(name),
+            CopyState::Starter if is_customised(state, task, namespace) => report.kept.push(name),
             CopyState::Unrelated => report.unrelated.push(name),
             CopyState::Missing | CopyState::Starter => match try_copy(&mut trial, task, namespace) {
                 Ok(()) => pupils.push(namespace.to_owned()),
@@ -77,6 +78,7 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
                         state.copy_state(task, namespace),
                         CopyState::Missing | CopyState::Starter
                     )
+                    || is_customised(state, task, namespace)
                 {
                     continue;
                 }

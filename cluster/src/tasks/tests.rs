@@ -191,3 +191,18 @@ fn only_a_handed_out_task_is_linked_to_pupil_functions() {
     }
     assert_eq!(code_of(&world, "greet.ada"), "first");
 }
+
+#[test]
+fn handing_out_again_keeps_a_copy_with_its_own_settings() {
+    let mut world = class(&["ada", "ben"]);
+    hand_out(&mut world, "greet", false).unwrap();
+    let own = program(r#"greet.ben,"envVars":{"LEVEL":"3"}"#, "first");
+    world
+        .state
+        .apply(crate::Command::by_user("ben", api::Timestamp::default(), own));
+    for (settings, code) in [("greet", "second"), (r#"greet,"envVars":{"LEVEL":"1"}"#, "third")] {
+        world = world.does(task(settings, code));
+        assert_eq!(hand_out(&mut world, "greet", false).unwrap().kept, ["ben"]);
+        assert_eq!(code_of(&world, "greet.ada"), code);
+    }
+}

@@ -11,8 +11,9 @@ use axum::{
 use cluster::{
     FunctionAction, State,
     access::permissions::Permission::Teach,
-    functions::{data::FileChanges, source::SourceVersion},
+    functions::{Function, data::FileChanges, source::SourceVersion},
     state::command::{Actor, Expect},
+    tasks::customised::has_own_settings,
 };
 use futures_util::future::join_all;
 
@@ -45,6 +46,8 @@ async fn copy(
         function: name,
         raise_quota,
     } = read_json(&body)?;
+    // A copy with a draft counts as edited.
+    bramble.flush_drafts().await;
     let state = bramble.state();
     if !state.lessons().contains_key(&code) {
         return Err(no_such_lesson().into());
@@ -138,11 +141,21 @@ fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion
     let copy = |namespace: &str| {
         let name = FunctionName::new(spec.name.name(), namespace).expect("both are in use");
         let existing = state.function(&name);
-        let is_own = |saved: &Arc<SourceVersion>| {
-            saved.by == Actor::User(namespace.to_owned()) && saved.source != source.source
+        let pupil = Actor::User(namespace.to_owned());
+        let has_draft = state
+            .pupil(namespace)
+            .is_some_and(|pupil| pupil.drafts.iter().any(|draft| draft.function == name.name()));
+        // Look at every version, because a teacher who helps the pupil becomes the author of the newest.
+        let is_own = |copy: &Function| {
+            copy.source.as_ref().is_none_or(|saved| {
+                saved.source != source.source
+                    && (has_draft || copy.sources().any(|version| version.by == pupil))
+            }) || state
+                .function(&spec.name)
+                .is_some_and(|original| has_own_settings(state, copy, original))
         };
         match existing {
-            Some(existing) if existing.source.as_ref().is_none_or(is_own) => CopyPlan::Keep,
+            Some(existing) if is_own(existing) => CopyPlan::Keep,
             _ => CopyPlan::Deploy {
                 expect: match existing {
                     Some(_) => Expect::Present,
@@ -238,6 +251,7 @@ mod tests {
         }
         save(&mut state, "admin", "ada", "an earlier copy");
         save(&mut state, "ben", "ben", "of his own");
+        save(&mut state, "admin", "ben", "of his own, corrected");
         save(&mut state, "cleo", "cleo", "the same");
         let current = SourceVersion::new(
             1,
