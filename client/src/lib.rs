@@ -121,6 +121,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Run(runs::RunArgs),
     /// Show or set the time limit for console runs
     RunLimit(runs::LimitArgs),
+    /// Restore a function's files that were replaced or set aside
+    #[command(subcommand)]
+    EarlierFiles(functions::earlier_files::EarlierFilesCommand),
     /// Call a function for each of many items, using all nodes
     Map(jobs::map::MapArgs),
     /// List and cancel jobs, and set their limits
@@ -236,6 +239,7 @@ async fn dispatch(
         Command::Unprotect(args) => protection::unprotect(args, out).await,
         Command::Run(args) => runs::run(args, out).await,
         Command::RunLimit(args) => runs::limit(args, out).await,
+        Command::EarlierFiles(command) => functions::earlier_files::run(command, out).await,
         Command::Map(args) => jobs::map::map(args, out).await,
         Command::Job(command) => jobs::run(command, out).await,
         Command::Calls(command) => queue::run(command, out).await,

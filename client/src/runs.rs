@@ -25,7 +25,7 @@ use tokio_util::io::StreamReader;
 use transport::frames;
 
 use super::{
-    connection::connect::{Api, Named, Target},
+    connection::connect::{Api, Named, Target, display_name},
     failure::{Exit, Failure},
     jobs,
     output::{human, out::Out},
@@ -112,6 +112,16 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     }
     if received.has_graphics {
         out.note("Run this program in the portal to see its pictures or simulated pins.");
+    }
+    if exit
+        .error
+        .as_ref()
+        .is_some_and(|error| error.text.contains("earlier files"))
+    {
+        out.note(format!(
+            "To see the earlier files, run `bramble earlier-files list {}`.",
+            display_name(&name)
+        ));
     }
     let lost = received
         .has_gap

@@ -4,6 +4,7 @@ pub(super) mod change;
 pub(super) mod deploy;
 pub(super) mod deployment;
 pub(super) mod describe;
+pub(super) mod earlier_files;
 pub(super) mod image;
 pub(super) mod invoke;
 pub(super) mod list;

@@ -4,6 +4,7 @@
 //!   folder   collects a function's files
 //!   shared   collects the files that the stack file adds to every function
 //!   source   packages them as source code, which needs no build
+//!   written  leaves out those that only console runs have changed
 //!   data     uploads those that are not source code, such as pictures
 //!   build    sends them to the bramble to build an image
 //! ```
@@ -16,6 +17,7 @@ mod data;
 pub(crate) mod folder;
 mod shared;
 mod source;
+mod written;
 
 use std::{
     collections::BTreeMap,
@@ -33,15 +35,16 @@ use clap::Args;
 use super::{
     deploy::{self, DeployFlags},
     deployment::SpecFlags,
+    earlier_files,
     stack::{self, Selection, Stack, StackFunction},
     wait,
 };
 use crate::{
     connection::{
-        connect::{self, Target},
+        connect::{self, Api, Target},
         logins::LoginFile,
     },
-    failure::Failure,
+    failure::{Exit, Failure},
     output::out::Out,
 };
 use build::Context;
@@ -76,6 +79,10 @@ pub(crate) struct UpArgs {
     /// Build images even for functions that could be deployed as source code
     #[arg(long)]
     build: bool,
+
+    /// Also replace the files that console runs have changed, and keep their contents as earlier files
+    #[arg(long)]
+    replace_files: bool,
 
     /// Maximum time to wait for each function, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
@@ -151,12 +158,45 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         if let Some(context) = &planned.context {
             context.build(&api, &deployment.image, out).await?;
         }
-        deploy::send(&api, deployment, &DeployFlags::UPDATE, out).await?;
         let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
-        data::upload(&api, &name, planned.data, out).await?;
+        send(&api, &name, planned, args.replace_files, out).await?;
         wait::until_ready(&api, &name, Duration::from_secs(args.timeout.into()), out).await?;
     }
     Ok(())
+}
+
+/// Deploys one function with its data files, and reports the files that were skipped or replaced.
+async fn send(
+    api: &Api,
+    name: &FunctionName,
+    mut plan: Plan,
+    replace_files: bool,
+    out: &Out,
+) -> Result<(), Failure> {
+    let earlier = earlier_files::fetch(api, name).await;
+    if let Some(source) = &mut plan.deployment.source {
+        match data::stored(api, name).await {
+            Ok(stored) => {
+                data::report_others(&stored, source, &plan.data, out);
+                if earlier
+                    .as_ref()
+                    .is_err_and(|failure| failure.exit == Exit::NotFound)
+                {
+                    written::warn_before_0_9(&stored, source, &plan.data, out);
+                } else if !replace_files {
+                    written::skip(&stored, source, &mut plan.data, out);
+                }
+            }
+            Err(failure) if failure.exit == Exit::NotFound => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    deploy::send(api, &plan.deployment, &DeployFlags::UPDATE, out).await?;
+    let uploaded = data::upload(api, name, plan.data, out).await;
+    if let Ok(before) = &earlier {
+        earlier_files::report_new(api, name, before, out).await;
+    }
+    uploaded
 }
 
 /// Changes to the project folder, since paths in a stack file are relative to it. Returns the name of the

@@ -4,6 +4,7 @@ mod app;
 mod calls;
 mod devices;
 mod doctor;
+mod earlier_files;
 mod failures;
 mod jobs;
 mod lights;
@@ -530,6 +531,10 @@ fn commands_have_help_examples_and_shell_completions() {
         "class hand-out",
         "class export",
         "class import",
+        "earlier-files list",
+        "earlier-files download",
+        "earlier-files restore",
+        "earlier-files delete",
         "kv list",
         "kv get",
         "kv set",
@@ -558,6 +563,7 @@ fn commands_have_help_examples_and_shell_completions() {
         "package",
         "calls",
         "class",
+        "earlier-files",
         "kv",
         "job",
         "user",
