@@ -34,7 +34,7 @@ async function saveText(address, original, edited) {
  * @param {string} name
  * @param {Blob} content
  */
-async function preview(name, content) {
+export async function preview(name, content) {
   if (/\.(png|jpe?g|gif|webp|bmp)$/i.test(name)) {
     const src = URL.createObjectURL(content);
     const release = () => URL.revokeObjectURL(src);

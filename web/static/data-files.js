@@ -1,7 +1,7 @@
 // A function's data files in the editor: lists them below the code, and accepts dropped and chosen files.
 
-import { Refusal, send } from "./api.js";
-import { $, h, say, useStyles } from "./dom.js";
+import { Refusal, json, send } from "./api.js";
+import { $, h, notify, say, useStyles } from "./dom.js";
 import { attempt } from "./form.js";
 import { bytes } from "./format.js";
 import { t } from "./texts.js";
@@ -31,16 +31,17 @@ function textOf(content) {
 
 /**
  * Adds data files to the editor. `save` saves the code and creates the function, and `refresh` loads its newest version.
- * @param {{ fn: { name?: string, namespace?: string }, text: Editor, locked: boolean, save(): Promise<unknown>, refresh(): Promise<unknown> }} page
+ * `earlier` is the button that opens its earlier files.
+ * @param {{ fn: { name?: string, namespace?: string }, text: Editor, locked: boolean, save(): Promise<unknown>, refresh(): Promise<unknown>, earlier: HTMLElement }} page
  */
-export function dataFiles({ fn, text, locked, save, refresh }) {
+export function dataFiles({ fn, text, locked, save, refresh, earlier }) {
   /** @type {string[]} */
   let names = [];
   let shown = "";
   const list = h("div", { id: "data-files", role: "group", "aria-label": t("data_files.title"), hidden: true });
   const status = h("p", { id: "data-status", role: "status" });
   useStyles("data-files.css");
-  $("text")?.after(list, status);
+  $("text")?.after(h("div", { id: "files-bar" }, list, earlier), status);
 
   const address = (/** @type {string} */ name) => `/api/v1/functions/${fn.namespace}/${fn.name}/files/${encodeURIComponent(name)}`;
 
@@ -73,7 +74,9 @@ export function dataFiles({ fn, text, locked, save, refresh }) {
     // Saving first keeps any text that this file replaces in the history.
     if (!fn.name || Object.hasOwn(text.read(), name)) await save();
     if (code === null) {
-      await send("PUT", address(name), new Blob([content]));
+      const saved = await json(await send("PUT", address(name), new Blob([content])));
+      // A new set of earlier files has its own notice.
+      if (saved.notice && !saved.earlier) notify(saved.notice.text, "bad");
       await refresh();
     } else {
       text.write(name, code);

@@ -8,6 +8,7 @@ import { clash } from "../clash.js";
 import { runMode } from "../console/mode.js";
 import { runInConsole } from "../console/view.js";
 import { dataFiles } from "../data-files.js";
+import { earlierFiles } from "../earlier-files/notice.js";
 import { failureOf, parsePlace } from "../failure.js";
 import { files } from "../files.js";
 import { attempt } from "../form.js";
@@ -61,7 +62,9 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   run: () => panel.run(),
   save: () => attempt(save),
 });
-const data = dataFiles({ fn, text, locked, save, refresh: look });
+const replaced = earlierFiles(fn, () => (begun ? look() : location.reload()));
+$("file-notices").append(replaced.notice);
+const data = dataFiles({ fn, text, locked, save, refresh: look, earlier: replaced.button });
 const mode = runMode();
 let opened;
 /** Who presses Run before the code is there waits for it. */
@@ -194,7 +197,9 @@ function callHeaders() {
 }
 
 async function runScript(place, page, signal) {
+  const ended = replaced.watchRun();
   const { exit, failed } = await runInConsole(place, page, begun.version, signal);
+  await ended(exit);
   if (exit.version) await look();
   if (failed) await answered(failed.answer, failed.body);
 }
@@ -368,6 +373,7 @@ function adopt(newest) {
 /** Shows what somebody else has saved since; whoever is writing is only told of it. */
 async function look() {
   const newest = await get(source()).catch(() => null);
+  if (newest) replaced.refresh();
   if (newest?.version >= begun.version) data.show(newest.data);
   if (saving || !newest || !(newest.version > begun.version) || adopt(newest)) return;
   const typed = isTyped();
@@ -414,6 +420,7 @@ try {
   if (fn.name) {
     open(saved);
     exists();
+    replaced.refresh();
   } else {
     fresh = await start(fn.namespace, (example) => {
       setAside();
@@ -431,6 +438,10 @@ try {
   if (!(error instanceof Refusal)) throw error;
   $("code").hidden = error.status === 404;
   $("gone").hidden = error.status !== 404;
+  if (error.status === 404) {
+    $("gone").lastElementChild.append(" ", replaced.button);
+    replaced.refresh();
+  }
   say($("state"), error.message);
 }
 opened();

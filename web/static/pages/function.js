@@ -9,6 +9,7 @@ import { onDemand } from "../on-demand.js";
 import { settingsPanel } from "../controls/settings.js";
 import { triggersPanel } from "../controls/triggers.js";
 import { byNode, dots, drawn, mark } from "../dots.js";
+import { earlierFiles } from "../earlier-files/notice.js";
 import { emblem, entryOf } from "../emblem.js";
 import { events } from "../events.js";
 import { isFirstRun } from "../first-run.js";
@@ -58,6 +59,10 @@ const spec = specForm($("spec"), { button: t("function.save"), locked: true, sen
 const triggers = triggersPanel({ ...full, path, save, reload: () => summary && details() });
 const settings = settingsPanel({ namespace, save });
 showPassedNotes();
+const earlier = earlierFiles(full, fetchDetails);
+earlier.notice.classList.add("control-note");
+$("health-check-advice").after(earlier.notice);
+$("data-export").before(earlier.button);
 
 /** Changes the settings that `patch` names, and shows the result. */
 async function save(patch) {
@@ -120,7 +125,11 @@ function showSummary(fn, before) {
   }
 }
 
+let shownEvents;
 function showDetails(fn) {
+  // Every new set of earlier files causes an event.
+  if (JSON.stringify(fn.events) !== shownEvents) earlier.refresh();
+  shownEvents = JSON.stringify(fn.events);
   panel.aim({ ...full, ending: fn.labels["com.openfaas.ui.ext"], hasSource: Boolean(fn.source) });
   $("source").hidden = !fn.source;
   set($("source").firstChild, "href", `${pageOf(full)}/code`);

@@ -1,17 +1,18 @@
-//! Tests adding data files to the editor by drag and drop, and viewing, editing and deleting them.
+//! Tests adding data files to the editor by drag and drop, and viewing, editing, deleting and restoring them.
 
 use serde_json::json;
-use tests::browser::Browser;
+use tests::{browser::Browser, classroom::change};
 
 use super::{
     code::{wait_for_code, write},
+    console::{start, wait_for_exit, wait_for_output},
     visit::Visit,
 };
 
 const FUNCTIONS: &str = "/api/v1/functions/openfaas-fn";
 
 /// Simulates dragging a file into the editor. `content` is a JavaScript expression that produces the file's content.
-fn drop_file(browser: &Browser, name: &str, content: &str) {
+pub(crate) fn drop_file(browser: &Browser, name: &str, content: &str) {
     let script = format!(
         "const dataTransfer = new DataTransfer();
         dataTransfer.items.add(new File([{content}], arguments[0]));
@@ -113,10 +114,75 @@ fn editing_a_data_file_keeps_line_endings_and_detects_conflicts(visit: &Visit) {
     assert_eq!(client.get(&path).text(), "newer");
 }
 
+/// Looks at the first file in the open list of earlier files, which must contain `text`.
+pub(crate) fn view_earlier_file(browser: &Browser, text: &str) {
+    browser.click("#earlier-files summary");
+    browser.wait_for_text("#earlier-files pre", text);
+}
+
+/// Restores the newest set in the open list of earlier files.
+pub(crate) fn restore_earlier_files(browser: &Browser) {
+    browser.click("#earlier-files .restore");
+    browser.wait("the dialog to close", "!document.querySelector('#earlier-files')");
+}
+
+fn notice_outlives_the_console_and_leads_to_the_earlier_files(visit: &Visit) {
+    edit(visit, "diary", "print(1)");
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    let path = format!("{FUNCTIONS}/diary/files/diary.csv");
+    let restart = || {
+        start(browser, "print('restarted')");
+        wait_for_output(browser, "restarted");
+        wait_for_exit(browser, "Done");
+    };
+    start(
+        browser,
+        "open('diary.csv', 'w').write('<b>run</b>')\ninput('More?')",
+    );
+    wait_for_output(browser, "More?");
+    assert_eq!(client.send("PUT", &path, "upload".to_owned()).status, 200);
+    restart();
+    browser.wait_for_text("#files-notice:not([hidden])", "Show earlier files");
+    browser.reload();
+    browser.click("#show-earlier-files");
+    view_earlier_file(browser, "<b>run</b>");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    restore_earlier_files(browser);
+    assert_eq!(client.get(&path).text(), "<b>run</b>");
+    browser.click("#open-earlier-files");
+    restore_earlier_files(browser);
+    assert_eq!(client.get(&path).text(), "upload");
+
+    // A file that is too large leaves no earlier files, but its notice stays too.
+    start(
+        browser,
+        "open('huge', 'wb').write(bytes(9 << 20))\ninput('More?')",
+    );
+    wait_for_output(browser, "More?");
+    restart();
+    browser.reload();
+    browser.wait_for_text("#files-notice", "From an earlier run");
+    browser.click("#files-notice .quiet");
+    browser.wait(
+        "the notice to go",
+        "document.querySelector('#files-notice').hidden",
+    );
+
+    let image = json!({"service": "diary", "image": "bramble/env"});
+    change(&client, "PUT", "/system/functions", &image);
+    for (page, button) in [("", "#show-earlier-files"), ("/code", "#open-earlier-files")] {
+        visit.open(&format!("/ui/functions/openfaas-fn/diary{page}"));
+        browser.click(button);
+        browser.wait_for_text("#earlier-files li", "image");
+        browser.wait_for_text("#earlier-files li", "diary.csv");
+    }
+}
+
 #[test]
 fn data_files_can_be_managed_in_the_editor() {
     let visit = Visit::signed_in();
     adding_and_deleting_data_files_preserves_unsaved_code(&visit);
     saving_code_keeps_files_that_a_console_run_wrote_meanwhile(&visit);
     editing_a_data_file_keeps_line_endings_and_detects_conflicts(&visit);
+    notice_outlives_the_console_and_leads_to_the_earlier_files(&visit);
 }

@@ -13,7 +13,7 @@ pub(crate) mod code;
 pub(crate) mod console;
 mod controls;
 mod data;
-mod data_files;
+pub(crate) mod data_files;
 mod deploying;
 mod doctor;
 mod editor;
