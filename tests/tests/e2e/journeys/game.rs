@@ -1,5 +1,5 @@
-//! Part of the teacher's journey. A pupil plays a guessing game, and the high score survives the loss of the Pi that
-//! ran the game.
+//! Part of the teacher's journey. A pupil plays a guessing game, and the high score survives being overwritten, and
+//! the loss of the Pi that ran the game.
 
 use serde_json::json;
 use tests::browser::{Browser, Screen};
@@ -12,6 +12,7 @@ use super::{
 use crate::portal::{
     code::wait_for_code,
     console::{reply_to_prompt, start, wait_for_exit, wait_for_output},
+    data_files::{drop_file, restore_earlier_files, view_earlier_file},
 };
 
 const FUNCTION: &str = "functions/zoe-b/hello";
@@ -61,6 +62,28 @@ fn win(tablet: &Browser) -> u32 {
     panic!("three guesses were not enough: {}", tablet.text("#console"));
 }
 
+/// The pupil uploads a file over her high score, and the teacher brings it back.
+fn recover_overwritten_score(target: &Target, room: &Classroom, tablet: &Browser, score: &str) {
+    tablet.wait_for_text("#data-files", "score.txt");
+    drop_file(tablet, "score.txt", "'my shopping list'");
+    tablet.wait_for_text("#files-notice:not([hidden])", "Show earlier files");
+    room.screenshot(tablet, "pupil-overwrites-file");
+
+    let teacher = &room.teacher;
+    target.open(teacher, &format!("/ui/{FUNCTION}/code"));
+    teacher.click("#open-earlier-files");
+    view_earlier_file(teacher, score);
+    room.screenshot(teacher, "teacher-restores-file");
+    restore_earlier_files(teacher);
+    teacher.open("about:blank");
+
+    tablet.click("#data-files button");
+    tablet.wait(
+        "the high score",
+        &format!("document.querySelector('#data-file textarea')?.value === '{score}'"),
+    );
+}
+
 pub(super) fn high_score_survives(target: &mut Target, room: &Classroom, code: &str) {
     let tablet = take_tablet(target, room, code);
     wait_for_code(&tablet, "nmae");
@@ -68,6 +91,7 @@ pub(super) fn high_score_survives(target: &mut Target, room: &Classroom, code: &
     let tries = win(&tablet);
     wait_for_exit(&tablet, "Done");
     let node = tablet.text("#answer .node");
+    recover_overwritten_score(target, room, &tablet, &format!("{tries} tries"));
     drop(tablet);
 
     if target.nodes().iter().filter(|node| node["votes"] == true).count() < 3 {
