@@ -6,12 +6,15 @@ import { sends } from "../form.js";
 import { t } from "../texts.js";
 
 const POLL_MS = 1500;
+const PRESSED_RETRY_MS = 100;
 
 /** Returns an element that the template is known to have. @type {(id: string) => any} */
 export const byId = $;
 
 /** @type {WeakMap<Element, string>} */
 const drawn = new WeakMap();
+/** The timers of the redraws that wait for a click to end. @type {WeakMap<Element, number>} */
+const postponed = new WeakMap();
 
 /**
  * Fills `parent` with an element for each item. It does nothing if the items are unchanged, so that focus and selection survive.
@@ -21,6 +24,12 @@ const drawn = new WeakMap();
  * @param {(item: T) => Node} render
  */
 export function draw(parent, items, render) {
+  clearTimeout(postponed.get(parent));
+  // The browser drops a click if its target is replaced between the press and the release.
+  if (parent.querySelector(":active")) {
+    postponed.set(parent, setTimeout(draw, PRESSED_RETRY_MS, parent, items, render));
+    return;
+  }
   const key = JSON.stringify(items);
   if (drawn.get(parent) !== key) parent.replaceChildren(...items.map(render));
   drawn.set(parent, key);
