@@ -20,10 +20,10 @@ use crate::{
     },
 };
 
-/// A path in an app, or in volumes that were kept after their app was removed.
+/// A path in an app, or in an earlier copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Remote {
-    /// The app's name, or the id of the volumes that were kept from a removed app.
+    /// The app's name, or the id of an earlier copy.
     owner: String,
     path: String,
 }
@@ -55,7 +55,7 @@ fn place(text: &str) -> Result<Remote, &'static str> {
 /// Arguments of `app files`.
 #[derive(Args, Debug)]
 pub(crate) struct FilesArgs {
-    /// An app or the id of kept volumes, optionally followed by :VOLUME/PATH or :/PATH
+    /// An app or the id of an earlier copy, optionally followed by :VOLUME/PATH or :/PATH
     #[arg(value_name = "APP[:PATH]", value_parser = place)]
     place: Remote,
 

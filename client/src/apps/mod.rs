@@ -1,5 +1,6 @@
 //! `bramble app`: runs Compose files on the bramble.
 
+mod copies;
 mod copy;
 mod exec;
 mod files;
@@ -7,6 +8,7 @@ mod logs;
 mod manage;
 mod previous;
 mod project;
+mod questions;
 mod show;
 mod up;
 mod update;
@@ -44,6 +46,15 @@ This command needs no bramble.")]
     /// Return an app to its images, definition and data from before an update
     #[command(after_help = "Examples:\n  bramble app rollback shop\n  bramble app rollback shop --discard")]
     Rollback(update::RollbackArgs),
+    /// List or delete the earlier copies of apps' volumes
+    #[command(after_help = "Examples:\n  bramble app copies shop\n  bramble app copies shop --delete ID")]
+    Copies(copies::CopiesArgs),
+    /// Return an app to an earlier copy, with that copy's images and Compose file
+    #[command(after_help = "Examples:
+  bramble app use-copy shop ID
+
+The current data becomes an earlier copy. To undo the change, use that copy.")]
+    UseCopy(copies::UseCopyArgs),
     /// List the apps
     #[command(alias = "ls", after_help = "Examples:\n  bramble app list")]
     List(Listing),
@@ -66,7 +77,7 @@ The exit code is that of the command.")]
   bramble app cp --service web shop:/etc/nginx/nginx.conf .
 
 A path in an app starts with a volume's name, or with / for a container. A source that ends in /. stands
-for the folder's content. For kept volumes, use their id instead of the app's name.")]
+for the folder's content. For an earlier copy, use its id instead of the app's name.")]
     Cp(copy::CopyArgs),
     /// List or delete an app's files
     #[command(after_help = "Examples:
@@ -102,6 +113,8 @@ for the folder's content. For kept volumes, use their id instead of the app's na
         /// Also delete its volumes permanently
         #[arg(long)]
         volumes: bool,
+        #[command(flatten)]
+        consent: questions::Consent,
     },
     /// Set the namespaces whose functions may connect to an app
     #[command(
@@ -182,6 +195,8 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
         AppCommand::Up(args) => up::up(args, out).await,
         AppCommand::Update(args) => update::update(args, out).await,
         AppCommand::Rollback(args) => update::roll_back(args, out).await,
+        AppCommand::Copies(args) => copies::copies(args, out).await,
+        AppCommand::UseCopy(args) => copies::use_copy(args, out).await,
         AppCommand::List(listing) => show::list(&listing, out).await,
         AppCommand::Store(listing) => show::store(&listing, out).await,
         AppCommand::Logs(args) => logs::logs(args, out).await,
@@ -203,13 +218,24 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
             up::wait(&api, &app.name, out).await
         }
         AppCommand::Move(args) => manage::relocate(args, out).await,
-        AppCommand::Remove { app, volumes } => {
+        AppCommand::Remove {
+            app,
+            volumes,
+            consent,
+        } => {
+            if volumes {
+                let warning = format!(
+                    "This permanently deletes app {}, its volumes, its standby copy and the copies from before its updates.",
+                    app.name
+                );
+                consent.confirm(&warning, out)?;
+            }
             app.send(Method::DELETE, &format!("?volumes={volumes}"), &())
                 .await?;
             let rest = if volumes {
                 " and its volumes"
             } else {
-                ". Its volumes are kept; see `bramble app volumes`"
+                ". Its volumes are kept; see `bramble app copies`"
             };
             out.line(format!("Removed app {}{rest}.", app.name))
         }

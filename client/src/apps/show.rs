@@ -9,7 +9,7 @@ use api::{
 use clap::Args;
 use http::Method;
 
-use super::manage::encoded;
+use super::{copies, manage::encoded, questions::Consent};
 use crate::{
     connection::connect::Listing,
     failure::Failure,
@@ -28,9 +28,12 @@ const DELETE_EXTRA_TIME: Duration = Duration::from_secs(600);
 /// Arguments of `app volumes`.
 #[derive(Args, Debug)]
 pub(crate) struct VolumesArgs {
-    /// Permanently delete the kept or unused volumes with this id
+    /// Permanently delete the unused volume or earlier copy with this id
     #[arg(long, value_name = "ID", conflicts_with = "json")]
     delete: Option<String>,
+
+    #[command(flatten)]
+    consent: Consent,
 
     #[command(flatten)]
     listing: Listing,
@@ -73,7 +76,7 @@ pub(super) fn address(app: &App, out: &Out) -> Result<(), Failure> {
     }))
 }
 
-fn size(bytes: Option<u64>) -> String {
+pub(super) fn size(bytes: Option<u64>) -> String {
     bytes.map(human::bytes).unwrap_or_default()
 }
 
@@ -149,22 +152,28 @@ pub(super) async fn store(listing: &Listing, out: &Out) -> Result<(), Failure> {
     out.table(&tabulate(["NAME", "TITLE", "MEMORY", "NOTE"], rows))
 }
 
-pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &Out) -> Result<(), Failure> {
+pub(super) async fn volumes(
+    VolumesArgs {
+        delete,
+        consent,
+        listing,
+    }: VolumesArgs,
+    out: &Out,
+) -> Result<(), Failure> {
     if let Some(id) = delete {
         let api = listing.target.connect(None).await?;
-        let (path, done) = match id.split_once('/') {
-            Some((app, volume)) => (
-                format!("{APPS}/{}/volumes/{}", encoded(app), encoded(volume)),
-                "Deleted the volume.",
-            ),
-            None => (
-                format!("/api/v1/app-volumes/{}", encoded(&id)),
-                "Deleted the volumes.",
-            ),
+        let Some((app, volume)) = id.split_once('/') else {
+            copies::delete(&api, None, &id, consent, out).await?;
+            return out.line("Deleted the volumes.");
         };
+        consent.confirm(
+            &format!("This permanently deletes the volume {volume} of app {app}."),
+            out,
+        )?;
+        let path = format!("{APPS}/{}/volumes/{}", encoded(app), encoded(volume));
         api.send_json_with_extra_time(Method::DELETE, &path, &(), DELETE_EXTRA_TIME)
             .await?;
-        return out.line(done);
+        return out.line("Deleted the volume.");
     }
     let Some(Apps { apps, kept, .. }) = listing.get(APPS, out).await? else {
         return Ok(());
@@ -186,6 +195,7 @@ pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &
             ]
         })
     });
+    let has_copies = !kept.is_empty();
     let kept = kept.into_iter().map(|kept| {
         [
             kept.app,
@@ -203,7 +213,11 @@ pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &
     out.table(&tabulate(
         ["APP", "VOLUME", "NODE", "DISK", "SIZE", "WRITES PER DAY"],
         used.chain(kept),
-    ))
+    ))?;
+    if has_copies {
+        out.note("For the dates and images of the earlier copies, run `bramble app copies`.");
+    }
+    Ok(())
 }
 
 pub(super) async fn disks(listing: &Listing, out: &Out) -> Result<(), Failure> {

@@ -1,20 +1,20 @@
 //! `bramble app up`.
 
-use std::{
-    fs,
-    io::{self, IsTerminal as _},
-    path::Path,
-    time::Duration,
-};
+use std::{fs, path::Path, time::Duration};
 
 use api::{
     apps::{Build, sync::ServicePhase},
-    v1::{App, AppPhase, PutApp},
+    v1::{App, AppPhase, PutApp, UpdateApp},
 };
 use clap::Args;
 use http::Method;
 
-use super::{Place, manage, path, previous, project::Source, show, update};
+use super::{
+    Place, copies, manage, path, previous,
+    project::Source,
+    questions::{self, Consent},
+    show, update,
+};
 use crate::{
     backup::confirm,
     connection::connect::{Api, Target},
@@ -51,9 +51,8 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     no_wait: bool,
 
-    /// Do not ask before the app stops using a volume
-    #[arg(short, long)]
-    yes: bool,
+    #[command(flatten)]
+    consent: Consent,
 
     #[command(flatten)]
     target: Target,
@@ -88,19 +87,33 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         place: args.place.into(),
         create_only: false,
         keep_images: false,
-        update: Default::default(),
-        keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
+        keep_volumes: args.consent.is_needed(),
+        update: UpdateApp {
+            ask: args.consent.is_needed(),
+            ..UpdateApp::default()
+        },
     };
-    let deployed: App = loop {
-        match api
+    let deployed = loop {
+        let app: App = match api
             .propose(Method::PUT, &path(&name), &request, LOOKUP_EXTRA_TIME)
             .await?
         {
-            Ok(response) => break response.json(&path(&name)).map_err(|error| api.failure(error))?,
-            Err(question) => out.note(table::plain(&question)),
+            Ok(response) => response.json(&path(&name)).map_err(|error| api.failure(error))?,
+            Err(question) => {
+                out.note(table::plain(&question));
+                confirm(out)?;
+                request.keep_volumes = false;
+                continue;
+            }
+        };
+        let Some(question) = &app.question else { break app };
+        if let Some(copy) = questions::ask(question, &mut request.update, out)? {
+            copies::start_using(&api, copy).await?;
+            if args.no_wait {
+                return out.line(format!("App {name} is switching to copy {}.", copy.id));
+            }
+            return copies::wait(&api, copy, out).await;
         }
-        confirm(out)?;
-        request.keep_volumes = false;
     };
     for note in &deployed.notes {
         out.note(table::plain(&note.text));

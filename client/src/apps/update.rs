@@ -1,15 +1,16 @@
 //! `bramble app update` and `bramble app rollback`.
 
-use std::{
-    io::{self, IsTerminal as _},
-    time::Duration,
-};
+use std::time::Duration;
 
-use api::v1::{App, AppUpdateCheck, ImageChange, UpdateApp};
+use api::v1::{App, AppUpdateCheck, AppUpdates, ImageChange, UpdateApp};
 use clap::Args;
 use http::Method;
 
-use super::{Named, manage, path, show, up};
+use super::{
+    Named, copies, manage, path,
+    questions::{self, Consent},
+    show, up,
+};
 use crate::{
     backup::confirm,
     connection::connect::Api,
@@ -34,6 +35,9 @@ pub(crate) struct UpdateArgs {
     /// Cancel the update or rollback that is in progress
     #[arg(long, conflicts_with_all = ["check", "no_copy"])]
     cancel: bool,
+
+    #[command(flatten)]
+    consent: Consent,
 }
 
 /// Arguments of `app rollback`.
@@ -46,9 +50,8 @@ pub(crate) struct RollbackArgs {
     #[arg(long)]
     discard: bool,
 
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    yes: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 fn show_changes(changes: &[ImageChange], title: &'static str, out: &Out) -> Result<(), Failure> {
@@ -62,6 +65,13 @@ fn show_changes(changes: &[ImageChange], title: &'static str, out: &Out) -> Resu
     out.table(&show::tabulate(["SERVICE", "CURRENT IMAGE", title], rows))
 }
 
+async fn request(api: &Api, route: &str, choices: &UpdateApp) -> Result<AppUpdateCheck, Failure> {
+    let response = api
+        .send_json_with_extra_time(Method::POST, route, choices, up::LOOKUP_EXTRA_TIME)
+        .await?;
+    response.json(route).map_err(|error| api.failure(error))
+}
+
 pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     let name = &args.app.name;
     if args.cancel {
@@ -70,18 +80,27 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     }
     let api = args.app.target.connect(None).await?;
     let route = path(name) + if args.check { "/update-check" } else { "/update" };
-    let request = UpdateApp {
+    let mut choices = UpdateApp {
         no_copy: args.no_copy,
+        ask: args.consent.is_needed(),
         ..UpdateApp::default()
     };
-    let response = api
-        .send_json_with_extra_time(Method::POST, &route, &request, up::LOOKUP_EXTRA_TIME)
-        .await?;
-    let found: AppUpdateCheck = response.json(&route).map_err(|error| api.failure(error))?;
-    for problem in &found.problems {
+    let mut found = request(&api, &route, &choices).await?;
+    // A question includes the problems.
+    for problem in found.problems.iter().filter(|_| found.question.is_none()) {
         out.note(table::plain(&format!("Warning: {}", problem.text)));
     }
     show_changes(&found.newer, "NEWER IMAGE", out)?;
+    while let Some(question) = found.question.take() {
+        if let Some(copy) = questions::ask(&question, &mut choices, out)? {
+            copies::start_using(&api, copy).await?;
+            return copies::wait(&api, copy, out).await;
+        }
+        found = request(&api, &route, &choices).await?;
+    }
+    for note in &found.notes {
+        out.note(table::plain(&note.text));
+    }
     if found.newer.is_empty() {
         return if found.problems.is_empty() {
             out.line(format!("App {name} is up to date."))
@@ -94,7 +113,7 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     if args.check {
         return out.line(match found.cannot_copy {
             Some(reason) => table::plain(&format!(
-                "There is no room to copy the volumes ({}), so the update needs --no-copy.",
+                "There is no room to copy the volumes ({}). Delete an earlier copy, or update with --no-copy.",
                 reason.text
             )),
             None => format!("Install the update with `bramble app update {name}`."),
@@ -104,24 +123,33 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
 }
 
 /// Waits until the update or rollback in progress is over, and fails if it was abandoned.
-async fn wait_for_switch(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
+pub(super) async fn wait_for_switch(api: &Api, name: &str, out: &Out) -> Result<AppUpdates, Failure> {
     let app = manage::watch(api, name, out, |app| app.updates.progress.is_none()).await?;
-    match app.updates.error {
+    match &app.updates.error {
         Some(error) => Err(Failure::failed(table::plain(&error.text))),
-        None => Ok(()),
+        None => Ok(app.updates),
     }
 }
 
 /// Waits until an update is installed and healthy.
 pub(super) async fn wait(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
-    wait_for_switch(api, name, out).await?;
+    let updates = wait_for_switch(api, name, out).await?;
     let result = up::wait(api, name, out).await;
-    out.note(format!("To undo the update, run `bramble app rollback {name}`."));
+    out.note(match updates.matching_copy {
+        Some(id) => format!(
+            "To return to the data that these images last used, run `bramble app use-copy {name} {id}`."
+        ),
+        None => format!("To undo the update, run `bramble app rollback {name}`."),
+    });
     result
 }
 
 pub(super) async fn roll_back(
-    RollbackArgs { app, discard, yes }: RollbackArgs,
+    RollbackArgs {
+        app,
+        discard,
+        consent,
+    }: RollbackArgs,
     out: &Out,
 ) -> Result<(), Failure> {
     let (api, name) = (app.target.connect(None).await?, &app.name);
@@ -133,13 +161,13 @@ pub(super) async fn roll_back(
         out.note(match (discard, &earlier.volumes) {
             (true, _) => format!("This deletes the version of app {name} from {age} ago."),
             (false, Some(_)) => format!(
-                "App {name} returns to its images, definition and data from {age} ago. Its newer data is kept as unused volumes."
+                "App {name} returns to its images, definition and data from {age} ago. Its newer data is kept as an earlier copy."
             ),
             (false, None) => format!(
                 "App {name} returns to its images and definition from {age} ago. Its volumes were not copied, so it keeps its current data."
             ),
         });
-        if !yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        if consent.is_needed() {
             confirm(out)?;
         }
     }
@@ -149,7 +177,10 @@ pub(super) async fn roll_back(
         return out.line(format!("Deleted the earlier version of app {name}."));
     }
     api.send_json(Method::POST, &route, &()).await?;
-    wait_for_switch(&api, name, out).await?;
+    let updates = wait_for_switch(&api, name, out).await?;
     out.line(format!("Rolled back app {name}."))?;
+    if earlier.is_some_and(|earlier| earlier.volumes.is_some()) {
+        copies::show_undo(&updates.copies, out);
+    }
     up::wait(&api, name, out).await
 }

@@ -3,25 +3,27 @@
 use serde_json::Value;
 use tests::apps::Bramble;
 
-use super::start_with_operator;
+use super::{Operator, start_with_operator};
 
-/// An app that appends its version to a file in its volume on every start. Version 3 and later exit immediately.
+/// An app that appends its version to a file in its volume on every start. Version 3 and later exit immediately,
+/// with code 0.
 const SITE: &str = "services:
   web:
     image: site:latest
-    command: [sh, -c, 'echo started $$VERSION; echo $$VERSION >>/data/versions; test $$VERSION -lt 3 && exec sleep 1d']
+    command: [sh, -c, 'echo started $$VERSION; echo $$VERSION >>/data/versions; test $$VERSION -ge 3 || exec sleep 1d']
     stop_signal: SIGKILL
     volumes: [data:/data]
 volumes:
   data:
 ";
 
-/// Makes `site:latest` refer to a new image on the first host.
+/// Makes `site:latest` and `site:VERSION` refer to a new image on the first host.
 fn release(bramble: &Bramble, version: u32) {
     let docker = |arguments: &[&str]| bramble.engine(0).docker(arguments).unwrap();
     let container = docker(&["create", "debian-tools:test"]);
     let change = format!("--change=ENV VERSION={version}");
     docker(&["commit", &change, &container, "site:latest"]);
+    docker(&["tag", "site:latest", &format!("site:{version}")]);
     docker(&["rm", &container]);
 }
 
@@ -89,13 +91,71 @@ fn two_failed_updates_are_undone_by_one_rollback() {
     assert_eq!(versions(&bramble), "2: 1 2");
     let project = bramble.send("GET", "/api/v1/apps/site/project", &Value::Null);
     assert_eq!(project.json()["compose"], pinned);
-    let newer = retained_volumes(&bramble);
-    assert_eq!(newer.len(), 1, "{newer:?}");
-    let folder = format!("site-{}", newer[0]["id"].as_str().unwrap());
-    let copies = bramble.copies("site");
-    let (_, newer) = copies.iter().find(|(_, copy)| copy.ends_with(&folder)).unwrap();
-    let written = std::fs::read_to_string(newer.join("volumes/data/versions"));
+    any_copy_can_be_used_and_the_switch_undone(&bramble, &operator);
+    deletions_are_confirmed_on_a_terminal(&bramble, &operator);
+    a_removed_apps_data_is_copied_before_another_image_uses_it(&bramble, &operator);
+    a_terminal_asks_about_half_an_update_and_offers_the_matching_copy(&bramble, &operator);
+}
+
+fn any_copy_can_be_used_and_the_switch_undone(bramble: &Bramble, operator: &Operator) {
+    let copies = retained_volumes(bramble);
+    let ids = Vec::from_iter(copies.iter().map(|copy| copy["id"].as_str().unwrap()));
+    let [newer, oldest] = ids[..] else {
+        panic!("{copies:?}")
+    };
+    operator.succeeds(&format!("app cp {newer}:data/versions newer"));
+    let written = std::fs::read_to_string(operator.home.path().join("newer"));
     assert_eq!(written.unwrap(), "1\n2\n3\n4\n");
+    let list = operator.succeeds("app copies site");
+    assert_eq!(list.matches("site:latest (").count(), 2, "{list}");
+
+    let used = operator.run(&format!("app use-copy site {oldest}"));
+    assert_eq!(used.code, 0, "{used:?}");
+    assert_eq!(versions(bramble), "1: 1");
+    let undo = used.err.split('`').find_map(|part| part.strip_prefix("bramble "));
+    operator.succeeds(undo.unwrap());
+    assert_eq!(versions(bramble), "2: 1 2");
+}
+
+fn deletions_are_confirmed_on_a_terminal(bramble: &Bramble, operator: &Operator) {
+    let copies = retained_volumes(bramble);
+    let delete = format!("app volumes --delete {}", copies[0]["id"].as_str().unwrap());
+    for line in [delete.as_str(), "app remove site --volumes"] {
+        let (code, shown) = operator.answers(line, "no");
+        assert!(code == 1 && shown.contains("permanently"), "{shown}");
+    }
+    assert_eq!(versions(bramble), "2: 1 2");
+    assert_eq!(operator.answers(&delete, "yes").0, 0);
+    assert_eq!(retained_volumes(bramble).len(), copies.len() - 1);
+}
+
+fn a_removed_apps_data_is_copied_before_another_image_uses_it(bramble: &Bramble, operator: &Operator) {
+    operator.succeeds("app remove site");
+    release(bramble, 0);
+    bramble
+        .engine(0)
+        .docker(&["tag", "debian-tools:test", "setup:latest"])
+        .unwrap();
+    let setup = "services:\n  setup: {image: 'setup:latest', pull_policy: never, command: 'true'}";
+    operator.write_file("compose.yaml", &SITE.replace("services:", setup));
+    // The new service exits too, but it is not a long-running one.
+    operator.succeeds("app up --name site");
+    assert_eq!(versions(bramble), "0: 1 2 0");
+    assert_eq!(retained_volumes(bramble).len(), 2);
+}
+
+fn a_terminal_asks_about_half_an_update_and_offers_the_matching_copy(bramble: &Bramble, operator: &Operator) {
+    bramble.engine(0).docker(&["rmi", "setup:latest"]).unwrap();
+    bramble
+        .engine(0)
+        .docker(&["tag", "site:2", "site:latest"])
+        .unwrap();
+    let (code, shown) = operator.answers("app update site", "no");
+    assert!(code == 1 && shown.contains("only these services"), "{shown}");
+    assert_eq!(versions(bramble), "0: 1 2 0");
+    let (code, shown) = operator.answers("app update site", "yes\ncopy");
+    assert!(code == 0 && shown.contains("To undo this"), "{shown}");
+    assert_eq!(versions(bramble), "2: 1 2");
 }
 
 mod long {

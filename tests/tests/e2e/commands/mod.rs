@@ -491,6 +491,8 @@ fn commands_have_help_examples_and_shell_completions() {
         "app allow",
         "app standby",
         "app recover",
+        "app copies",
+        "app use-copy",
         "app volumes",
         "app disks",
         "app format",

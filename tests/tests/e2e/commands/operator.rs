@@ -30,7 +30,10 @@ impl Operator {
     }
 
     pub(crate) fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(program());
+        self.prepare(Command::new(program()), args)
+    }
+
+    fn prepare(&self, mut command: Command, args: &[&str]) -> Command {
         command
             .args(args)
             .current_dir(self.home.path())
@@ -80,6 +83,26 @@ impl Operator {
         let result = self.run_with_input(&split(line), input);
         assert_eq!(result.code, 0, "bramble {line}: {}", result.err);
         result.out
+    }
+
+    /// Runs a command line on a terminal, and types `answer`. Returns the exit code and all output.
+    pub(crate) fn answers(&self, line: &str, answer: &str) -> (i32, String) {
+        let line = format!("\"$BRAMBLE\" {line}");
+        let mut command = self.prepare(Command::new("script"), &["-qec", &line, "/dev/null"]);
+        command.env("BRAMBLE", program());
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut keyboard = child.stdin.take().unwrap();
+        // The empty line declines an unexpected question.
+        writeln!(keyboard, "{answer}\n").unwrap();
+        let output = child.wait_with_output().unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8_lossy(&output.stdout).into_owned(),
+        )
     }
 
     /// Spawns a command line with piped standard streams.
