@@ -18,7 +18,7 @@ struct AppPage {
     name: String,
 }
 
-/// The file browser for an app's volumes. `name` may also be the id of volumes that were kept from a removed app.
+/// The file browser for an app's volumes. `name` may also be the id of an earlier copy.
 #[derive(Template)]
 #[template(path = "apps/files.html")]
 struct FilesPage {
@@ -44,7 +44,7 @@ impl EditPage {
     }
 }
 
-/// Renders the page that lists apps, volumes kept from removed apps, USB disks and ready-made apps.
+/// Renders the page that lists apps, earlier copies, USB disks and ready-made apps.
 pub(crate) async fn list(visit: Visit) -> Response {
     visit.show("apps", "apps", |frame| ListPage { frame }).await
 }

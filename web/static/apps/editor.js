@@ -9,6 +9,7 @@ import { dropped, fileList, picked } from "./files.js";
 import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
 import { saveNotes } from "./notes.js";
+import { withQuestions } from "./questions.js";
 import { QUESTIONS, shortenForm } from "./setup.js";
 import { variableFields } from "./variables.js";
 import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
@@ -100,11 +101,13 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
     clearTimeout(timer);
     if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
     const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew, keep_images: !byId("update-images").checked };
-    const deploy = async (/** @type {boolean} */ keepVolumes) => {
-      const response = await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, keep_volumes: keepVolumes });
-      saveNotes(await json(response));
-      location.assign(pageOf(name.value.trim()));
-    };
+    const deploy = (/** @type {boolean} */ keepVolumes) => withQuestions(
+      async (choices) => json(await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, ...choices, keep_volumes: keepVolumes })),
+      (app) => {
+        saveNotes(app);
+        location.assign(pageOf(app.name));
+      },
+    );
     await deploy(true).catch((error) => {
       if (error.status !== 428) throw error;
       confirmFirst({ title: t("apps.leave_volumes"), text: error.message, action: t("apps.deploy_anyway") }, () => deploy(false));

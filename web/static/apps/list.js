@@ -1,9 +1,10 @@
-// The list of apps, with kept volumes, USB disks and the ready-made apps.
+// The list of apps, with earlier copies, USB disks and the ready-made apps.
 
 import { get, send } from "../api.js";
 import { h, list, notify } from "../dom.js";
 import { bytes } from "../format.js";
 import { t } from "../texts.js";
+import { showCopies } from "./copies.js";
 import { badge, pageOf } from "./model.js";
 import { byId, confirmFirst, draw, load, poll } from "./view.js";
 
@@ -22,21 +23,6 @@ function summary({ name, status, sentence, warnings, volumes }) {
 function appRow({ name }) {
   const link = h("a", { class: "row", href: pageOf(name) });
   return { element: h("li", null, link), update: (/** @type {import("./model.js").App} */ app) => draw(link, [app], summary) };
-}
-
-/** @param {import("./model.js").Kept} kept */
-function keptRow({ id, app: name, node, reusable, for_rollback: isForRollback, bytes: size }) {
-  const leftBehind = isForRollback ? t("app_updates.kept") : t("apps.kept_left_behind");
-  const question = { title: t("apps.delete_named", { name }), text: t("apps.delete_warning", { node }), action: t("apps.delete") };
-  const remove = () => confirmFirst(question, async () => {
-    await send("DELETE", `/api/v1/app-volumes/${id}`);
-    await refresh();
-  });
-  return h("li", null,
-    h("span", { class: "who" }, h("b", null, [name, node, size !== null && bytes(size)].filter(Boolean).join(" · ")),
-      h("span", { class: "faint" }, reusable ? t("apps.kept_reusable", { name }) : leftBehind)),
-    h("a", { class: "button", href: `${pageOf(id)}/files` }, t("app_access.files")),
-    h("button", { type: "button", class: "risky", onclick: remove }, t("apps.delete")));
 }
 
 /** @param {import("./model.js").Disk & { node: string }} disk */
@@ -72,10 +58,9 @@ export function start() {
     const { apps, kept, disks } = await get("/api/v1/apps");
     const allDisks = Object.entries(disks).flatMap(([node, all]) => all.map((disk) => ({ ...disk, node })));
     showApps(apps);
-    draw(byId("kept-list"), kept, keptRow);
+    showCopies(kept, apps, refresh);
     draw(byId("disk-list"), allDisks, diskRow);
     byId("none").hidden = apps.length > 0;
-    byId("kept").hidden = !kept.length;
     byId("disks").hidden = !allDisks.length;
   }, byId("problem"));
   load(async () => draw(byId("ready-made"), await get("/api/v1/app-store"), storeCard), byId("store-problem"));

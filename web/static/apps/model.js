@@ -10,7 +10,7 @@ import { t } from "../texts.js";
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
 /** @typedef {{ service: string, from: string, to: string }} ImageChange */
 /**
- * @typedef {{ progress?: { is_rollback: boolean, done_bytes: number, total_bytes: number }, on_trial: boolean,
+ * @typedef {{ progress?: { is_rollback: boolean, done_bytes: number, total_bytes: number }, on_trial: boolean, matching_copy?: string,
  *   rollback?: { age_seconds: number, volumes: string | null, images: ImageChange[] } }} Updates
  */
 /** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null }} Standby */
@@ -19,7 +19,11 @@ import { t } from "../texts.js";
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */
-/** @typedef {{ id: string, app: string, node: string, reusable: boolean, for_rollback?: boolean, bytes: number | null }} Kept */
+/**
+ * An earlier copy.
+ * @typedef {{ id: string, app: string, node: string, disk?: string, reusable: boolean, for_rollback?: boolean, bytes: number | null,
+ *   made_at?: string, images?: Record<string, string>, reason?: Reason, automatic?: boolean, cannot_use?: Reason }} Kept
+ */
 /** @typedef {{ id: string, model: string, bytes: number, free_bytes: number | null }} Disk */
 /** @typedef {Record<string, Disk[]>} Disks */
 /** @typedef {{ apps: App[], kept: Kept[], disks: Disks }} Apps */

@@ -1,7 +1,7 @@
 // An app's page: its state, services and volumes, and the actions on the whole app.
 
 import { get, send } from "../api.js";
-import { h, notify, say } from "../dom.js";
+import { h, notify, say, withCode } from "../dom.js";
 import { attempt } from "../form.js";
 import { bytes } from "../format.js";
 import { tabs } from "../tabs.js";
@@ -9,6 +9,7 @@ import { t } from "../texts.js";
 import { commandForm } from "./access/command.js";
 import { brokerForm } from "./broker.js";
 import { chosenNamespaces, offerNamespaces } from "./choices.js";
+import { showCopies } from "./copies.js";
 import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
@@ -64,7 +65,7 @@ function show(app, notes) {
   byId("web").hidden = !urls.length;
   draw(byId("web-link"), urls, (href) => h("a", { href, target: "_blank", rel: "noreferrer" }, href));
   say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
-  draw(byId("warnings"), notes.concat(app.warnings, failure ?? []), ({ text }) => h("li", null, text));
+  draw(byId("warnings"), notes.concat(app.warnings, failure ?? []), ({ text }) => h("li", null, withCode(text)));
   draw(byId("services"), app.services, serviceRow);
   say(byId("allowed"), namespaces.length ? t("apps.allowed", { namespaces: namespaces.join(", ") }) : t("apps.none_allowed"));
   const home = app.disk ? t("apps.stored_on_disk", { node }) : t("apps.stored_on_card", { node });
@@ -86,13 +87,14 @@ export function start() {
 
   async function look() {
     /** @type {import("./model.js").Apps} */
-    const { apps, disks } = await get("/api/v1/apps");
+    const { apps, kept, disks } = await get("/api/v1/apps");
     const before = app;
     app = apps.find((it) => it.name === name);
     byId("gone").hidden = Boolean(app);
     for (const id of ["app", "actions", "status"]) byId(id).hidden = !app;
     if (!app) return;
     show(app, notes);
+    showCopies(kept.filter((copy) => copy.app === name), apps, refresh);
     for (const part of parts) part(app, disks);
     const { namespaces } = app;
     if (String(namespaces) !== String(before?.namespaces)) load(() => offerNamespaces(byId("namespaces"), namespaces), byId("access").querySelector(".problem"));

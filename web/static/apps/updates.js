@@ -1,15 +1,16 @@
 // Checking for newer images, updating an app, and rolling it back.
 
 import { json, send } from "../api.js";
-import { h, say, set } from "../dom.js";
+import { h, say, set, withCode } from "../dom.js";
 import { attempt } from "../form.js";
 import { bytes } from "../format.js";
 import { t } from "../texts.js";
+import { withQuestions } from "./questions.js";
 import { ago } from "./standby.js";
 import { byId, confirmFirst, draw, submits } from "./view.js";
 
 /** @typedef {import("./model.js").Reason} Reason */
-/** @typedef {{ newer: import("./model.js").ImageChange[], problems: Reason[], cannot_copy?: Reason }} Check */
+/** @typedef {{ newer: import("./model.js").ImageChange[], problems: Reason[] }} Check */
 
 /** @param {import("./model.js").ImageChange} change */
 function changeRow({ service, from, to }) {
@@ -36,15 +37,17 @@ function describe({ sentence, updates }, found) {
 export function updatesForm(path, refresh) {
   /** The result of the latest check. @type {Check | undefined} */
   let found;
+  /** The notes on the update that this page started. @type {Reason[]} */
+  let notes = [];
   let hasCopy = false;
 
   /**
    * @param {string} method
    * @param {string} route
-   * @param {object} [body]
    */
-  async function change(method, route, body) {
-    await send(method, `${path}/${route}`, body);
+  async function change(method, route) {
+    await send(method, `${path}/${route}`);
+    notes = [];
     found = undefined;
     await refresh();
   }
@@ -54,10 +57,13 @@ export function updatesForm(path, refresh) {
     await refresh();
   });
   byId("install-update").addEventListener("click", () => {
-    const reason = found?.cannot_copy?.text;
-    const text = reason ? t("app_updates.no_copy_warning", { reason }) : t("app_updates.install_hint");
-    const action = reason ? t("app_updates.no_copy") : t("app_updates.install");
-    confirmFirst({ title: t("app_updates.install_title"), text, action }, () => change("POST", "update", { no_copy: Boolean(reason) }));
+    const question = { title: t("app_updates.install_title"), text: t("app_updates.install_hint"), action: t("app_updates.install") };
+    confirmFirst(question, () => withQuestions(async (choices) => json(await send("POST", `${path}/update`, choices)), (result) => {
+      // The images are looked up again, which may leave nothing to install.
+      found = result.newer.length ? undefined : result;
+      notes = result.notes ?? [];
+      return refresh();
+    }));
   });
   byId("cancel-update").addEventListener("click", () => attempt(async () => {
     await change("DELETE", "update");
@@ -77,7 +83,7 @@ export function updatesForm(path, refresh) {
     if (progress) found = undefined;
     say(byId("update-state"), describe(app, found));
     draw(byId("newer"), found?.newer ?? [], changeRow);
-    draw(byId("update-problems"), found?.problems ?? [], ({ text }) => h("li", null, text));
+    draw(byId("update-problems"), found?.problems ?? notes, ({ text }) => h("li", null, withCode(text)));
     byId("install-update").hidden = !found?.newer.length;
     byId("update-actions").hidden = Boolean(progress);
     byId("updating").hidden = !progress;

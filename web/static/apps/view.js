@@ -97,23 +97,30 @@ export function submits(form, act) {
 }
 
 /**
- * Asks before doing something that cannot be undone. `act` learns whether the optional checkbox was ticked.
- * @param {{ title: string, text: string, action: string, checkbox?: string, required?: boolean }} question
+ * Asks before doing something, which looks dangerous unless it `isSafe`. `act` learns whether the optional checkbox was ticked.
+ * `other` is a second way to continue.
+ * @param {{ title: string, text: string, details?: Node | Node[], action: string, isSafe?: boolean, checkbox?: string,
+ *   required?: boolean, other?: { action: string, act: () => Promise<unknown> } }} question
  * @param {(ticked: boolean) => Promise<unknown>} act
  */
-export function confirmFirst({ title, text, action, checkbox, required }, act) {
+export function confirmFirst({ title, text, details, action, isSafe, checkbox, required, other }, act) {
+  let chosen = act;
   const box = h("input", { type: "checkbox", required });
   const cancel = h("button", { type: "button", autofocus: true }, t("function.cancel"));
   const form = h("form", { class: "part" },
     h("h2", { id: "confirm-title" }, title),
     h("p", null, text),
+    details,
     checkbox && h("label", { class: "check" }, box, checkbox),
     h("p", { class: "problem", role: "alert" }),
-    h("p", { class: "line" }, h("button", { class: "bad" }, action), cancel));
+    h("p", { class: "line" },
+      h("button", { class: isSafe ? "primary" : "bad", onclick: () => { chosen = act; } }, action),
+      other && h("button", { class: "risky", onclick: () => { chosen = other.act; } }, other.action),
+      cancel));
   const dialog = h("dialog", { class: "card confirm", "aria-labelledby": "confirm-title", onclose: () => dialog.remove() }, form);
   cancel.addEventListener("click", () => dialog.close());
   submits(form, async () => {
-    await act(box.checked);
+    await chosen(box.checked);
     dialog.close();
   });
   document.body.append(dialog);

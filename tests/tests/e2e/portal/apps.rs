@@ -158,6 +158,8 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     browser.click("#remove");
     browser.click("dialog .bad");
     wait_for_text(browser, "#kept", second);
+    wait_for_text(browser, "#kept", "writer: bramble/mosquitto");
+    assert_accessible(browser);
     visit.assert_no_errors("managing an app", &UNAVAILABLE);
 
     // A session cookie without the session key is still rejected after the app has been removed.
@@ -166,10 +168,41 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     every_page_sends_the_session_key(&visit);
     visit.open("/ui/apps");
 
-    browser.click("#kept button");
+    a_row_is_not_redrawn_during_a_click(browser);
+    browser.click("#kept .risky");
     browser.click("dialog .bad");
     browser.wait("the deletion", "document.querySelector('#kept').hidden");
     a_browser_that_loses_its_key_signs_in_again(&visit);
+}
+
+fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
+    wait_for_text(browser, "#kept", "Use this copy");
+    let corner = browser.position("#kept .use");
+    let [top, right] = [0, 1].map(|index| corner[index].as_f64().unwrap());
+    let mouse = |kind: &str| {
+        let event =
+            json!({"type": kind, "x": right - 10.0, "y": top + 10.0, "button": "left", "clickCount": 1});
+        browser.cdp("Input.dispatchMouseEvent", event);
+    };
+    mouse("mousePressed");
+    browser.run(
+        "const real = fetch;
+        window.polls = 0;
+        window.fetch = async (path, options) => {
+            const response = await real(path, options);
+            if (path !== '/api/v1/apps') return response;
+            const apps = await response.json();
+            for (const copy of apps.kept) copy.bytes = 123;
+            polls += 1;
+            return Response.json(apps);
+        };",
+        vec![],
+    );
+    browser.wait("a changed size to arrive", "window.polls > 1");
+    mouse("mouseReleased");
+    wait_for_text(browser, "dialog", "created again from this copy");
+    browser.click("dialog [autofocus]");
+    wait_for_text(browser, "#kept", "123 B");
 }
 
 fn a_command_runs_and_files_are_edited(visit: &Visit) {

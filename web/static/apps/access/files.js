@@ -1,4 +1,4 @@
-// Browses the volumes of an app, or kept volumes. The current folder is in the page's address.
+// Browses the volumes of an app, or an earlier copy. The current folder is in the page's address.
 
 import { Refusal, accepted, get, send, upload, withKeyInQuery } from "../../api.js";
 import { h, notify, say } from "../../dom.js";
