@@ -1,5 +1,7 @@
-//! The homelab owner imports a web shop's database from another server, and rolls back an update that destroys the
-//! data.
+//! The homelab owner imports a web shop's database from another server, and recovers it in the portal after two
+//! updates that destroy the data.
+
+use serde_json::json;
 
 use super::target::Target;
 use crate::commands::operator::Operator;
@@ -39,11 +41,8 @@ const PRODUCTS: u32 = 5001;
 pub(super) fn journey(target: &Target) {
     let owner = Operator::new();
     owner.log_in_at(&target.url(), &target.password);
-    let deploy = |compose: &str| {
-        owner.write_file("compose.yaml", compose);
-        owner.succeeds("app up --name shop --no-wait");
-    };
-    deploy(COMPOSE);
+    owner.write_file("compose.yaml", COMPOSE);
+    owner.succeeds("app up --name shop --no-wait");
     target.wait_for_app("shop", "running");
 
     let rows = (0..PRODUCTS).map(|id| format!("INSERT INTO products VALUES ({id});\n"));
@@ -65,17 +64,62 @@ pub(super) fn journey(target: &Target) {
     assert_eq!(imported.code, 0, "{imported:?}");
     assert_stock(target);
 
-    let bad_release = COMPOSE
-        .replace("bramble/echo", "bramble/env")
-        .replace("-- migration", "DELETE FROM products");
-    deploy(&bad_release);
-    expect_products(target, 0);
-    owner.succeeds("app rollback shop --yes");
-    assert_stock(target);
+    recover_in_the_portal(target);
 
-    // The rollback copied the volumes with an internal image, which users must not be offered.
+    // The updates copied the volumes with an internal image, which users must not be offered.
     let images = target.get("/api/v1/images").to_string();
     assert!(!images.contains("bramble-internal"), "{images}");
+}
+
+fn recover_in_the_portal(target: &Target) {
+    let browser = target.browser();
+    target.sign_in(&browser, "admin", &target.password);
+    let deploy = |compose: &str| {
+        target.open(&browser, "/ui/apps/shop/edit");
+        browser.wait(
+            "the editor",
+            "document.querySelector('#compose')?.checkVisibility()",
+        );
+        browser.run(
+            "document.querySelector('#compose').value = arguments[0]",
+            vec![json!(compose)],
+        );
+        browser.click("#deploy");
+    };
+    let expect = |image: &str, products: u32| {
+        browser.wait_for_text("#services", image);
+        browser.wait_for_text("#status", "Running");
+        expect_products(target, products);
+    };
+    for (image, left) in [("bramble/env", 10), ("bramble/figlet", 3)] {
+        let migration = format!("DELETE FROM products WHERE id >= {left}");
+        deploy(
+            &COMPOSE
+                .replace("bramble/echo", image)
+                .replace("-- migration", &migration),
+        );
+        expect(image, left);
+        // Wait for the trial to pass. The shop looks healthy, so Bramble cannot tell that the update was bad.
+        browser.wait_for_text("#update-state", "so that you can undo it");
+    }
+
+    // The owner puts the old image back, and declines the matching copy, which is still in the list afterwards.
+    deploy(COMPOSE);
+    browser.wait_for_text("dialog", "worker: bramble/echo");
+    browser.click("dialog .risky");
+    expect("bramble/echo", 3);
+    browser.click("#kept .use.primary");
+    browser.click("dialog .primary");
+    assert_stock(target);
+
+    // The first copy in the list undoes the last switch.
+    for products in [3, PRODUCTS] {
+        browser.reload();
+        browser.click("#kept li:first-child .use");
+        browser.click("dialog .primary");
+        expect_products(target, products);
+    }
+    browser.assert_no_errors("recovering the shop's data", &[]);
 }
 
 /// Checks that the shop has all its products.
