@@ -74,6 +74,7 @@ pub use access::AccessAction;
 pub use apps::AppAction;
 pub use backup::BackupAction;
 pub use functions::FunctionAction;
+pub use functions::data::earlier::EarlierFilesAction;
 pub use kv::KvAction;
 pub use leader::LeaderAction;
 pub use leader::memory::LeaderMemory;

@@ -130,6 +130,7 @@ impl Change<'_> {
             older_egress: BTreeMap::new(),
             source: saved.source,
             earlier_sources: saved.earlier_sources,
+            earlier_files: saved.earlier_files,
             older_sources: BTreeMap::new(),
         };
         self.state.functions.insert(name, Arc::new(function));

@@ -1,7 +1,7 @@
 //! The items that a backup consists of, and their stored form.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, LazyLock},
 };
@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{
     access::{namespaces::Namespace, users::User},
     functions::{
+        data::earlier::EarlierFiles,
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
         spec_release,
@@ -126,6 +127,9 @@ pub struct SavedFunction {
     /// Earlier versions of the source code.
     #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
     pub earlier_sources: EarlierSources,
+    /// The files that were replaced or set aside.
+    #[serde(default, skip_serializing_if = "EarlierFiles::is_unused")]
+    pub earlier_files: Arc<EarlierFiles>,
     /// The function's data in the key-value store.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub keys: BTreeMap<String, Value>,
@@ -179,7 +183,11 @@ impl Item {
             Self::Wheel { sha256, .. } => vec![sha256.clone()],
             Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
                 let data = function.source.iter().flat_map(|source| source.data.values());
-                data.map(|stored| stored.file.sha256.clone()).collect()
+                let files = data
+                    .map(|stored| &stored.file)
+                    .chain(function.earlier_files.in_use());
+                let hashes: BTreeSet<_> = files.map(|file| file.sha256.clone()).collect();
+                hashes.into_iter().collect()
             }
             _ => Vec::new(),
         }
@@ -195,11 +203,12 @@ impl Item {
             | Self::Secret { .. }
             | Self::Function(_) => Release::V0_6,
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
-            Self::FunctionWithData(_)
-            | Self::ProtectedFunction(_)
-            | Self::Class { .. }
-            | Self::PupilNamespace { .. }
-            | Self::ProtectedNamespace { .. } => Release::V0_8,
+            Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
+                function.earlier_files.release().max(Release::V0_8)
+            }
+            Self::Class { .. } | Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => {
+                Release::V0_8
+            }
         };
         kind.max(self.contents_release())
     }

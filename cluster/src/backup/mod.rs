@@ -126,6 +126,7 @@ pub fn items(state: &State) -> Vec<Item> {
             },
             source: function.source.clone(),
             earlier_sources: function.earlier_sources.clone(),
+            earlier_files: Arc::clone(&function.earlier_files),
             keys: state
                 .keys(name)
                 .map(|keys| keys.values.clone())

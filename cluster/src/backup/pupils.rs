@@ -164,6 +164,7 @@ impl DisplacedPupils {
                     change_author(
                         &mut saved.source,
                         &mut saved.earlier_sources,
+                        &mut saved.earlier_files,
                         old.namespace(),
                         &place.namespace,
                     );

@@ -218,7 +218,8 @@ impl FeatureAction for FunctionAction {
             | Self::RemoveSecret { .. }
             | Self::PutKey { .. } => Release::V0_1,
             Self::ChangeSource { .. } => Release::V0_6,
-            Self::ChangeFiles { .. } | Self::CompressSources { .. } => Release::V0_8,
+            Self::ChangeFiles { changes, .. } => changes.release(),
+            Self::CompressSources { .. } => Release::V0_8,
         }
     }
 

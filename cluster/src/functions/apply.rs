@@ -49,6 +49,7 @@ impl Change<'_> {
                 older_images: BTreeMap::new(),
                 source: None,
                 earlier_sources: Default::default(),
+                earlier_files: Arc::default(),
                 older_sources: BTreeMap::new(),
                 older_egress: BTreeMap::new(),
                 spec,

@@ -3,7 +3,10 @@
 //! The state lists the files by hash, and the controller stores their contents. As with other
 //! [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a second one.
 
-pub mod runs;
+pub mod earlier;
+pub mod origins;
+pub mod plan;
+mod runs;
 #[cfg(test)]
 mod tests;
 
@@ -14,13 +17,16 @@ use std::{
 
 use api::{
     FunctionName, Message, ToMessage,
-    functions::source::{DataFile, Source, SourceError, check_data_name, check_data_size, folders},
+    functions::source::{
+        DataFile, Source, SourceError, check_data_name, check_data_size, database_files, folders,
+    },
     ids::DEFAULT_NAMESPACE,
     message,
     packages::REQUIREMENTS_FILE,
 };
 use serde::{Deserialize, Serialize};
 
+use self::{earlier::FileSet, origins::Origins};
 use crate::{
     access::shares::{Tier, shares_pool},
     functions::source::SourceVersion,
@@ -57,12 +63,27 @@ pub struct FileChanges {
     /// Whether a console run made the changes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_run: bool,
+    /// The previous contents, if they become earlier files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<FileSet>,
+    /// The set of earlier files that the changes restore, and so remove from the list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<u64>,
+    /// The origins of the changed files.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub origins: Origins,
 }
 
 impl FileChanges {
     /// Whether nothing changes.
     pub fn is_empty(&self) -> bool {
-        self.data.is_empty() && self.source.is_none()
+        self.data.is_empty() && self.source.is_none() && self.restored.is_none()
+    }
+
+    /// Returns the first release that can apply the changes.
+    pub(crate) fn release(&self) -> Release {
+        let is_new = self.replaced.is_some() || self.restored.is_some() || !self.origins.is_empty();
+        Release::V0_9.when(is_new).max(Release::V0_8)
     }
 
     /// Stores `file` at `path`, or deletes `path` if `file` is `None`. In both cases, any text file at that path is
@@ -78,11 +99,17 @@ impl FileChanges {
     }
 
     /// Returns the changes that copy the data files of `original` to a pupil's `copy` of the function. Files that the
-    /// pupil has written are kept.
-    pub fn for_copy(original: &SourceVersion, copy: &SourceVersion, pupil: &str) -> Self {
+    /// pupil has written are kept, and `with_journals` extends this to their databases and journals.
+    pub fn for_copy(
+        original: &SourceVersion,
+        copy: &SourceVersion,
+        pupil: &str,
+        with_journals: bool,
+    ) -> Self {
         let (mut changes, pupil) = (Self::default(), Actor::User(pupil.to_owned()));
+        let is_own = |path: &String| copy.data.get(path).is_some_and(|stored| stored.by == pupil);
         for path in original.data.keys().chain(copy.data.keys()) {
-            if copy.data.get(path).is_none_or(|stored| stored.by != pupil) {
+            if !(is_own(path) || with_journals && database_files(path).iter().any(is_own)) {
                 changes.set(
                     copy,
                     path,
@@ -109,7 +136,7 @@ impl State {
             .ok_or_else(|| Refusal::NoSource(name.clone()))
     }
 
-    /// Returns the data files that functions need, including those of replicas that are being replaced.
+    /// Returns the data files that functions need, including earlier files and those of outdated replicas.
     pub fn data_in_use(&self) -> impl Iterator<Item = &DataFile> {
         let sources = self
             .functions()
@@ -118,6 +145,11 @@ impl State {
         sources
             .flat_map(|source| source.data.values())
             .map(|stored| &stored.file)
+            .chain(
+                self.functions()
+                    .values()
+                    .flat_map(|function| function.earlier_files.in_use()),
+            )
     }
 
     /// Whether the state contains any data file information that releases before 0.8 cannot read.

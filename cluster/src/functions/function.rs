@@ -10,7 +10,10 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    functions::source::{SourceVersion, earlier::EarlierSources},
+    functions::{
+        data::earlier::EarlierFiles,
+        source::{SourceVersion, earlier::EarlierSources},
+    },
     state::{State, versions::Release},
 };
 
@@ -54,6 +57,9 @@ pub struct Function {
     /// Earlier versions of the source code.
     #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
     pub earlier_sources: EarlierSources,
+    /// The files that were replaced or set aside.
+    #[serde(default, skip_serializing_if = "EarlierFiles::is_unused")]
+    pub earlier_files: Arc<EarlierFiles>,
     /// The source code of the versions in `older`. Versions that run an image have no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
@@ -117,10 +123,12 @@ impl Function {
             || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
     }
 
-    /// Returns the first release that can hold all versions of the function's source code.
+    /// Returns the first release that can hold all versions of the function's source code and files.
     pub(crate) fn source_release(&self) -> Release {
         let in_use = self.source.iter().chain(self.older_sources.values());
-        Release::newest(in_use.map(|source| source.release())).max(self.earlier_sources.release())
+        Release::newest(in_use.map(|source| source.release()))
+            .max(self.earlier_sources.release())
+            .max(self.earlier_files.release())
     }
 
     /// Returns the size of all stored versions of the source code.

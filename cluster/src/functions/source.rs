@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     FunctionName, FunctionSpec, Message, NodeId, Timestamp,
-    functions::source::{DataFiles, Runtime, Source},
+    functions::source::{DataFile, DataFiles, Runtime, Source},
     message,
 };
 use serde::{Deserialize, Serialize};
@@ -74,6 +74,14 @@ impl SourceVersion {
     /// Returns the version number that the source code had when it was saved.
     pub fn first_version(&self) -> u64 {
         self.saved_as.unwrap_or(self.version)
+    }
+
+    /// Identifies the contents of the text file or data file at `path`.
+    pub fn file(&self, path: &str) -> Option<DataFile> {
+        match self.source.files.get(path) {
+            Some(text) => Some(DataFile::of(text.as_bytes())),
+            None => self.data.get(path).map(|stored| stored.file.clone()),
+        }
     }
 
     /// Lists the data files.

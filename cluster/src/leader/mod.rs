@@ -9,6 +9,7 @@ pub mod history;
 pub mod lights;
 pub mod memory;
 pub mod rates;
+pub mod replaced_files;
 pub mod sync;
 pub mod totals;
 pub mod usage;

@@ -123,6 +123,7 @@ impl Change<'_> {
         change_author(
             &mut function.source,
             &mut function.earlier_sources,
+            &mut function.earlier_files,
             &merge.from,
             &merge.into,
         );

@@ -25,6 +25,7 @@ pub use action::MergeAction;
 use crate::{
     functions::{
         Function,
+        data::earlier::EarlierFiles,
         secrets::SecretName,
         source::{SourceVersion, earlier::EarlierSources},
     },
@@ -141,6 +142,7 @@ fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<Fun
 pub(crate) fn change_author(
     current: &mut Option<Arc<SourceVersion>>,
     earlier: &mut EarlierSources,
+    files: &mut Arc<EarlierFiles>,
     from: &str,
     into: &str,
 ) {
@@ -154,6 +156,13 @@ pub(crate) fn change_author(
         }
     }
     *earlier = versions.into();
+    for stored in Arc::make_mut(files)
+        .sets
+        .iter_mut()
+        .filter(|stored| stored.by == former)
+    {
+        stored.by.clone_from(&owner);
+    }
 }
 
 /// Whether the function's owner has edited the function or has a draft for it.
@@ -197,6 +206,11 @@ fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&
     survives
         && (has_settings(other) || task.is_some_and(has_settings))
         && !is_edited(state, copy)
+        && copy
+            .earlier_files
+            .sets
+            .iter()
+            .all(|stored| stored.set.cause == v1::EarlierFilesCause::Handout)
         && state.keys(&copy.spec.name).is_none()
 }
 

@@ -6,9 +6,9 @@ use api::Revision;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
-    MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction, ProgressAction, QueueAction,
-    SettingsAction, TaskAction, UpdateAction,
+    AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FunctionAction, KvAction,
+    LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction,
+    ProgressAction, QueueAction, SettingsAction, TaskAction, UpdateAction,
     protection::ProtectionAction,
     roles::Requirement,
     state::{
@@ -109,6 +109,7 @@ actions! {
     App(AppAction),
     Backup(BackupAction),
     Draft(DraftAction),
+    EarlierFiles(EarlierFilesAction),
     Function(FunctionAction),
     Kv(KvAction),
     Leader(LeaderAction),

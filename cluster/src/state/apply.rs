@@ -38,6 +38,7 @@ impl State {
             actor: &command.actor,
             revision,
             limits: Limits::Legacy,
+            keeps_files: false,
         };
         match change.apply_checked(command.action) {
             Ok(()) => {
@@ -65,6 +66,8 @@ pub(crate) struct Change<'a> {
     /// The revision that the state has afterwards, unless the command is refused.
     pub(crate) revision: u64,
     pub(crate) limits: Limits,
+    /// Whether the command is wrapped in [`crate::EarlierFilesAction::KeepReplacedFiles`].
+    pub(crate) keeps_files: bool,
 }
 
 /// The size limits for source code and key-value data that apply to a command.

@@ -156,6 +156,7 @@ impl Change<'_> {
             older_images: BTreeMap::new(),
             source: Some(Arc::new(source)),
             earlier_sources: Vec::new().into(),
+            earlier_files: Arc::default(),
             older_sources: BTreeMap::new(),
             older_egress: BTreeMap::new(),
         };
@@ -168,7 +169,7 @@ impl Change<'_> {
         let name = spec.name.clone();
         self.deploy_source(spec, Arc::clone(&starter.source), Expect::Present)?;
         let copy = self.state.current_source(&name)?;
-        let changes = FileChanges::for_copy(starter, copy, name.namespace());
+        let changes = FileChanges::for_copy(starter, copy, name.namespace(), self.keeps_files);
         if changes.is_empty() {
             return Ok(());
         }

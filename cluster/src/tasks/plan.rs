@@ -145,7 +145,7 @@ fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Messag
             trial,
             &name,
             &copy,
-            &FileChanges::for_copy(&starter, &copy, pupil),
+            &FileChanges::for_copy(&starter, &copy, pupil, true),
         )?;
     }
     let deliveries = vec![Delivery {

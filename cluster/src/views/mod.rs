@@ -42,7 +42,7 @@ use crate::{
 pub use about::about;
 pub use deployment::deployment_notes;
 pub use scene::{Audience, Scene};
-pub use source::{source, source_changes, source_version};
+pub use source::{earlier_files, source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
 
 /// The maximum number of events in the response about a function.

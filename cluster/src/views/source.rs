@@ -5,7 +5,10 @@ use std::sync::Arc;
 use api::{FunctionName, v1};
 
 use crate::{
-    functions::source::{SourceVersion, changes},
+    functions::{
+        data::origins,
+        source::{SourceVersion, changes},
+    },
     state::State,
 };
 
@@ -25,12 +28,42 @@ pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> 
         version: current.version,
         files: current.source.files.clone(),
         data: current.data_files(),
-        superseded: Default::default(),
+        superseded: origins::superseded(function),
         versions: function
             .sources()
             .rev()
             .map(|version| summary(&version))
             .collect(),
+    })
+}
+
+/// Lists the earlier files of the function `name`.
+pub fn earlier_files(state: &State, name: &FunctionName) -> Option<v1::EarlierFiles> {
+    let function = state.function(name)?;
+    let exists = |path: &str| function.source.iter().any(|current| current.file(path).is_some());
+    let sets = function.earlier_files.sets.iter().rev().map(|stored| {
+        let set = &stored.set;
+        let absent = set
+            .restored()
+            .into_iter()
+            .filter(|(path, file)| file.is_none() && exists(path));
+        v1::EarlierFileSet {
+            id: stored.id,
+            at: stored.at.to_rfc3339(),
+            by: stored.by.to_string(),
+            cause: set.cause,
+            sentence: set.sentence().into(),
+            files: set
+                .present()
+                .map(|(path, file)| (path.clone(), file.clone()))
+                .collect(),
+            absent: absent.map(|(path, _)| path).collect(),
+            bytes: set.bytes(),
+        }
+    });
+    Some(v1::EarlierFiles {
+        sets: sets.collect(),
+        removed_early: function.earlier_files.removed_early,
     })
 }
 

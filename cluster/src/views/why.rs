@@ -19,6 +19,7 @@ pub(super) fn diagnosis(
 ) -> Vec<Message> {
     let mut why = Vec::from_iter(memory.failures.failing(name, function));
     why.extend(sentences(state, memory, name));
+    why.extend(function.earlier_files.warning(name));
     why.extend(scaling(state, name, function));
     why.extend(health_check::advice(state, memory, function));
     for (id, replica) in state.replicas_of(name) {

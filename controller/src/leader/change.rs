@@ -7,6 +7,7 @@ use cluster::{
     AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
     Refusal, State,
     access::permissions,
+    leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_before, controllers_without},
     updates,
 };
@@ -57,6 +58,7 @@ impl Bramble {
             action => action,
         };
         let before = self.state();
+        let action = keep_replaced(&before, action, || self.all_controllers_have(Release::V0_9));
         check_controllers(&before, &action)?;
         // A controller that is being updated may still roll back to a release that refuses the command.
         let needed = action.envelope_release();

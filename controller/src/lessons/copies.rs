@@ -11,7 +11,7 @@ use axum::{
 use cluster::{
     FunctionAction, State,
     access::permissions::Permission::Teach,
-    functions::{Function, data::FileChanges, source::SourceVersion},
+    functions::{Function, source::SourceVersion},
     state::command::{Actor, Expect},
     tasks::customised::has_own_settings,
 };
@@ -109,9 +109,7 @@ async fn copy(
             return (pupil, Some(Err(error)));
         }
         let copied = packages
-            .change_files(user, &name, Vec::new(), |_, copy| {
-                FileChanges::for_copy(original, copy, name.namespace())
-            })
+            .change_files(user, &name, Vec::new(), |planner| planner.copy(original))
             .await;
         (pupil, Some(copied))
     });

@@ -76,7 +76,10 @@ impl Packages {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes(), data::http::routes()])
+        bind(
+            self,
+            [http::routes(), data::http::routes(), data::earlier::routes()],
+        )
     }
 
     /// Returns the feature's routes on the node-to-node port.
@@ -89,13 +92,20 @@ impl Packages {
     }
 
     /// Synchronises this controller's wheels and data files until `stop` is cancelled. On the leader, also adds missing
-    /// wheels to the package locks.
+    /// wheels to the package locks, and deletes expired earlier files.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
-        // Cancel both loops immediately, so that pip does not delay the shutdown. They are safe to interrupt at any
+        let expirer = run_while_leading(&self.bramble, stop, data::earlier::Expirer::new(&self.bramble));
+        // Cancel the loops immediately, so that pip does not delay the shutdown. They are safe to interrupt at any
         // point.
-        let both = async { tokio::join!(Box::pin(self.sync_files()), Box::pin(completer)) };
-        stop.run_until_cancelled(both).await;
+        let all = async {
+            tokio::join!(
+                Box::pin(self.sync_files()),
+                Box::pin(completer),
+                Box::pin(expirer)
+            )
+        };
+        stop.run_until_cancelled(all).await;
     }
 
     /// Locks the unreplicated data. Never hold the guard across an `await`.

@@ -101,6 +101,7 @@ mod tests {
             older_images: Default::default(),
             source: None,
             earlier_sources: Default::default(),
+            earlier_files: Arc::default(),
             older_sources: Default::default(),
             older_egress: Default::default(),
         }

@@ -19,6 +19,7 @@ use super::{
 
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/quiz/source";
 const FILES: &str = "/api/v1/functions/openfaas-fn/quiz/files";
+const EARLIER: &str = "/api/v1/functions/openfaas-fn/quiz/earlier-files";
 const PICTURE: &[u8] = b"\x89PNG\0";
 
 fn quiz(code: &str) -> Value {
@@ -80,9 +81,10 @@ fn data_file_survives_failover_and_code_updates() {
 }
 
 #[test]
-fn data_file_is_restored_from_a_backup() {
+fn data_files_and_earlier_files_are_restored_from_a_backup() {
     let mut lost = fresh_bramble();
     deploy_with_picture(&mut lost);
+    let set = upload(&mut lost, "cat.png", b"dog").json()["earlier"].clone();
     lost.advance(Duration::from_secs(31 * 60));
     let file = back_up(&mut lost);
     node::traces::forget_secrets(id(&lost.up(0)[0]));
@@ -94,7 +96,31 @@ fn data_file_is_restored_from_a_backup() {
     nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "quiz").then_some(())
     });
+    let swap = format!("{EARLIER}/{set}/restore");
+    let undo = nodes.request(0, "POST", &swap, &Value::Null).json()["earlier"].clone();
     wait_for_picture(&mut nodes, 0, 1);
+    assert_eq!(nodes.request(0, "POST", &swap, &Value::Null).status, 404);
+    let dog = format!("{EARLIER}/{undo}/files/cat.png");
+    assert_eq!(nodes.request(0, "GET", &dog, &Value::Null).text(), "dog");
+    nodes.change(0, "DELETE", &format!("{EARLIER}/{undo}"), &Value::Null);
+    assert_eq!(nodes.request(0, "GET", &dog, &Value::Null).status, 404);
+
+    nodes.change(
+        0,
+        "PUT",
+        "/system/functions",
+        &json!({"service": "quiz", "image": "bramble/env"}),
+    );
+    let set = nodes.request(0, "GET", EARLIER, &Value::Null).json()["sets"][0].clone();
+    assert_eq!(set["cause"], "image");
+    let status = nodes
+        .request(0, "GET", "/api/v1/functions/openfaas-fn/quiz", &Value::Null)
+        .text();
+    assert!(status.contains("restore them from the earlier files"), "{status}");
+    let swap = format!("{EARLIER}/{}/restore", set["id"]);
+    assert_eq!(nodes.request(0, "POST", &swap, &Value::Null).status, 409);
+    nodes.change(0, "PUT", "/system/functions", &quiz("two"));
+    nodes.change(0, "POST", &swap, &Value::Null);
 
     let path = format!("{FILES}/cat.png");
     nodes.change(0, "DELETE", &path, &Value::Null);
@@ -133,6 +159,15 @@ fn pupils_can_access_only_their_own_copies_of_data_files() {
             "{method}"
         );
     }
+    for (method, rest) in [
+        ("GET", ""),
+        ("GET", "/1/files/cat.png"),
+        ("POST", "/1/restore"),
+        ("DELETE", "/1"),
+    ] {
+        let response = nodes.request_as(&ada, method, &format!("{EARLIER}{rest}"), &Value::Null);
+        assert_eq!(response.status, 403, "{method} {rest}");
+    }
 
     let (copy, original) = (
         format!("/api/v1/lessons/{code}/copy"),
@@ -146,6 +181,16 @@ fn pupils_can_access_only_their_own_copies_of_data_files() {
         (PICTURE, "attachment")
     );
     assert_eq!(nodes.request_as(&ada, "PUT", own, &json!(42)).status, 200);
+    let earlier = "/api/v1/functions/ada/quiz/earlier-files";
+    for expected in [PICTURE, b"42"] {
+        let listed = nodes.request_as(&ada, "GET", earlier, &Value::Null).json();
+        let swap = format!("{earlier}/{}/restore", listed["sets"][0]["id"]);
+        assert_eq!(nodes.request_as(&ada, "POST", &swap, &Value::Null).status, 200);
+        assert_eq!(
+            &nodes.request_as(&ada, "GET", own, &Value::Null).body[..],
+            expected
+        );
+    }
     nodes.change(0, "POST", &copy, &original);
 
     let export = nodes.request(0, "GET", &format!("/api/v1/lessons/{code}/export"), &Value::Null);

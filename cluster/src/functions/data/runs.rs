@@ -1,99 +1,206 @@
-//! Merges the files of a console run into a function that may have been edited in the meantime.
-
-use std::sync::Arc;
+//! Decides whether the files of a console run are kept or set aside. It is always all of them, because a program may
+//! have moved data from one file to another.
 
 use api::{
-    Message,
-    functions::source::{DataFiles, MAX_SOURCE_BYTES, RunFiles, Source, is_text},
+    Message, ToMessage as _,
+    functions::source::{DataFiles, RunFiles, check_data_name, database_files, database_of},
     message,
+    v1::EarlierFilesCause as Cause,
 };
 
-use super::{FileChanges, check_path};
-use crate::{functions::source::SourceVersion, state::State};
+use super::{
+    FileChanges, check_path,
+    earlier::{Contents, EarlierFilesAction, FileSet},
+    plan::{FilePlan, Planner},
+};
+use crate::{
+    access::shares::{Resource, Usage},
+    functions::source::SourceVersion,
+};
 
-/// Console runs may enlarge a function's source files only up to this total size. The rest of the size limit is
-/// reserved for the user's edits.
-const MAX_GROWN_BYTES: usize = MAX_SOURCE_BYTES / 2;
-
-/// The maximum number of skipped files that are listed by name in the report.
-const MAX_REPORTED_FILES: usize = 3;
-
-/// Returns the changes that save the files of `run`, and a report of any skipped files. `written` describes each file
-/// that the run wrote. Source files stay source files where possible, and all others become data files.
-pub fn merge(
-    state: &State,
-    current: &SourceVersion,
-    run: &RunFiles,
-    written: &DataFiles,
-) -> (FileChanges, Option<Message>) {
-    let function = state.function(&run.function);
-    let base = function.and_then(|function| function.sources().find(|saved| saved.covers(run.base)));
-    let mut changes = FileChanges {
-        by_run: true,
-        ..FileChanges::default()
-    };
-    let mut problems = Vec::new();
-    let mut writes_first = Vec::from_iter(&run.changes);
-    writes_first.sort_by_key(|(_, contents)| contents.is_none());
-    for (path, contents) in writes_first {
-        let (text, stored) = (current.source.files.get(path), current.data.get(path));
-        // Skip unchanged files. This also makes a repeated request harmless.
-        let is_same = match text {
-            Some(text) => contents.as_deref() == Some(text.as_bytes()),
-            None => written.get(path) == stored.map(|stored| &stored.file),
-        };
-        if is_same || path.split('/').any(|part| part == "__pycache__") {
-            continue;
+impl Planner<'_> {
+    /// Saves the files of `run`, or sets them aside. `written` describes each file that the run wrote or emptied.
+    ///
+    /// # Errors
+    /// Fails if the files can be neither saved nor set aside.
+    pub fn run(&self, run: &RunFiles, written: &DataFiles) -> Result<FilePlan, Message> {
+        let paths = run.changes.keys().chain(&run.emptied);
+        let mut files: Contents = paths
+            .map(|path| (path.clone(), written.get(path).cloned()))
+            .collect();
+        // Neither Python's cache nor an empty `.lock` is a reason to refuse the run.
+        files.retain(|path, file| {
+            !path.split('/').any(|part| part == "__pycache__")
+                && (check_data_name(path).is_ok() || file.as_ref().is_some_and(|file| file.bytes > 0))
+        });
+        if files.is_empty() {
+            return Ok(FilePlan::default());
         }
+        let base = self.function.sources().find(|saved| saved.covers(run.base));
         // If the base version is no longer in the history, any text file may have been edited.
-        let is_edited = text != base.as_ref().and_then(|base| base.source.files.get(path))
-            || stored.is_some_and(|stored| stored.version > run.base);
-        let source = changes.source.as_ref().unwrap_or(&current.source);
-        if let Err(problem) = check_path(source, path) {
-            problems.push(problem);
-        } else if is_edited {
-            problems.push(message!(
-                "files.changed-meanwhile",
-                "{name} was changed while the program was running, so the newer file remains",
-                name = path.as_str()
-            ));
-        } else if contents.is_none() && !problems.is_empty() {
-            // Do not delete the file. The run may have renamed it to a name that was refused, so this could be the only
-            // copy.
-        } else if let Some(source) = contents
-            .as_ref()
-            .and_then(|contents| with_text(source, path, contents))
-        {
-            changes.source = Some(Arc::new(source));
-        } else {
-            changes.set(current, path, written.get(path).cloned());
+        let is_edited = |current: &SourceVersion, path: &str| {
+            current.source.files.get(path) != base.as_ref().and_then(|base| base.source.files.get(path))
+                || current
+                    .data
+                    .get(path)
+                    .is_some_and(|stored| stored.version > run.base)
+        };
+        let (cause, reason) = match self.keep(run, &files, is_edited) {
+            Ok(plan) => return Ok(plan),
+            Err(refused) => refused,
+        };
+        // A node with release 0.8 does not send the unchanged parts of a database.
+        if let Ok(current) = self.current() {
+            for member in Vec::from_iter(files.keys().flat_map(|path| database_files(path))) {
+                if let Some(file) = current
+                    .file(&member)
+                    .filter(|_| !run.lost && !is_edited(current, &member))
+                {
+                    files.entry(member).or_insert(Some(file));
+                }
+            }
         }
+        let files = self.with_valid_names(files);
+        self.set_aside(FileSet { cause, files }, reason)
     }
-    let count = problems.len();
-    let report = (count > 0).then(|| {
-        let reasons = Message::join("; ", problems.into_iter().take(MAX_REPORTED_FILES));
-        message!(
-            "files.some-not-kept",
-            [
-                "1 file was not kept: {reasons}",
-                "{count} files were not kept: {reasons}"
-            ],
-            reasons,
-            count
-        )
-    });
-    (changes, report)
-}
 
-/// Returns `source` with the contents of the file `path` replaced. Returns `None` if there is no such file, or if
-/// `contents` is too large or is not text.
-fn with_text(source: &Source, path: &str, contents: &[u8]) -> Option<Source> {
-    let bytes = source.bytes() - source.files.get(path)?.len() + contents.len();
-    if bytes > source.bytes().max(MAX_GROWN_BYTES) {
-        return None;
+    fn keep(
+        &self,
+        run: &RunFiles,
+        files: &Contents,
+        is_edited: impl Fn(&SourceVersion, &str) -> bool,
+    ) -> Result<FilePlan, (Cause, Message)> {
+        let refused = |reason: Message| (Cause::Refused, reason);
+        let current = self.current().map_err(refused)?;
+        if run.lost {
+            return Err(refused(message!(
+                "files.run-incomplete",
+                "some of them are missing"
+            )));
+        }
+        let mut changes = FileChanges {
+            by_run: true,
+            ..FileChanges::default()
+        };
+        // Skip unchanged files. This also makes a repeated request harmless.
+        for (path, file) in files.iter().filter(|(path, file)| current.file(path) != **file) {
+            check_path(&current.source, path).map_err(refused)?;
+            if let Some(name) = database_files(path)
+                .into_iter()
+                .find(|member| is_edited(current, member))
+            {
+                let reason = message!(
+                    "files.changed-meanwhile",
+                    "{name} was changed while the program was running, so the newer file remains",
+                    name
+                );
+                return Err((Cause::Conflict, reason));
+            }
+            // SQLite empties its journals on purpose.
+            if run.emptied.contains(path) && current.file(path).is_some() && database_of(path) == path {
+                let reason = message!(
+                    "files.run-unfinished",
+                    "the changes to `{name}` were not kept, because the program was killed before it had written the file",
+                    name = path.as_str()
+                );
+                return Err((Cause::Unfinished, reason));
+            }
+            changes.write(
+                current,
+                path,
+                file.clone(),
+                run.changes.get(path).and_then(Option::as_deref),
+            );
+        }
+        if let Some(source) = &changes.source {
+            // Earlier versions of the namespace's source code make room for text files that grow.
+            let namespace = self.name().namespace();
+            let functions = self.state.functions_in(namespace);
+            let history: usize = functions
+                .map(|(_, function)| function.earlier_sources.bytes())
+                .sum();
+            let needed = source.bytes().saturating_sub(current.source.bytes() + history);
+            let fits = Usage::of(self.state, Resource::Source).check(namespace, needed as u64);
+            fits.map_err(|exhausted| refused(exhausted.message()))?;
+        }
+        self.change(changes, run.killed.then_some(Cause::Killed))
+            .map_err(refused)
     }
-    let text = str::from_utf8(contents).ok().filter(|text| is_text(text))?;
-    let mut source = source.clone();
-    source.files.insert(path.to_owned(), text.to_owned());
-    Some(source)
+
+    fn set_aside(&self, set: FileSet, reason: Message) -> Result<FilePlan, Message> {
+        let (mut changes, texts) = (FileChanges::default(), self.texts(&set));
+        let (action, notice) = if set.present().next().is_none() {
+            let notice = message!(
+                "files.not-deleted",
+                "the files that the program deleted remain: {reason}",
+                reason
+            );
+            return Ok(FilePlan {
+                notice: Some(notice),
+                ..FilePlan::default()
+            });
+        } else if self.supports_sets {
+            let action = EarlierFilesAction::SetFilesAside {
+                name: self.name().clone(),
+                set,
+            };
+            (
+                Some(action.into()),
+                message!(
+                    "files.set-aside",
+                    "the program's files were set aside, and can be restored from the earlier files: {reason}",
+                    reason
+                ),
+            )
+        } else if let Some(folder) = self.add_as_folder(&mut changes, &set) {
+            (
+                self.action(changes),
+                message!(
+                    "files.set-aside-in-folder",
+                    "the program's files were set aside in the folder {folder}: {reason}",
+                    folder,
+                    reason
+                ),
+            )
+        } else {
+            return Err(reason);
+        };
+        Ok(FilePlan {
+            action,
+            texts,
+            has_set: self.supports_sets,
+            notice: Some(notice),
+        })
+    }
+
+    /// Renames the files that could not be restored under their own names, and drops deletions that have no effect.
+    fn with_valid_names(&self, mut files: Contents) -> Contents {
+        let current = self.function.source.as_ref();
+        files.retain(|path, file| {
+            file.is_some() || current.is_some_and(|current| current.file(path).is_some())
+        });
+        let is_valid = |path: &str| {
+            current
+                .map_or_else(
+                    || check_data_name(path),
+                    |current| check_path(&current.source, path),
+                )
+                .is_ok()
+        };
+        let (mut valid, invalid): (Contents, Contents) =
+            files.into_iter().partition(|(path, _)| is_valid(path));
+        for (path, file) in invalid.into_iter().filter(|(_, file)| file.is_some()) {
+            let (name, suffix) = path.split_at(database_of(&path).len());
+            let name = name
+                .trim_start_matches('.')
+                .replace(|c: char| c.is_control() || "/\\".contains(c), "_");
+            let (mut renamed, mut number) = (format!("_{name:.45}{suffix}"), 1);
+            while valid.contains_key(&renamed) {
+                number += 1;
+                renamed = format!("{number}_{name:.45}{suffix}");
+            }
+            valid.insert(renamed, file);
+        }
+        valid
+    }
 }

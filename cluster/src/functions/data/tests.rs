@@ -58,7 +58,7 @@ fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result
     Ok(())
 }
 
-/// Saves the files that a console run wrote, and returns the report of skipped files.
+/// Saves the files that a console run wrote, and returns the notice.
 fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
     let changes = files
         .iter()
@@ -77,9 +77,12 @@ fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> Str
         .iter()
         .filter_map(|(path, bytes)| Some((path.clone(), DataFile::of(bytes.as_ref()?))))
         .collect();
-    let (changes, report) = runs::merge(&world.state, &current(world), &run, &written);
-    commit(world, run.function, changes).unwrap();
-    report.unwrap_or_default().to_string()
+    let planner = plan::Planner::new(&world.state, &run.function, true).unwrap();
+    let plan = planner.run(&run, &written).unwrap();
+    if let Some(action) = plan.action {
+        world.apply(action).into_result().unwrap();
+    }
+    plan.notice.unwrap_or_default().to_string()
 }
 
 /// Uploads a fake file. Its hash is derived from `path`, so equal paths count as identical contents.
@@ -131,12 +134,11 @@ fn console_run_does_not_overwrite_newer_files() {
         ("best.txt", Some("9")),
         ("cat.png", None),
         ("handler.py", None),
-        ("../x", Some("")),
         ("log.txt", Some("1")),
     ];
     let report = save_run(&mut world, base, &files);
     assert!(
-        report.starts_with("4 files were not kept") && report.contains("best.txt was changed"),
+        report.contains("were set aside") && report.contains("best.txt was changed"),
         "{report}"
     );
     let stored = current(&world);
@@ -144,7 +146,7 @@ fn console_run_does_not_overwrite_newer_files() {
         stored.source,
         source(&[("handler.py", "two"), ("best.txt", "edited")])
     );
-    assert_eq!(Vec::from_iter(stored.data.keys()), ["cat.png", "log.txt"]);
+    assert_eq!(Vec::from_iter(stored.data.keys()), ["cat.png"]);
     // Repeat the request, as a node would after a change of leader.
     assert_eq!(
         (save_run(&mut world, base, &files), current(&world)),
@@ -246,4 +248,88 @@ fn renaming_to_an_invalid_name_keeps_the_original_file() {
         save_run(&mut world, base, &[("best.txt", None), (renamed, Some("0"))]);
         assert_eq!(current(&world).source.files.contains_key("best.txt"), remains);
     }
+}
+
+/// Replaces a function's database with fake contents of this size.
+fn replace(world: &mut World, function: &str, mib: u64) {
+    let file = DataFile {
+        bytes: mib << 20,
+        ..DataFile::of(&world.state.revision().0.to_le_bytes())
+    };
+    let planner = plan::Planner::new(&world.state, &name(function), true).unwrap();
+    let plan = planner.upload(&[("c.db".to_owned(), Some(file))].into()).unwrap();
+    world.apply(plan.action.unwrap()).into_result().unwrap();
+}
+
+/// Returns the number of a function's sets, and of those that were removed early.
+fn sets(world: &World, function: &str) -> (usize, u32) {
+    let earlier = &world.state.function(&name(function)).unwrap().earlier_files;
+    (earlier.sets.len(), earlier.removed_early)
+}
+
+#[test]
+fn earlier_files_give_way_within_their_share_and_never_block_a_save() {
+    let mut world = game().lesson(&["ada", "ben"]);
+    for (function, mib, saves) in [("a.ben", 1, 7), ("a.ada", 3, 3), ("b.ada", 8, 2)] {
+        world = world.does(deploy(function));
+        (0..saves).for_each(|_| replace(&mut world, function, mib));
+    }
+    assert_eq!(
+        ["a.ben", "a.ada", "b.ada"].map(|function| sets(&world, function)),
+        [(5, 1), (1, 1), (1, 0)]
+    );
+    assert!(
+        world
+            .state
+            .activity()
+            .any(|event| event.text.contains("a.ada were removed early"))
+    );
+}
+
+#[test]
+fn largest_namespace_gives_way_when_the_pool_of_earlier_files_is_full() {
+    let pupils: Vec<String> = (0..30).map(|number| format!("p{number}")).collect();
+    let mut world = game().lesson(&Vec::from_iter(pupils.iter().map(String::as_str)));
+    for pupil in &pupils {
+        let function = format!("a.{pupil}");
+        world = world.does(deploy(&function));
+        (0..4).for_each(|_| replace(&mut world, &function, if pupil == "p0" { 1 } else { 3 }));
+    }
+    let removed: u32 = pupils
+        .iter()
+        .map(|pupil| sets(&world, &format!("a.{pupil}")).1)
+        .sum();
+    assert_eq!((sets(&world, "a.p0"), removed), ((3, 0), 4));
+}
+
+#[test]
+fn journal_from_a_0_8_node_never_meets_another_database() {
+    let mut world = game();
+    replace(&mut world, "game", 1);
+    let base = current(&world).version;
+    save_run(&mut world, base, &[("c.db", Some("rows"))]);
+    assert!(save_run(&mut world, base, &[("c.db-journal", Some("old"))]).contains("set aside"));
+    assert_eq!(Vec::from_iter(current(&world).data.keys()), ["c.db"]);
+    let planner = plan::Planner::new(&world.state, &name("game"), true).unwrap();
+    let restored = planner.restore(world.state.revision().0, &BTreeMap::new());
+    assert!(restored.unwrap_err().contains("another copy of its database"));
+}
+
+#[test]
+fn run_that_exceeds_a_limit_is_set_aside() {
+    let mut world = game();
+    replace(&mut world, "game", 8);
+    let base = current(&world).version;
+    assert!(save_run(&mut world, base, &[("log", Some("1"))]).contains("total of 8 MiB"));
+    assert_eq!((sets(&world, "game"), current(&world).version), ((1, 0), base));
+}
+
+#[test]
+fn teachers_journal_is_not_copied_beside_a_pupils_database() {
+    let mut world = game();
+    upload(&mut world, "game", "c.db", 1).unwrap();
+    let mut copy = Arc::unwrap_or_clone(current(&world));
+    copy.data.get_mut("c.db").unwrap().by = Actor::User("ada".to_owned());
+    upload(&mut world, "game", "c.db-wal", 1).unwrap();
+    assert!(FileChanges::for_copy(&current(&world), &copy, "ada", true).is_empty());
 }

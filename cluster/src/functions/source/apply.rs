@@ -123,6 +123,13 @@ impl Change<'_> {
         if let Some(function) = self.state.functions.get_mut(name) {
             Arc::make_mut(function).source = Some(Arc::new(next));
         }
+        self.update_origins(name, changes.origins);
+        if let Some(id) = changes.restored {
+            self.delete_file_set(name, id);
+        }
+        if let Some(set) = changes.replaced {
+            self.add_file_set(name, set);
+        }
         self.update_replicas(name);
         Ok(())
     }

@@ -35,6 +35,7 @@ impl State {
         let actor = Actor::User(recovery.by.clone());
         let mut change = Change {
             limits: crate::state::apply::Limits::Legacy,
+            keeps_files: false,
             state: self,
             at: recovery.at,
             actor: &actor,

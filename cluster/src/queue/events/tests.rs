@@ -121,6 +121,7 @@ fn only_edits_by_users_emit_a_deployed_event() {
             source: Some(source(code)),
             data: BTreeMap::new(),
             by_run,
+            ..FileChanges::default()
         };
         world = world.does(FunctionAction::ChangeFiles {
             name: name("bell"),

@@ -64,6 +64,7 @@ fn items() -> Vec<Item> {
         wanted: 2,
         source: Some(version(9, "two")),
         earlier_sources: vec![version(7, "one")].into(),
+        earlier_files: Arc::default(),
         keys: [("visits".to_owned(), Value::from(&b"17"[..]))].into(),
     };
     vec![

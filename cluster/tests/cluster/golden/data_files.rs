@@ -35,6 +35,7 @@ fn data_files_match_their_golden_files() {
             data: data.into(),
             by_run: source.is_some(),
             source,
+            ..FileChanges::default()
         };
         let action = FunctionAction::ChangeFiles {
             name: name(),

@@ -10,6 +10,7 @@ mod classes;
 mod compression;
 mod data_files;
 mod drafts;
+mod earlier_files;
 mod events;
 mod exclusions;
 mod mqtt_grants;

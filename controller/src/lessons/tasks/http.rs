@@ -12,7 +12,6 @@ use axum::{
 use cluster::{
     Action, FunctionAction,
     access::permissions::Permission::{Teach, ViewFunctions},
-    functions::data::FileChanges,
     state::command::Expect,
     tasks::{Task, TaskAction, plan},
 };
@@ -226,12 +225,8 @@ async fn add_data(packages: &Packages, user: &str, name: &FunctionName, data: Fi
         files.insert(path, Some(DataFile { sha256, bytes }));
         contents.push(incoming);
     }
-    let changes = FileChanges {
-        data: files,
-        ..FileChanges::default()
-    };
     packages
-        .change_files(user, name, contents, |_, _| changes.clone())
+        .change_files(user, name, contents, |planner| planner.upload(&files))
         .await
         .map(drop)
 }

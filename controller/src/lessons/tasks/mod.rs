@@ -10,7 +10,11 @@ mod markup;
 use std::time::Duration;
 
 use api::Revision;
-use cluster::{state::versions::controllers_without, tasks::plan};
+use cluster::{
+    leader::replaced_files::keep_replaced,
+    state::versions::{Release, controllers_without},
+    tasks::plan,
+};
 
 use crate::leader::{Bramble, LeaderTask};
 
@@ -59,7 +63,9 @@ impl LeaderTask for Latecomers {
             self.settled = Some(state.revision());
             return None;
         };
-        let action = action.into();
+        let action = keep_replaced(&state, action.into(), || {
+            self.bramble.all_controllers_have(Release::V0_9)
+        });
         let is_supported = controllers_without(&state, &action).is_empty();
         drop(state);
         if is_supported {

@@ -15,7 +15,7 @@ use axum::{
 };
 use cluster::{
     access::permissions::Permission::ChangeFunctions,
-    functions::data::{FileChanges, check_path},
+    functions::data::{check_path, earlier::Contents},
 };
 use http::{StatusCode, header};
 
@@ -27,7 +27,7 @@ use crate::{
 
 const PATH: &str = "/api/v1/functions/{namespace}/{name}/files/{file}";
 
-const BYTES: &str = "application/octet-stream";
+pub(super) const BYTES: &str = "application/octet-stream";
 
 pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
     vec![
@@ -55,10 +55,8 @@ impl Target {
         user: String,
         (namespace, name, path): (String, String, String),
     ) -> Result<Self, ApiError> {
-        let function =
-            FunctionName::new(&name, &namespace).map_err(|error| ApiError::not_found(error.message()))?;
+        let function = accessible(packages, &user, &namespace, &name)?;
         let state = packages.bramble.state();
-        check_access(&state, &user, &function)?;
         let current = state.current_source(&function)?;
         check_path(&current.source, &path).map_err(ApiError::bad_request)?;
         let existing = current.data.get(&path).map(|stored| stored.file.clone());
@@ -71,39 +69,66 @@ impl Target {
     }
 
     fn existing(&self) -> Result<&DataFile, ApiError> {
-        self.existing.as_ref().ok_or_else(|| {
-            ApiError::not_found(message!(
-                "files.not-found",
-                "there is no data file named {name}",
-                name = self.path
-            ))
-        })
+        self.existing.as_ref().ok_or_else(|| no_such_file(&self.path))
     }
 
     async fn set(
         &self,
         packages: &Packages,
         contents: Option<Incoming>,
-    ) -> Result<Json<v1::SourceSaved>, V1Error> {
+    ) -> Result<Json<v1::FilesSaved>, V1Error> {
         // Check access again, because the user's permissions may have changed during a long upload.
         check_access(&packages.bramble.state(), &self.user, &self.function)?;
         let file = contents.as_ref().map(|incoming| DataFile {
             sha256: incoming.sha256(),
             bytes: incoming.bytes,
         });
-        let changed = packages.change_files(
-            &self.user,
-            &self.function,
-            Vec::from_iter(contents),
-            |_, current| {
-                let mut changes = FileChanges::default();
-                changes.set(current, &self.path, file.clone());
-                changes
-            },
-        );
-        let version = changed.await?;
-        Ok(Json(v1::SourceSaved { version }))
+        let files = Contents::from([(self.path.clone(), file)]);
+        let saved = packages.change_files(&self.user, &self.function, Vec::from_iter(contents), |planner| {
+            planner.upload(&files)
+        });
+        Ok(Json(saved.await?))
     }
+}
+
+/// Returns the function's name, if `user` may access its files.
+pub(super) fn accessible(
+    packages: &Packages,
+    user: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<FunctionName, ApiError> {
+    let function =
+        FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.message()))?;
+    check_access(&packages.bramble.state(), user, &function)?;
+    Ok(function)
+}
+
+pub(super) fn no_such_file(name: &str) -> ApiError {
+    ApiError::not_found(message!(
+        "files.not-found",
+        "there is no data file named {name}",
+        name
+    ))
+}
+
+pub(super) fn unavailable(name: &str) -> ApiError {
+    ApiError::unavailable(message!(
+        "files.lost",
+        "no running controller has the file {name}; switch on all Pis, or upload it again",
+        name
+    ))
+}
+
+pub(super) async fn open(
+    packages: &Packages,
+    path: &str,
+    file: &DataFile,
+) -> Result<tokio::fs::File, ApiError> {
+    packages
+        .open_file(&file.sha256)
+        .await
+        .ok_or_else(|| unavailable(path))
 }
 
 async fn download(
@@ -112,16 +137,12 @@ async fn download(
     Path(path): Path<(String, String, String)>,
 ) -> Result<Response, V1Error> {
     let target = Target::new(&packages, user, path)?;
-    let file = packages
-        .open_file(&target.existing()?.sha256)
-        .await
-        .ok_or_else(|| {
-            ApiError::unavailable(message!(
-                "files.lost",
-                "no running controller has the file {name}; switch on all Pis, or upload it again",
-                name = target.path
-            ))
-        })?;
+    Ok(attachment(
+        open(&packages, &target.path, target.existing()?).await?,
+    ))
+}
+
+pub(super) fn attachment(file: tokio::fs::File) -> Response {
     // A browser must never treat a user's file as a page of the portal.
     let headers = [
         (header::CONTENT_TYPE, BYTES),
@@ -129,7 +150,7 @@ async fn download(
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok((headers, streamed(file)).into_response())
+    (headers, streamed(file)).into_response()
 }
 
 async fn upload(
@@ -137,7 +158,7 @@ async fn upload(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String, String)>,
     body: Body,
-) -> Result<Json<v1::SourceSaved>, V1Error> {
+) -> Result<Json<v1::FilesSaved>, V1Error> {
     let target = Target::new(&packages, user, path)?;
     let namespace = target.function.namespace();
     let share = if namespace == DEFAULT_NAMESPACE { 32 } else { 2 };
@@ -166,7 +187,7 @@ async fn remove(
     State(packages): State<Packages>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String, String)>,
-) -> Result<Json<v1::SourceSaved>, V1Error> {
+) -> Result<Json<v1::FilesSaved>, V1Error> {
     let target = Target::new(&packages, user, path)?;
     target.existing()?;
     target.set(&packages, None).await

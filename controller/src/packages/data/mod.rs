@@ -3,19 +3,20 @@
 //! A change is first checked, then the files are written to two controllers' cards, and only then is the change added
 //! to the Raft log. [`http`] serves users, and [`node`] serves the nodes that run the function.
 
+pub(super) mod earlier;
 pub(super) mod http;
 pub(super) mod node;
 
 use std::collections::BTreeSet;
 
 use ::http::StatusCode;
-use api::{FunctionName, message};
+use api::{FunctionName, Message, message, v1};
 use cluster::{
-    Action, FunctionAction, State,
+    FunctionAction, State,
     access::permissions::{self, Denied},
-    functions::{
-        data::{self, ENTRY_BYTES, FileChanges},
-        source::SourceVersion,
+    functions::data::{
+        ENTRY_BYTES, FileChanges,
+        plan::{FilePlan, Planner},
     },
     state::versions::Release,
 };
@@ -86,24 +87,35 @@ fn check_access(state: &State, user: &str, name: &FunctionName) -> Result<(), De
     permissions::check(state, user, &action.into())
 }
 
+/// Counts the sets of earlier files that were removed early in the namespace of `name`.
+fn removed_early(state: &State, name: &FunctionName) -> u64 {
+    let functions = state.functions_in(name.namespace());
+    functions
+        .map(|(_, function)| u64::from(function.earlier_files.removed_early))
+        .sum()
+}
+
+/// Returns the version of the files of the function `name`, or 0 if it has no source code.
+fn version(state: &State, name: &FunctionName) -> u64 {
+    state.current_source(name).map_or(0, |current| current.version)
+}
+
 impl Packages {
-    /// Calls `plan` with a function's current files, applies the changes that it returns, and returns the new version
-    /// number. `contents` holds any files that may not be stored yet. The caller must have checked the permissions of
-    /// `user`.
+    /// Carries out the change that `plan` returns for a function's current files. `contents` holds any files that may
+    /// not be stored yet. The caller must have checked the permissions of `user`.
     pub(crate) async fn change_files(
         &self,
         user: &str,
         name: &FunctionName,
         contents: Vec<Incoming>,
-        mut plan: impl FnMut(&State, &SourceVersion) -> FileChanges + Send,
-    ) -> Result<u64, ApiError> {
-        let mut checked = || -> Result<(u64, FileChanges), ApiError> {
+        plan: impl Fn(Planner<'_>) -> Result<FilePlan, Message> + Send + Sync,
+    ) -> Result<v1::FilesSaved, ApiError> {
+        let checked = || -> Result<(u64, FilePlan), ApiError> {
             let state = self.bramble.state();
-            let current = state.current_source(name)?;
-            let changes = plan(&state, current);
-            data::admit(&state, name, current, &changes).map_err(ApiError::forbidden)?;
+            let planner = Planner::new(&state, name, self.bramble.all_controllers_have(Release::V0_9))?;
+            let plan = plan(planner).map_err(ApiError::forbidden)?;
             // A controller that is being updated may still roll back to a version that does not support data files.
-            if !changes.is_empty()
+            if plan.action.is_some()
                 && !state.uses_data_files()
                 && !self.bramble.all_controllers_have(Release::V0_8)
             {
@@ -112,35 +124,73 @@ impl Packages {
                     "files cannot be saved until all controllers have been updated; try again afterwards"
                 )));
             }
-            Ok((current.version, changes))
+            Ok((version(&state, name), plan))
         };
         if !contents.is_empty() {
             checked()?;
-            self.store_contents(name.namespace(), contents).await?;
+            let bytes = contents.iter().map(|file| file.bytes + ENTRY_BYTES).sum();
+            self.data_limits.count_write(name.namespace(), bytes)?;
+            self.store_contents(contents).await?;
         }
         let _turn = self.admitting.lock().await;
         let mut retries = 0..RETRIES;
         loop {
-            let (based_on, changes) = checked()?;
-            if changes.is_empty() {
-                return Ok(based_on);
-            }
-            let action = Action::Function(FunctionAction::ChangeFiles {
-                name: name.clone(),
-                based_on,
-                changes,
-            });
-            let changed = self.bramble.change_as(user, action).await;
-            let is_current = self.bramble.state().current_source(name)?.version == based_on;
-            if changed.is_ok() || is_current || retries.next().is_none() {
-                return changed.map(|revision| revision.0);
+            let (based_on, plan) = checked()?;
+            let saved = self.execute_plan(user, name, based_on, plan).await;
+            if saved.is_ok() || version(&self.bramble.state(), name) == based_on || retries.next().is_none() {
+                return saved;
             }
         }
     }
 
-    async fn store_contents(&self, namespace: &str, contents: Vec<Incoming>) -> Result<(), ApiError> {
-        let bytes = contents.iter().map(|file| file.bytes + ENTRY_BYTES).sum();
-        self.data_limits.count_write(namespace, bytes)?;
+    async fn execute_plan(
+        &self,
+        user: &str,
+        name: &FunctionName,
+        mut version: u64,
+        plan: FilePlan,
+    ) -> Result<v1::FilesSaved, ApiError> {
+        let removed_before = removed_early(&self.bramble.state(), name);
+        for text in &plan.texts {
+            let incoming = self.receive_bytes(text.as_bytes()).await?;
+            self.store_contents(vec![incoming]).await?;
+        }
+        if let Some(action) = plan.action {
+            let changes_version = matches!(action, cluster::Action::Function(_));
+            let revision = self.bramble.change_as(user, action).await?;
+            if changes_version {
+                version = revision.0;
+            }
+        }
+        let state = self.bramble.state();
+        let newest = state
+            .function(name)
+            .and_then(|function| function.earlier_files.sets.last());
+        let removal = (removed_early(&state, name) > removed_before).then(|| {
+            message!(
+                "files.made-room",
+                "the oldest earlier files were removed to make room"
+            )
+        });
+        let notice = plan
+            .notice
+            .map(|notice| Message::join("; ", [notice].into_iter().chain(removal)));
+        Ok(v1::FilesSaved {
+            version,
+            earlier: newest.filter(|_| plan.has_set).map(|stored| stored.id),
+            notice: notice.map(Into::into),
+        })
+    }
+
+    async fn receive_bytes(&self, bytes: &[u8]) -> Result<Incoming, ApiError> {
+        let mut incoming = self.store.begin().await?;
+        for chunk in bytes.chunks(256 << 10) {
+            incoming.add(chunk).await?;
+        }
+        Ok(incoming)
+    }
+
+    async fn store_contents(&self, contents: Vec<Incoming>) -> Result<(), ApiError> {
         let hashes: BTreeSet<String> = contents.iter().map(Incoming::sha256).collect();
         for incoming in contents {
             self.store.persist(incoming).await?;

@@ -9,11 +9,7 @@ use api::{
     message,
 };
 use axum::body::Body;
-use cluster::{
-    State,
-    access::permissions::Denied,
-    functions::{data::runs::merge, source::granted},
-};
+use cluster::{EarlierFilesAction, Refusal, State, access::permissions::Denied, functions::source::granted};
 use http::StatusCode;
 use tokio::{task::spawn_blocking, time::timeout};
 
@@ -62,12 +58,20 @@ pub(in crate::packages) async fn save_run_files(
         .map_err(|_| RETRY)??;
     let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
     let run = run.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
-    Ok(
-        match store(&packages, from, &run).await.map_err(ApiError::into_parts) {
-            Ok(stored) => (StatusCode::OK, encode(&stored)),
-            Err((status, reason)) => (status, encode(&KeptFiles::failed(reason))),
-        },
-    )
+    let allowed = check_run(&packages.bramble.state(), from, &run);
+    if let Err((status, reason)) = allowed.map_err(ApiError::into_parts) {
+        return Ok((status, encode(&KeptFiles::failed(reason))));
+    }
+    let (status, kept) = match store(&packages, &run).await.map_err(ApiError::into_parts) {
+        Ok(kept) => (StatusCode::OK, kept),
+        Err((status, reason)) => (status, KeptFiles::failed(reason)),
+    };
+    if status != RETRY && (run.lost || status != StatusCode::OK) {
+        // Nobody may be watching the console.
+        let report = EarlierFilesAction::ReportUnsavedRun { name: run.function };
+        _ = packages.bramble.change_as(&run.user, report.into()).await;
+    }
+    Ok((status, encode(&kept)))
 }
 
 fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError> {
@@ -77,11 +81,9 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError
         Ok(()) | Err(Denied::Paused { .. }) => {}
         Err(denied) => return Err(denied.into()),
     }
-    state.current_source(&run.function)?;
-    let is_stopped = state
-        .function(&run.function)
-        .is_some_and(|function| state.wanted(function) == 0);
-    if !is_stopped
+    let function = state.function(&run.function);
+    let function = function.ok_or_else(|| Refusal::NoSuchFunction(run.function.clone()))?;
+    if state.wanted(function) > 0
         && !state
             .replicas_of(&run.function)
             .any(|(_, replica)| replica.node == from)
@@ -94,20 +96,16 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError
     Ok(())
 }
 
-async fn store(packages: &Packages, from: NodeId, run: &RunFiles) -> Result<KeptFiles, ApiError> {
-    check_run(&packages.bramble.state(), from, run)?;
+async fn store(packages: &Packages, run: &RunFiles) -> Result<KeptFiles, ApiError> {
     // Limit the number of files, because each stays open until it is stored. The limit is twice `MAX_DATA_FILES`, to
     // allow for text files as well.
-    if run.changes.values().flatten().count() > 2 * MAX_DATA_FILES {
+    if run.changes.values().flatten().count() + run.emptied.len() > 2 * MAX_DATA_FILES {
         return Err(ApiError::forbidden(too_much_data()));
     }
     let (mut written, mut contents) = (DataFiles::new(), Vec::new());
     for (path, bytes) in &run.changes {
         let Some(bytes) = bytes else { continue };
-        let mut incoming = packages.store.begin().await?;
-        for chunk in bytes.chunks(256 << 10) {
-            incoming.add(chunk).await?;
-        }
+        let incoming = packages.receive_bytes(bytes).await?;
         written.insert(
             path.clone(),
             DataFile {
@@ -117,15 +115,16 @@ async fn store(packages: &Packages, from: NodeId, run: &RunFiles) -> Result<Kept
         );
         contents.push(incoming);
     }
-    let mut problem = None;
-    let changed = packages.change_files(&run.user, &run.function, contents, |state, current| {
-        let (changes, report) = merge(state, current, run, &written);
-        problem = report;
-        changes
+    if !run.emptied.is_empty() {
+        contents.push(packages.receive_bytes(&[]).await?);
+        written.extend(run.emptied.iter().map(|path| (path.clone(), DataFile::of(&[]))));
+    }
+    let saved = packages.change_files(&run.user, &run.function, contents, |planner| {
+        planner.run(run, &written)
     });
-    let version = changed.await?;
+    let saved = saved.await?;
     Ok(KeptFiles {
-        version: (version != run.base).then_some(version),
-        problem: problem.map(Into::into),
+        version: (saved.version > run.base).then_some(saved.version),
+        problem: saved.notice,
     })
 }

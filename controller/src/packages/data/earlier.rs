@@ -1,0 +1,167 @@
+//! The routes for a function's earlier files, which have the permissions of its data files, and their expiry.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{FunctionName, functions::source::MAX_SOURCE_BYTES, message, v1};
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+    response::Response,
+};
+use cluster::{
+    EarlierFilesAction, Refusal,
+    access::permissions::Permission::ChangeFunctions,
+    functions::data::{
+        earlier::{Expiry, FileSet},
+        plan::no_such_set,
+    },
+    state::versions::Release,
+    views,
+};
+use http::StatusCode;
+use tokio::io::AsyncReadExt as _;
+
+use super::http::{BYTES, accessible, attachment, no_such_file, open, unavailable};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
+    leader::{Bramble, LeaderTask},
+    packages::Packages,
+};
+
+pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
+    vec![
+        get(
+            "/api/v1/functions/{namespace}/{name}/earlier-files",
+            ChangeFunctions,
+            list,
+        )
+        .doc(Tag::Functions, "List a function's earlier files"),
+        delete(
+            "/api/v1/functions/{namespace}/{name}/earlier-files/{id}",
+            ChangeFunctions,
+            remove,
+        )
+        .doc(Tag::Functions, "Delete a set of earlier files"),
+        get(
+            "/api/v1/functions/{namespace}/{name}/earlier-files/{id}/files/{file}",
+            ChangeFunctions,
+            download,
+        )
+        .doc(Tag::Functions, "Download an earlier file")
+        .describe(|op| op.returns_file(BYTES)),
+        post(
+            "/api/v1/functions/{namespace}/{name}/earlier-files/{id}/restore",
+            ChangeFunctions,
+            restore,
+        )
+        .doc(Tag::Functions, "Restore a set of earlier files"),
+    ]
+}
+
+fn find(packages: &Packages, name: &FunctionName, id: &str) -> Result<(u64, FileSet), ApiError> {
+    let state = packages.bramble.state();
+    let found = id
+        .parse()
+        .ok()
+        .and_then(|id| Some((id, state.function(name)?.earlier_files.set(id)?.clone())));
+    found.ok_or_else(|| ApiError::not_found(no_such_set()))
+}
+
+async fn list(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name)): Path<(String, String)>,
+) -> Result<Json<v1::EarlierFiles>, V1Error> {
+    let name = accessible(&packages, &user, &namespace, &name)?;
+    let listed = views::earlier_files(&packages.bramble.state(), &name);
+    Ok(Json(listed.ok_or(Refusal::NoSuchFunction(name))?))
+}
+
+async fn download(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name, id, path)): Path<(String, String, String, String)>,
+) -> Result<Response, V1Error> {
+    let name = accessible(&packages, &user, &namespace, &name)?;
+    let (_, mut set) = find(&packages, &name, &id)?;
+    let file = set
+        .files
+        .remove(&path)
+        .flatten()
+        .ok_or_else(|| no_such_file(&path))?;
+    Ok(attachment(open(&packages, &path, &file).await?))
+}
+
+async fn remove(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name, id)): Path<(String, String, String)>,
+) -> Result<StatusCode, V1Error> {
+    let name = accessible(&packages, &user, &namespace, &name)?;
+    let (id, _) = find(&packages, &name, &id)?;
+    let action = EarlierFilesAction::DeleteEarlierFiles { name, id };
+    packages.bramble.change(&user, action).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn restore(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name, id)): Path<(String, String, String)>,
+) -> Result<Json<v1::FilesSaved>, V1Error> {
+    let name = accessible(&packages, &user, &namespace, &name)?;
+    let (id, set) = find(&packages, &name, &id)?;
+    let current = packages.bramble.state().current_source(&name).cloned();
+    let current = current.map_err(|_| {
+        ApiError::conflict(message!(
+            "files.restore-needs-source",
+            "{name} runs an image, which has no data files; deploy source code first, or download the files",
+            name
+        ))
+    })?;
+    let mut texts = BTreeMap::new();
+    for (path, file) in &set.files {
+        let Some(file) = file else { continue };
+        // Open every file, so that a damaged set never replaces intact files.
+        let mut opened = open(&packages, path, file).await?;
+        if current.source.files.contains_key(path) && file.bytes <= MAX_SOURCE_BYTES as u64 {
+            let mut bytes = Vec::new();
+            opened
+                .read_to_end(&mut bytes)
+                .await
+                .map_err(|_| unavailable(path))?;
+            texts.insert(path.clone(), bytes);
+        }
+    }
+    let restored = packages.change_files(&user, &name, Vec::new(), |planner| planner.restore(id, &texts));
+    Ok(Json(restored.await?))
+}
+
+/// Deletes the sets that have reached the end of their lifetime.
+pub(in crate::packages) struct Expirer {
+    bramble: Bramble,
+    expiry: Expiry,
+}
+
+impl Expirer {
+    pub(in crate::packages) fn new(bramble: &Bramble) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            expiry: Expiry::default(),
+        }
+    }
+}
+
+impl LeaderTask for Expirer {
+    const INTERVAL: Duration = Duration::from_secs(600);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let due = self.expiry.due(&self.bramble.state(), self.bramble.clock.now());
+        for action in due {
+            if self.bramble.all_controllers_have(Release::V0_9) {
+                self.bramble.propose_and_log(action.into()).await;
+            }
+        }
+        None
+    }
+}
