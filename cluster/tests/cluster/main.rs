@@ -4,6 +4,7 @@
 
 mod apps;
 mod bootstrap_explored;
+mod files;
 mod golden;
 mod histories;
 mod message_ids;
