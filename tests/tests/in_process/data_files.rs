@@ -119,8 +119,7 @@ fn data_files_and_earlier_files_are_restored_from_a_backup() {
     assert!(status.contains("restore them from the earlier files"), "{status}");
     let swap = format!("{EARLIER}/{}/restore", set["id"]);
     assert_eq!(nodes.request(0, "POST", &swap, &Value::Null).status, 409);
-    nodes.change(0, "PUT", "/system/functions", &quiz("two"));
-    nodes.change(0, "POST", &swap, &Value::Null);
+    nodes.change(0, "POST", &format!("{swap}?with_code=true"), &Value::Null);
 
     let path = format!("{FILES}/cat.png");
     nodes.change(0, "DELETE", &path, &Value::Null);

@@ -1,24 +1,26 @@
 //! The routes for a function's earlier files, which have the permissions of its data files, and their expiry.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use api::{FunctionName, functions::source::MAX_SOURCE_BYTES, message, v1};
+use api::{FunctionName, FunctionSpec, functions::source::MAX_SOURCE_BYTES, message, v1};
 use axum::{
     Extension, Json,
-    extract::{Path, State},
+    extract::{Path, Query, State},
     response::Response,
 };
 use cluster::{
-    EarlierFilesAction, Refusal,
+    Action, EarlierFilesAction, FunctionAction, Refusal,
     access::permissions::Permission::ChangeFunctions,
     functions::data::{
         earlier::{Expiry, FileSet},
         plan::no_such_set,
     },
-    state::versions::Release,
+    state::{command::Expect, versions::Release},
     views,
 };
 use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
 use tokio::io::AsyncReadExt as _;
 
 use super::http::{BYTES, accessible, attachment, no_such_file, open, unavailable};
@@ -104,13 +106,48 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// The options for restoring earlier files.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Restoring {
+    /// If the function now runs an image, deploy its last source code again first.
+    #[serde(default)]
+    with_code: bool,
+}
+
+/// Returns the deployment that replaces a function's image with its last source code, if that is still stored.
+fn last_code(state: &cluster::State, name: &FunctionName) -> Option<Action> {
+    let function = state
+        .function(name)
+        .filter(|function| function.source.is_none())?;
+    let source = Arc::clone(&function.sources().next_back()?.source);
+    let spec = Arc::new(FunctionSpec {
+        image: source.runtime.image().to_owned(),
+        process: None,
+        ..FunctionSpec::clone(&function.spec)
+    });
+    Some(
+        FunctionAction::DeploySource {
+            spec,
+            source,
+            expect: Expect::Present,
+        }
+        .into(),
+    )
+}
+
 async fn restore(
     State(packages): State<Packages>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name, id)): Path<(String, String, String)>,
+    Query(Restoring { with_code }): Query<Restoring>,
 ) -> Result<Json<v1::FilesSaved>, V1Error> {
     let name = accessible(&packages, &user, &namespace, &name)?;
     let (id, set) = find(&packages, &name, &id)?;
+    let deployment = last_code(&packages.bramble.state(), &name);
+    if let Some(action) = deployment.filter(|_| with_code) {
+        packages.prepare(&user, &action).await?;
+        packages.bramble.change(&user, action).await?;
+    }
     let current = packages.bramble.state().current_source(&name).cloned();
     let current = current.map_err(|_| {
         ApiError::conflict(message!(
