@@ -42,8 +42,8 @@ const MODULES: &[(&str, &str)] = modules! {
     "_bramble/check/": __init__ assertions clock pins store;
     "_bramble/cloudpickle/": __init__ cloudpickle;
     "_bramble/console/": __init__ events pins terminal;
-    "_bramble/jobs/": __init__ caller chunks connection errors executor files fingerprint modules packer
-        settings shared task values worker;
+    "_bramble/jobs/": __init__ caller chunks connection errors executor files fingerprint guard modules
+        packer settings shared task values worker;
     "turtle/": __init__ _colours _drawing _images _navigator _picture _screen _turtle _window;
 };
 

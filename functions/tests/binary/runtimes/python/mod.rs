@@ -5,6 +5,7 @@ mod checks;
 mod console;
 mod console_kit;
 mod handlers;
+mod map;
 mod mistakes;
 mod scripts;
 mod workspace;
@@ -77,6 +78,14 @@ impl Runtime {
     }
 
     fn with_files(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
+        let mut runtime = Self::unloaded(files, env);
+        runtime.send(LOAD, 0, "", "");
+        runtime.receive();
+        runtime
+    }
+
+    /// Starts an interpreter without loading the code, as the watchdog does for a job.
+    fn unloaded(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         let code = folder.path().join("code");
         for (name, text) in files {
@@ -102,15 +111,12 @@ impl Runtime {
             .process_group(0)
             .spawn()
             .unwrap();
-        let mut runtime = Self {
+        Self {
             child,
             socket,
             folder,
             last_call: 0,
-        };
-        runtime.send(LOAD, 0, "", "");
-        runtime.receive();
-        runtime
+        }
     }
 
     fn send(&mut self, kind: u32, call: u32, head: &str, body: &str) {

@@ -1,9 +1,10 @@
 """`bramble.map`: splits the items into chunks, and collects their results."""
 
 import itertools
+from types import GeneratorType
 
 from _bramble import Mistake
-from _bramble.jobs import connection, explained
+from _bramble.jobs import connection, explained, settings
 from _bramble.jobs.chunks import Chunk, Program, is_nested
 
 TYPE_CHECKING = False
@@ -33,6 +34,7 @@ def map_all(
     program = Program(function, {})
     calls = zip(*iterables)  # noqa: B905 - Python 3.9 has no `strict`.
     total = min(map(len, iterables)) if all(hasattr(items, "__len__") for items in iterables) else None
+    may_write = any(isinstance(items, (GeneratorType, map)) for items in iterables)
     running: dict[int, Chunk] = {}
     results: dict[int, object] = {}
     errors: dict[int, Exception] = {}
@@ -46,6 +48,8 @@ def map_all(
             except Exception as error:
                 errors[chunk.first + len(chunk.items)] = error
             if chunk.items:
+                if may_write:
+                    settings.capture_files(program.settings)
                 running[number] = chunk
                 yield chunk.body()
             if len(chunk.items) < chunksize:

@@ -114,7 +114,7 @@ class Chunk:
             failure = {"reason": str(result).strip(), "status": max(line["status"], 500)}
             return {"results": [None] * len(self.items), "errors": dict.fromkeys(map(str, range(len(self.items))), failure)}
         # A replica that does not recognise chunks passes them to the handler, whose response must never be unpickled.
-        if not isinstance(result, dict) or result.get("receipt") != self.token:
+        if not isinstance(result, dict) or result.get("receipt") != self.token or result.get("declined") == settings.OLD_WORKER:
             notice("map-old-worker")
         elif "declined" in result:
             notice("map-declined", reason=result["declined"])

@@ -1,107 +1,96 @@
-"""Notices when a worker uses a file that the caller has changed in its private working folder."""
+"""Describes the caller's private working folder, so that `guard` can compare a worker's files with it."""
 
 import functools
 import itertools
 import os
 import stat
 import sys
-from _thread import get_ident
+import time
 from binascii import crc32
 
-from _bramble import folder, in_console
+from _bramble import folder, in_console, layout
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from typing import Any
 
-# The checksums are sent with every chunk. Any further files count as changed.
-MAX_FILES = 200
+# The snapshot is sent with every chunk. Any further files count as changed.
+MAX_FILES = 300
+# A file that is younger than this could be rewritten without getting a new time.
+TICK_NS = 50_000_000
+DATABASE, WAL_DATABASE = "database", "database with log"
+# The names by which a program reads properties that differ between copies of a file.
+METADATA = b"""getatime getctime getmtime .st_atime .st_ctime .st_mtime .st_mode .st_ino .st_nlink .st_uid .st_gid
+    ST_ATIME ST_CTIME ST_MTIME ST_MODE W_OK X_OK samefile""".split()
 
 
-def checksum(path: str) -> "int | None":
+def names_below(home: str, prefix: str = "") -> "Iterator[str]":
+    """Yields the paths of all files, folders and links, relative to `home`."""
+    for parent, folders, files in os.walk(home + prefix):
+        for name in folders + files:
+            path = os.path.join(parent, name)
+            # `layout` adds this link.
+            if path != home + "function" or not os.path.islink(path):
+                yield path[len(home) :]
+
+
+@functools.lru_cache(MAX_FILES)
+def checksum(path: str, *_version: int) -> "int | str":
+    with open(path, "rb") as file:
+        head = file.read(20)
+        total = functools.reduce(lambda total, data: crc32(data, total), iter(lambda: file.read(1 << 16), b""), crc32(head))
+    if head.startswith(b"SQLite format 3\0") or path.endswith(("-wal", "-journal")):
+        return f"{WAL_DATABASE if 2 in head[18:] else DATABASE} {total}"
+    return total
+
+
+def describe(home: str, name: str) -> "int | str | None":
+    """Returns a value that is equal for equal files, or `None` if there is no such file."""
+    path = home + name
     try:
-        if not stat.S_ISREG(os.stat(path).st_mode):
-            return None
-        with open(path, "rb") as file:
-            return functools.reduce(lambda total, data: crc32(data, total), iter(lambda: file.read(1 << 16), b""), 0)
+        status = os.lstat(path)
+        # `workspace` links large files instead of copying them.
+        if stat.S_ISLNK(status.st_mode) and os.readlink(path) == folder + name:
+            status = os.stat(path)
+        if not stat.S_ISREG(status.st_mode):
+            return "folder" if stat.S_ISDIR(status.st_mode) else "special"
+        is_settled = time.time_ns() - status.st_ctime_ns > TICK_NS
+        return checksum(path, status.st_ino, status.st_size, status.st_ctime_ns) if is_settled else checksum.__wrapped__(path)
+    except PermissionError:
+        return "unreadable"
     except OSError:
         return None
 
 
-@functools.lru_cache(MAX_FILES)
-def cached_checksum(path: str, *_version: int) -> "int | None":
-    return checksum(path)
+def identity(home: str) -> str:
+    """Returns a value that tells a folder from one that has the same path in another replica."""
+    try:
+        status = os.lstat(home + "handler.py")
+    except OSError:
+        return ""
+    return f"{status.st_ino} {status.st_ctime_ns}"
 
 
-def checksums() -> "dict[str, int | None] | None":
-    """Returns the checksums of the caller's files, or `None` if it cannot have changed any."""
+@functools.cache
+def reads_metadata() -> bool:
+    try:
+        return any(name in source for source in layout.sources() for name in METADATA)
+    except OSError:
+        return True
+
+
+def snapshot() -> "dict[str, Any] | None":
+    """Describes the caller's files. Returns `None` if the program cannot tell them from a worker's."""
     writes = sys.modules.get("_bramble.writes")
-    if not (home := folder if in_console else writes and writes.uses_copy() and writes.copy):
+    home = writes.copy if writes and writes.uses_copy() else folder
+    if home == folder and not in_console and not reads_metadata():
         return None
-    paths = filter(os.path.isfile, (os.path.join(parent, name) for parent, _, names in os.walk(home) for name in names))
-    found = {}
-    for path in itertools.islice(paths, MAX_FILES):
-        # A small file can be rewritten within one tick of the clock.
-        status = os.stat(path)
-        found[path[len(home) :]] = cached_checksum(path, status.st_size, status.st_ctime_ns) if status.st_size >> 16 else checksum(path)
-    return found
-
-
-class Guard:
-    """Compares each file that a worker opens, lists or inspects with the caller's."""
-
-    def __init__(self) -> None:
-        self.expected: dict[str, int | None] | None = None
-        self.opened: dict[str, int | None] = {}
-        self.recording: set[int] = set()
-
-    def expect(self, expected: "dict[str, int | None] | None") -> None:
-        if expected is not None:
-            if self.expected is None:
-                sys.addaudithook(self.audit)
-                self.watch_stat()
-            self.expected = expected
-
-    def watch_stat(self) -> None:
-        """Wraps `os.stat`, which has no audit event."""
-        original = os.stat
-
-        @functools.wraps(original)
-        def watched(path: "Any", **options: "Any") -> os.stat_result:
-            # A missing path may be a folder that only the caller has.
-            self.use(path, is_listed=not (isinstance(path, int) or os.access(path, os.F_OK)))
-            return original(path, **options)
-
-        vars(os)["stat"] = watched
-
-    def audit(self, event: str, arguments: "tuple[Any, ...]") -> None:
-        if event in ("open", "sqlite3.connect"):
-            self.use(arguments[0], is_listed=False)
-        # Every import lists the function's folder.
-        elif event in ("os.listdir", "os.scandir") and "importlib" not in sys._getframe(1).f_code.co_filename:
-            self.use(arguments[0] or ".", is_listed=True)
-
-    def use(self, target: "Any", is_listed: bool) -> None:
-        """Records a file or, if it `is_listed`, all files that either side has below a folder."""
-        if isinstance(target, int) or get_ident() in self.recording:
-            return
-        # Recording uses files too.
-        self.recording.add(get_ident())
-        try:
-            path = os.path.realpath(os.fsdecode(target))
-            homes = (os.path.realpath(home) + "/" for home in (folder, "."))
-            if home := next((home for home in homes if (path + "/").startswith(home)), None):
-                names = {path[len(home) :]}
-                if is_listed:
-                    names.update(name for name in self.expected or () if (home + name).startswith(path + "/"))
-                    names.update(os.path.join(parent, name)[len(home) :] for parent, _, found in os.walk(path) for name in found)
-                self.opened.update({name: checksum(home + name) for name in names - self.opened.keys()})
-        finally:
-            self.recording.discard(get_ident())
-
-    def difference(self) -> "str | None":
-        """Returns the name of a file that was used here and differs from the caller's."""
-        return next((name for name, found in self.opened.items() if found != (self.expected or {}).get(name)), None)
-
-
-guard = Guard()
+    entries = {name: describe(home, name) for name in itertools.islice(names_below(home), MAX_FILES)}
+    return {
+        "entries": entries,
+        "is_complete": len(entries) < MAX_FILES,
+        "reads_metadata": reads_metadata(),
+        "paths": [folder, writes.start] if writes else [folder],
+        "identity": in_console and identity(home),
+    }

@@ -6,7 +6,6 @@ import time
 
 import _bramble
 from _bramble import calls, folder
-from _bramble.jobs import files
 from _bramble.jobs.task import FOLDER
 
 TYPE_CHECKING = False
@@ -17,6 +16,8 @@ if TYPE_CHECKING:
 INITIAL_ENVIRONMENT: dict[bytes, bytes] = vars(_bramble)["initial_environment"]
 # These variables describe the worker's own process or call.
 NOT_SENT = (b"BRAMBLE_", b"MPLCONFIGDIR", b"Http_X_Bramble_", b"Http_Trace")
+# How a worker that runs version 0.8 declines the settings that it would ignore.
+OLD_WORKER = "KeyError: 'files'"
 USUAL_RECURSION = 1000
 DECIMAL_FIELDS = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
 # The previous values of the variables that this worker has changed.
@@ -31,14 +32,16 @@ def capture(with_request: bool) -> "dict[str, Any]":
     paths = [str(path) + "/" for path in sys.path if path != folder[:-1]]
     found: dict[str, Any] = {
         "environment": {os.fsdecode(name): os.fsdecode(now[name]) if name in now else None for name in changed},
-        "files": files.checksums(),
+        "arguments": list(map(str, sys.argv)),
         "paths": [path.replace(folder, FOLDER, 1) for path in paths if path.startswith(folder) or path[0] != "/"],
     }
+    capture_files(found)
     if sys.getrecursionlimit() != USUAL_RECURSION:
         found["recursion"] = sys.getrecursionlimit()
     try:
         # The runtime's own working folders all stand for the source folder.
-        if (here := (os.getcwd() + "/").replace(folder, FOLDER, 1)) != FOLDER and "/.bramble" not in here:
+        start = getattr(sys.modules.get("_bramble.writes"), "start", folder)
+        if (here := (os.getcwd() + "/").replace(start, folder, 1).replace(folder, FOLDER, 1)) != FOLDER and "/.bramble" not in here:
             found["folder"] = here
     except FileNotFoundError:
         pass  # The program has removed it.
@@ -57,8 +60,29 @@ def capture(with_request: bool) -> "dict[str, Any]":
     return found
 
 
+def capture_files(settings: "dict[str, Any]") -> None:
+    """Adds the current state of the caller's files to the settings."""
+    from _bramble.jobs.files import snapshot
+
+    settings.update(snapshot=snapshot(), files=None)
+    # Version 0.8 would ignore the snapshot and the arguments. Without `files`, it declines the chunk instead.
+    if settings["snapshot"] or settings["arguments"][1:]:
+        del settings["files"]
+
+
+def reason_to_decline() -> str:
+    """Returns why this worker's files may have given a wrong result, or an empty string."""
+    guard = sys.modules.get("_bramble.jobs.guard")
+    return guard.reason_to_decline() if guard else ""
+
+
 def apply(settings: "dict[str, Any]") -> None:
-    files.guard.expect(settings["files"])
+    if settings.get("snapshot") or settings.get("files"):
+        from _bramble.jobs.guard import expect
+
+        # Version 0.8 sends only the checksums of ordinary files.
+        expect(settings.get("snapshot") or {"entries": settings["files"]})
+    sys.argv[:] = settings.get("arguments", sys.argv)
     for name, value in (replaced | settings["environment"]).items():
         replaced.setdefault(name, os.environ.get(name))
         if value is None:

@@ -6,7 +6,7 @@ import sys
 from time import monotonic
 
 from _bramble import interactive, jobs, main
-from _bramble.jobs import files, settings, task, values
+from _bramble.jobs import settings, task, values
 from _bramble.jobs.shared import Shared
 
 TYPE_CHECKING = False
@@ -65,8 +65,8 @@ def serve(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
         from _bramble.failure import original
 
         return {"declined": original(error)[:300]}
-    response = {} if files.guard.difference() else run(function, shared, calls, chunk["exact"], chunk["stops"])
-    return {"declined": f"the program has changed the file `{name}`"} if (name := files.guard.difference()) else response
+    response = {} if settings.reason_to_decline() else run(function, shared, calls, chunk["exact"], chunk["stops"])
+    return {"declined": reason} if (reason := settings.reason_to_decline()) else response
 
 
 @functools.lru_cache(1)
