@@ -12,7 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use rustix::process::{Pid, Signal, getpid, set_child_subreaper};
+use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 
 use super::folder::{self, WorkingFolder};
 use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
@@ -28,6 +28,10 @@ const MIN_PAUSE: Duration = Duration::from_millis(4);
 
 /// How long a program has to close its files and switch off its GPIO pins after it is asked to stop.
 const STOP_GRACE: Duration = Duration::from_secs(1);
+
+/// How long a program has after its last warning, `SIGURG`, on which the Python runtime flushes all open files. Other
+/// programs ignore that signal.
+const FLUSH_GRACE: Duration = Duration::from_millis(500);
 
 /// The name of the event socket, and how many of the program's processes may be connected to the socket at once.
 const SOCKET: &str = "events";
@@ -221,10 +225,15 @@ impl Supervisor {
                 _ => {}
             }
         }
-        for (delay, signal) in [(Duration::ZERO, Signal::INT), (STOP_GRACE, Signal::KILL)] {
-            if !self.exits_within(delay) {
-                program::signal(pid, signal);
-            }
+        if !self.exits_within(Duration::ZERO) {
+            program::signal(pid, Signal::INT);
+        }
+        if !self.exits_within(STOP_GRACE) {
+            // Warn only the first process. One that it has forked would write the same buffers again.
+            _ = kill_process(pid, Signal::URG);
+        }
+        if !self.exits_within(FLUSH_GRACE) {
+            program::signal(pid, Signal::KILL);
         }
     }
 }

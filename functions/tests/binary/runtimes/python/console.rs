@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -94,6 +94,11 @@ impl Console {
 
     pub(super) fn interrupt(&self) {
         kill_process_group(Pid::from_child(&self.child), Signal::INT).unwrap();
+    }
+
+    /// Sends the signal with which the watchdog announces a kill.
+    fn warn(&self) {
+        kill_process_group(Pid::from_child(&self.child), Signal::URG).unwrap();
     }
 
     /// Closes stdin, checks the exit code and returns the output.
@@ -196,6 +201,56 @@ fn interrupted_program_flushes_files_and_prints_no_traceback() {
     console.interrupt();
     assert_eq!(console.expect_exit(130), "on\n");
     assert_eq!(console.read("code/log"), "kept");
+}
+
+#[test]
+fn program_that_ignores_stop_flushes_its_files_at_the_last_warning() {
+    let code = "
+log = open('log', 'w')
+for _ in range(1200): log.write('123456789 ')
+while True:
+    try:
+        print('on')
+        while True: pass
+    except: pass
+";
+    let mut console = Console::new(code);
+    console.wait_for_output("on\n");
+    console.interrupt();
+    console.wait_for_output("on\non\n");
+    console.warn();
+    let status = wait::until("the program to exit", || console.child.try_wait().unwrap());
+    assert_eq!(status.signal(), Some(9));
+    assert_eq!(console.read("code/log").len(), 12_000);
+}
+
+#[test]
+fn files_are_flushed_before_the_last_picture_which_can_be_abandoned() {
+    // Nothing reads the picture, so sending it never finishes.
+    let code = "
+import turtle
+turtle.tracer(0)
+turtle.penup()
+for n in range(12000):
+    turtle.goto(n % 100, n // 100)
+    turtle.dot()
+turtle.update()
+log = open('log', 'w')
+log.write('kept')
+print('on')
+while True: pass
+";
+    let mut console = Console::new(code);
+    console.wait_for_output("on\n");
+    console.interrupt();
+    wait::until("the file to be flushed", || {
+        (console.read("code/log") == "kept").then_some(())
+    });
+    wait::until("the program to exit", || {
+        console.warn();
+        console.child.try_wait().unwrap()
+    });
+    assert_eq!(console.expect_exit(130), "on\n");
 }
 
 #[test]

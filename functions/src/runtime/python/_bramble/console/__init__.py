@@ -3,6 +3,7 @@
 Text uses the standard streams. Pictures, pins, keys and clicks go through `events`, which is imported only if the program needs it.
 """
 
+import io
 import posix
 import sys
 
@@ -11,6 +12,8 @@ from _bramble.console import terminal
 
 # `signal` would import `enum`.
 signal = __import__("_signal")
+# The watchdog sends this signal shortly before it kills a program.
+LAST_WARNING = signal.SIGURG
 
 
 def run() -> None:
@@ -22,17 +25,50 @@ def run() -> None:
             if "threading" in sys.modules:
                 sys.modules["threading"]._shutdown()
         finally:
-            if "turtle._window" in sys.modules:
-                sys.modules["turtle._window"].window.show()
             if "_bramble.console.events" in sys.modules:
-                sys.modules["_bramble.console.events"].close()
+                send_last_events()
     except KeyboardInterrupt:
         status = 128 + signal.SIGINT
     sys.exit(status)
 
 
+def send_last_events() -> None:
+    """A large picture can take longer than Stop allows, so the files come first, and the last warning abandons the picture."""
+    signal.signal(LAST_WARNING, signal.SIG_DFL)
+    flush_files()
+    signal.signal(LAST_WARNING, signal.default_int_handler)
+    try:
+        if "turtle._window" in sys.modules:
+            sys.modules["turtle._window"].window.show()
+        sys.modules["_bramble.console.events"].close()
+    finally:
+        signal.signal(LAST_WARNING, signal.SIG_DFL)
+
+
+def flush_files() -> None:
+    """Flushes all open files, except pipes and sockets, which could block."""
+    import gc
+
+    for found in gc.get_objects():
+        if issubclass(type(found), (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)):
+            try:
+                if found.seekable():
+                    found.flush()
+            except Exception:
+                pass  # It is closed, or the signal has interrupted a write to it.
+
+
+def flush_and_die(*_signal: object) -> None:
+    """Ends a program that has ignored Stop. If it continued until the watchdog kills it, it could leave half a write."""
+    try:
+        flush_files()
+    finally:
+        posix.kill(posix.getpid(), signal.SIGKILL)
+
+
 def prepare() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(LAST_WARNING, flush_and_die)
     interactive.install()
     terminal.install()
     # A run has no time limit to pause.
