@@ -5,7 +5,6 @@ use std::{future::pending, sync::Arc, time::Duration};
 use api::{
     Message, ReplicaId, ToMessage as _,
     encoding::versioned::{decode, encode},
-    functions::source::RunFiles,
     message,
     runs::{
         CheckRun, FailureEvent, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits,
@@ -31,7 +30,7 @@ use transport::{
 use super::{
     Host,
     run::{Batch, Run, expiry},
-    session::{self, Ending},
+    session::{self, Collected, Ending, INTERRUPTED},
 };
 
 /// The interval between reports to the leader, and the timeout for each report.
@@ -42,8 +41,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// changed.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The exit codes for a program that was interrupted by Ctrl+C or killed.
-const INTERRUPTED: u16 = 130;
+/// The exit code of a program that was killed.
 const KILLED: u16 = RunError::KILLED;
 
 pub(super) struct Lifecycle {
@@ -113,7 +111,7 @@ impl Lifecycle {
     async fn conclude_check(
         &self,
         ending: Result<Ending, Message>,
-        mut frames: Frames<impl AsyncRead + Unpin>,
+        frames: Frames<impl AsyncRead + Unpin>,
         call: RunCall,
     ) -> RunExit {
         let stopped = self.run.stopping.is_cancelled();
@@ -122,7 +120,7 @@ impl Lifecycle {
             Ok(Ending { code, failure }) => {
                 // Wait for the watchdog's last frame. By then, it has removed the working folder, which may contain the
                 // model answer.
-                _ = timeout(WATCHDOG_TIMEOUT, session::collect(&mut frames)).await;
+                Collected::receive(frames, WATCHDOG_TIMEOUT).await;
                 let outage = failure
                     .filter(is_outage)
                     .and_then(|failure| RunError::from_exit(code, Some(&failure)));
@@ -151,10 +149,20 @@ impl Lifecycle {
         let mut problems = Vec::from_iter(self.run.state.borrow().stop_reason.clone());
         let (code, failure, version) = match ending {
             Ok(Ending { code, failure }) => {
-                if code == KILLED && !stopped {
-                    problems.push(killed());
+                if code == KILLED {
+                    problems.push(if stopped { killed_by_stop() } else { killed() });
                 }
-                (code, failure, self.save_files(frames, code, &mut problems).await)
+                let files = Collected::receive(frames, WATCHDOG_TIMEOUT).await;
+                (code, failure, self.save_files(files, code, &mut problems).await)
+            }
+            Err(problem) if problem == session::replica_lost() => {
+                drop(frames);
+                (
+                    KILLED,
+                    None,
+                    self.save_files(Collected::all_lost(problem), KILLED, &mut problems)
+                        .await,
+                )
             }
             Err(problem) => {
                 problems.push(problem);
@@ -181,45 +189,10 @@ impl Lifecycle {
     }
 
     /// Saves the files that the program changed, and returns the new source code version, if any.
-    async fn save_files(
-        &self,
-        mut frames: Frames<impl AsyncRead + Unpin>,
-        code: u16,
-        problems: &mut Vec<Message>,
-    ) -> Option<u64> {
-        let collected = timeout(WATCHDOG_TIMEOUT, session::collect(&mut frames)).await;
-        drop(frames);
-        let collected = collected.unwrap_or_else(|_| Err(session::replica_lost()));
-        let mut files = collected.map_err(|problem| problems.push(problem)).ok()?;
-        problems.extend(files.skipped);
-        // If the program was killed, an empty file may have been open and lost its buffered contents, so it must not
-        // replace the saved file.
-        let is_unflushed =
-            |content: &Option<Vec<u8>>| code == KILLED && content.as_ref().is_some_and(Vec::is_empty);
-        if let Some((name, _)) = files
-            .changes
-            .extract_if(.., |_, content| is_unflushed(content))
-            .last()
-        {
-            problems.push(message!(
-                "runs.file-unfinished",
-                "the changes to `{name}` were not kept, because the program was killed before it had written the file",
-                name
-            ));
-        }
-        if files.changes.is_empty() {
-            return None;
-        }
-        let saved = self.host.keeper.save(RunFiles {
-            function: self.key.function.clone(),
-            user: self.key.user.clone(),
-            base: files.base,
-            changes: files.changes,
-            killed: false,
-            emptied: Default::default(),
-            lost: false,
-        });
-        let saved = saved.await;
+    async fn save_files(&self, mut files: Collected, code: u16, problems: &mut Vec<Message>) -> Option<u64> {
+        let request = files.take_request(self.key.function.clone(), self.key.user.clone(), code);
+        let saved = self.host.keeper.save(request).await;
+        problems.extend(files.skipped.into_iter().chain(files.lost));
         problems.extend(saved.problem.map(|problem| problem.message()));
         saved.version
     }
@@ -263,6 +236,13 @@ impl Lifecycle {
         };
         Some(timeout(REPORT_TIMEOUT, exchange).await.ok()??.message())
     }
+}
+
+fn killed_by_stop() -> Message {
+    message!(
+        "runs.killed-by-stop",
+        "the program did not stop in time and was killed, so any files that it was writing may be incomplete"
+    )
 }
 
 /// Whether a program failed only because the bramble had no leader or was overloaded.

@@ -11,11 +11,11 @@
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
 
-use std::{collections::BTreeMap, io};
+use std::{collections::BTreeMap, io, mem, ops::Range, time::Duration};
 
 use api::{
-    Message,
-    functions::source::MAX_DATA_BYTES,
+    FunctionName, Message,
+    functions::source::{MAX_DATA_BYTES, MAX_DATA_FILES, RunFiles, database_of},
     message,
     runs::{CheckRun, FailureEvent, NewRun},
     streams::Kind,
@@ -24,6 +24,7 @@ use futures_util::StreamExt as _;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::{Semaphore, SemaphorePermit, mpsc},
+    time::timeout,
 };
 use transport::frames::{self, Frames};
 
@@ -31,6 +32,13 @@ use super::run::{Batch, Run};
 
 /// The maximum number of changed files to collect. The leader enforces the function's file limit separately.
 const MAX_CHANGES: usize = 1000;
+
+/// The number of written files that the leader accepts in one request.
+const MAX_WRITTEN: usize = 2 * MAX_DATA_FILES;
+
+/// The exit codes of a program that was ended by any signal, and by Ctrl+C.
+const SIGNALLED: Range<u16> = 129..160;
+pub(super) const INTERRUPTED: u16 = 130;
 
 /// Limits how many runs hold their files in memory at once.
 static COLLECTING: Semaphore = Semaphore::const_new(3);
@@ -44,9 +52,11 @@ pub(super) struct Ending {
 /// The file changes that a program made in its working folder.
 #[derive(Default)]
 pub(super) struct Collected {
-    pub(super) base: u64,
-    pub(super) changes: BTreeMap<String, Option<Vec<u8>>>,
+    base: u64,
+    changes: BTreeMap<String, Option<Vec<u8>>>,
     pub(super) skipped: Option<Message>,
+    /// Why some or all files are missing.
+    pub(super) lost: Option<Message>,
     permit: Option<SemaphorePermit<'static>>,
 }
 
@@ -142,52 +152,175 @@ pub(super) async fn receive(
     Err(replica_lost())
 }
 
-/// Receives the files that a program has changed.
-pub(super) async fn collect(watchdog: &mut Frames<impl AsyncRead + Unpin>) -> Result<Collected, Message> {
-    let (mut files, mut current, mut size) = (Collected::default(), String::new(), 0);
-    while let Some(Ok((Kind::Control, payload))) = watchdog.next().await {
-        match split(&payload) {
-            (b"file", name) => {
-                current = text(name);
-                files.changes.insert(current.clone(), Some(Vec::new()));
-            }
-            (b"data", chunk) if let Some(Some(content)) = files.changes.get_mut(&current) => {
-                size += chunk.len();
-                // Only changes above 256 KiB need a permit, so that saving a small file, such as a high score, never
-                // waits for other runs.
-                if size > 256 << 10 && files.permit.is_none() {
-                    files.permit = COLLECTING.acquire().await.ok();
-                }
-                content.extend_from_slice(chunk);
-            }
-            (b"deleted", name) => _ = files.changes.insert(text(name), None),
-            (b"skipped", name) => {
-                files.skipped = Some(message!(
-                    "runs.file-skipped",
-                    "`{name}` was not kept, because it is not an ordinary file",
-                    name = text(name)
-                ));
-            }
-            (b"done", version) => {
-                files.base = text(version).parse().map_err(|_| replica_lost())?;
-                return Ok(files);
-            }
-            (b"failed", reason) => {
-                return Err(message!(
-                    "runs.files-unreadable",
-                    "the files that this run wrote were not kept, because they could not be read: {reason}",
-                    reason = text(reason)
-                ));
-            }
-            _ => {}
-        }
-        if size > MAX_DATA_BYTES || files.changes.len() > MAX_CHANGES {
-            return Err(message!(
-                "runs.files-too-large",
-                "the files that this run wrote were not kept, because there are too many or they exceed {size} MiB; write temporary files to /tmp",
-                size = MAX_DATA_BYTES >> 20
-            ));
+impl Collected {
+    pub(super) fn all_lost(reason: Message) -> Self {
+        Self {
+            lost: Some(reason),
+            ..Self::default()
         }
     }
-    Err(replica_lost())
+
+    /// Receives the files that a program has changed, for at most `limit`.
+    pub(super) async fn receive(mut watchdog: Frames<impl AsyncRead + Unpin>, limit: Duration) -> Self {
+        let (mut files, mut current) = (Self::default(), String::new());
+        let result = timeout(limit, files.read(&mut watchdog, &mut current)).await;
+        files.lost = result.unwrap_or_else(|_| Err(replica_lost())).err();
+        if files.lost.is_some() {
+            // Keep only complete files and databases. A deleted file may have been renamed to one that is missing.
+            files
+                .changes
+                .retain(|name, content| content.is_some() && database_of(name) != database_of(&current));
+        }
+        files
+    }
+
+    /// Builds the request that saves the files of a program that exited with `code`.
+    pub(super) fn take_request(&mut self, function: FunctionName, user: String, code: u16) -> RunFiles {
+        let is_empty = |content: &Option<Vec<u8>>| content.as_ref().is_some_and(Vec::is_empty);
+        let is_fatal = SIGNALLED.contains(&code) && code != INTERRUPTED;
+        // Ctrl+C may arrive between emptying a file and writing it, so the leader must keep the previous contents.
+        let killed = is_fatal || (code == INTERRUPTED && self.changes.values().any(is_empty));
+        let emptied = self
+            .changes
+            .extract_if(.., |_, content| is_fatal && is_empty(content));
+        let emptied = emptied.map(|(name, _)| name).collect();
+        RunFiles {
+            function,
+            user,
+            base: self.base,
+            changes: mem::take(&mut self.changes),
+            killed,
+            emptied,
+            lost: self.lost.is_some(),
+        }
+    }
+
+    async fn read(
+        &mut self,
+        watchdog: &mut Frames<impl AsyncRead + Unpin>,
+        current: &mut String,
+    ) -> Result<(), Message> {
+        let (mut size, mut written) = (0, 0);
+        while let Some(Ok((Kind::Control, payload))) = watchdog.next().await {
+            match split(&payload) {
+                (b"file", name) => {
+                    *current = file_name(name);
+                    written += 1;
+                    self.changes.insert(current.clone(), Some(Vec::new()));
+                }
+                (b"data", chunk) if let Some(Some(content)) = self.changes.get_mut(current.as_str()) => {
+                    size += chunk.len();
+                    // Only changes above 256 KiB need a permit, so that saving a small file, such as a high score,
+                    // never waits for other runs.
+                    if size > 256 << 10 && self.permit.is_none() {
+                        self.permit = COLLECTING.acquire().await.ok();
+                    }
+                    content.extend_from_slice(chunk);
+                }
+                (b"deleted", name) => _ = self.changes.insert(text(name), None),
+                (b"skipped", name) => {
+                    self.skipped = Some(message!(
+                        "runs.file-skipped",
+                        "`{name}` was not kept, because it is not an ordinary file",
+                        name = text(name)
+                    ));
+                }
+                (b"done", version) => {
+                    self.base = text(version).parse().map_err(|_| replica_lost())?;
+                    return Ok(());
+                }
+                (b"failed", reason) => {
+                    return Err(message!(
+                        "runs.files-unreadable",
+                        "the files that this run wrote were not kept, because they could not be read: {reason}",
+                        reason = text(reason)
+                    ));
+                }
+                _ => {}
+            }
+            if size > MAX_DATA_BYTES || written > MAX_WRITTEN || self.changes.len() > MAX_CHANGES {
+                return Err(message!(
+                    "runs.files-too-large",
+                    "the files that this run wrote were not kept, because there are too many or they exceed {size} MiB; write temporary files to /tmp",
+                    size = MAX_DATA_BYTES >> 20
+                ));
+            }
+        }
+        Err(replica_lost())
+    }
+}
+
+/// Decodes a file's name. One that is not UTF-8 gets backslashes, which make the leader set the run's files aside.
+fn file_name(bytes: &[u8]) -> String {
+    if str::from_utf8(bytes).is_ok() {
+        text(bytes)
+    } else {
+        text(bytes.escape_ascii().to_string().as_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{encoding::versioned::Versioned as _, functions::source::check_data_name};
+
+    use super::*;
+
+    async fn request(controls: &[&str], code: u16) -> RunFiles {
+        let mut sent = Vec::new();
+        for control in controls {
+            sent.extend(Kind::Control.header(control.len()));
+            sent.extend(control.bytes());
+        }
+        let mut files = Collected::receive(frames::read(sent.as_slice()), Duration::MAX).await;
+        files.take_request(
+            FunctionName::new("quiz", "openfaas-fn").unwrap(),
+            "ada".to_owned(),
+            code,
+        )
+    }
+
+    #[tokio::test]
+    async fn empty_files_of_a_killed_run_are_listed_separately() {
+        let controls = ["file empty", "file full", "data 1", "deleted old", "done 7"];
+        let killed = request(&controls, 137).await;
+        assert!(killed.killed && !killed.lost && killed.emptied.contains("empty"));
+        assert_eq!(Vec::from_iter(killed.changes.keys()), ["full", "old"]);
+        assert_eq!((killed.base, killed.version()), (7, 1));
+        for (code, expected) in [
+            (0, (false, 3)),
+            (1, (false, 3)),
+            (130, (true, 3)),
+            (139, (true, 2)),
+        ] {
+            let files = request(&controls, code).await;
+            assert_eq!((files.killed, files.changes.len()), expected, "{code}");
+        }
+        assert!(!request(&controls[1..], INTERRUPTED).await.killed);
+    }
+
+    #[tokio::test]
+    async fn only_complete_files_remain_when_others_are_lost() {
+        let start = [
+            "deleted old",
+            "file diary",
+            "data 1",
+            "file c.db",
+            "data 2",
+            "file c.db-wal",
+        ];
+        let chunk = format!("data {}", "x".repeat(MAX_DATA_BYTES / 128));
+        let mut too_large = vec![chunk.as_str(); 128];
+        too_large.push("done 7");
+        for end in [too_large, vec!["failed unreadable"], Vec::new()] {
+            let files = request(&[start.as_slice(), end.as_slice()].concat(), 0).await;
+            assert_eq!(Vec::from_iter(files.changes.keys()), ["diary"]);
+            assert_eq!((files.lost, files.version()), (true, 2));
+        }
+    }
+
+    #[test]
+    fn name_in_another_encoding_stays_invalid() {
+        assert_eq!(file_name("grün".as_bytes()), "grün");
+        assert!(check_data_name(&file_name(b"gr\xfcn")).is_err());
+    }
 }

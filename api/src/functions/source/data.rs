@@ -110,7 +110,7 @@ pub struct RunFiles {
     /// without keeping the previous contents.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub emptied: BTreeSet<String>,
-    /// Whether the program's files were too large or unreadable, so that the leader can only report their loss.
+    /// Whether some files were too large or unreadable. The leader reports that, and sets the others aside.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost: bool,
 }
@@ -135,7 +135,17 @@ fn from_base64<'de, D: Deserializer<'de>>(input: D) -> Result<Changes, D::Error>
 impl Versioned for RunFiles {
     const NAME: &'static str = "run files";
     const VERSION: u32 = 1;
+    const NEWEST: u32 = 2;
     const EXACT: bool = true;
+
+    /// A 0.8 leader must refuse a part of a run's files, because it would store that part over the current files.
+    fn version(&self) -> u32 {
+        if self.lost && !self.changes.is_empty() {
+            Self::NEWEST
+        } else {
+            Self::VERSION
+        }
+    }
 }
 
 /// The response to [`RunFiles`].

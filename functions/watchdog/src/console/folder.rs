@@ -1,6 +1,6 @@
 //! Gives a console run a copy of the function's files, and sends the changes back to the node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::fs::{self, File, FileType, Permissions};
 use std::hash::{DefaultHasher, Hasher};
@@ -124,28 +124,93 @@ impl WorkingFolder {
         })
     }
 
-    /// Sends the files that were created, changed or deleted.
+    /// Sends the files that were created, changed or deleted. A database and its journals are sent together, even if
+    /// only one of them has changed. Small files come first, because the node stops reading at its size limit.
     pub(super) fn send_changes(mut self, link: &Link) -> io::Result<()> {
         let is_internal = |name: &Path| name == ".packages" || name.iter().any(|part| part == "__pycache__");
+        let mut groups = BTreeMap::<Vec<u8>, Group>::new();
         walk(&self.path, |name, kind| {
+            let path = self.path.join(name);
+            if kind.is_dir() || kind.is_file() {
+                // The program may have made it unreadable.
+                _ = fs::set_permissions(&path, Permissions::from_mode(0o700));
+            }
             // The Python runtime adds this link for code that uses OpenFaaS's paths.
             if kind.is_dir() || is_internal(name) || (kind.is_symlink() && name == "function") {
                 return Ok(());
             }
-            let (path, original) = (self.path.join(name), self.original.remove(name));
-            let Some(name) = name.to_str().filter(|_| kind.is_file()) else {
+            let original = self.original.remove(name);
+            if !kind.is_file() {
                 return link.control("skipped", name.as_os_str().as_bytes());
-            };
-            if let Some((size, sum)) = original
-                && size == fs::symlink_metadata(&path)?.len()
-                && sum == hash(&path)?
-            {
-                return Ok(());
             }
-            link.control("file", name)?;
-            read_chunks(&path, |chunk| link.control("data", chunk))
+            let size = fs::symlink_metadata(&path)?.len();
+            let group = groups.entry(database_of(name)).or_default();
+            group.is_changed |= match original {
+                Some((old_size, sum)) => old_size != size || sum != hash(&path)?,
+                None => true,
+            };
+            group.size = group.size.saturating_add(size);
+            group.names.insert(name.to_owned());
+            Ok(())
         })?;
-        let mut deleted = self.original.keys().filter(|name| !is_internal(name));
+        self.original.retain(|name, _| !is_internal(name));
+        for deleted in self.original.keys() {
+            groups.entry(database_of(deleted)).or_default().is_changed = true;
+        }
+        let mut changed: Vec<_> = groups.values().filter(|group| group.is_changed).collect();
+        changed.sort_by_key(|group| group.size);
+        for name in changed.iter().flat_map(|group| &group.names) {
+            link.control("file", name.as_os_str().as_bytes())?;
+            read_chunks(&self.path.join(name), |chunk| link.control("data", chunk))?;
+        }
+        let mut deleted = self.original.keys();
         deleted.try_for_each(|name| link.control("deleted", name.as_os_str().as_bytes()))
+    }
+}
+
+/// A file, together with its journals if it is a database.
+#[derive(Default)]
+struct Group {
+    names: BTreeSet<PathBuf>,
+    size: u64,
+    is_changed: bool,
+}
+
+/// Removes the ending of an SQLite journal from a name, like `api::functions::source::database_of`.
+fn database_of(name: &Path) -> Vec<u8> {
+    let name = name.as_os_str().as_bytes();
+    let mut endings = ["-journal", "-shm", "-wal"].into_iter();
+    let database = endings.find_map(|ending| name.strip_suffix(ending.as_bytes()));
+    database.unwrap_or(name).to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixStream;
+
+    use super::*;
+
+    #[test]
+    fn databases_are_sent_with_their_journals_and_small_files_come_first() {
+        let root = tempfile::tempdir().unwrap();
+        let stored = root.path().join("1");
+        fs::create_dir(&stored).unwrap();
+        for name in ["a.db", "b.db", "b.db-journal", "log", "same"] {
+            fs::write(stored.join(name), name).unwrap();
+        }
+        let folder = WorkingFolder::copy(root.path(), 1, &root.path().join("run")).unwrap();
+        fs::write(folder.path.join("a.db-wal"), "1").unwrap();
+        fs::remove_file(folder.path.join("b.db-journal")).unwrap();
+        fs::rename(folder.path.join("log"), folder.path.join(".log.old")).unwrap();
+
+        let (supervisor, node) = UnixStream::pair().unwrap();
+        folder.send_changes(&Link::new(supervisor)).unwrap();
+        let node = Link::new(node);
+        let frames: Vec<_> = std::iter::from_fn(|| String::from_utf8(node.receive().ok()?.1).ok()).collect();
+        assert_eq!(
+            frames.join(", "),
+            "file .log.old, data log, file b.db, data b.db, file a.db, data a.db, file a.db-wal, data 1, \
+             deleted b.db-journal, deleted log"
+        );
     }
 }

@@ -151,7 +151,8 @@ os.mkdir('saves')
 with open('saves/best.bin', 'wb') as file: file.write(bytes(range(256)) * 4096)
 os.symlink('/etc/hosts', 'link')
 os.symlink('/etc', 'folder')
-unfinished = open('scores', 'w')
+unclosed = open('saves/scores', 'w')
+unclosed.write('7')
 print('niceness', os.nice(0) > 0)
 signal.pause()"
         ),
@@ -162,7 +163,7 @@ signal.pause()"
     let exit = console.stop();
     assert!(exit["stopped"] == true && exit["version"].is_u64(), "{exit}");
     assert_reports(&exit, "not an ordinary file");
-    assert_reports(&exit, "`scores` were not kept");
+    assert_reports(&exit, "did not stop in time");
     assert_eq!(process_with(&marker), None);
     assert!(weight_during_run.is_none_or(|weight_during_run| cpu_weight(&groups) > 30 * weight_during_run));
 
@@ -170,10 +171,10 @@ signal.pause()"
     let mut console = run(
         &demo,
         &format!(
-            "{list}assert open('saves/best.bin', 'rb').read() == bytes(range(256)) * 4096\nos.remove('saves/best.bin')"
+            "{list}assert open('saves/best.bin', 'rb').read() == bytes(range(256)) * 4096\nassert open('saves/scores').read() == '7'\nimport shutil\nshutil.rmtree('saves')"
         ),
     );
-    console.expect("['handler.py', 'saves', 'saves/best.bin']");
+    console.expect("['handler.py', 'saves', 'saves/best.bin', 'saves/scores']");
     assert_eq!(console.finish()["code"], 0, "{}", console.output);
 
     // Editing the code during a console run does not affect the run, and the run does not overwrite the edit.
@@ -195,10 +196,17 @@ signal.pause()"
         "print('edited')"
     );
 
-    assert_reports(
-        &run(&demo, "open('huge', 'wb').write(bytes(9 << 20))").finish(),
-        "were not kept",
-    );
+    let exit = run(
+        &demo,
+        "open('huge', 'wb').write(bytes(9 << 20))\nopen('small', 'w').write('1')",
+    )
+    .finish();
+    assert_reports(&exit, "were not kept");
+    let earlier = demo
+        .client()
+        .get(&format!("/api/v1/functions/{WORK}/earlier-files"))
+        .json();
+    assert_eq!(earlier["sets"][0]["files"]["small"]["bytes"], 1, "{earlier}");
     run(&demo, "import bramble\nprint(bramble.map(abs, [-1, -2]))").expect("[1, 2]");
 }
 
