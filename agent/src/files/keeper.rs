@@ -1,10 +1,14 @@
 //! Sends the files of a console run to the leader.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use api::{
     encoding::versioned::{decode, encode},
-    functions::source::{KeptFiles, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles, too_much_data},
+    functions::source::{KeptFiles, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles},
     message,
 };
 use bytes::Bytes;
@@ -12,14 +16,16 @@ use gateway::Gateway;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use tokio::{
+    sync::Semaphore,
     task::spawn_blocking,
     time::{sleep, timeout},
 };
+use tokio_util::sync::CancellationToken;
 use transport::{Body, Client, Peer};
 
 use super::leader;
 
-/// The total time limit for all attempts. It is long enough for a leader election.
+/// How long a console waits for its files to be saved. It is long enough for a leader election.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The first pause between attempts, and the interval between checks for a new leader.
@@ -28,6 +34,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The longest pause between attempts.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
+/// The longest pause once the console has stopped waiting, if the leader keeps asking for a retry. Each such attempt
+/// may write to its card.
+const MAX_LATER_PAUSE: Duration = Duration::from_secs(3600);
+
+/// The memory for requests that wait for a leader, and how much of it even a small request takes.
+const MAX_HELD_BYTES: usize = 3 * MAX_DATA_BYTES;
+const MIN_HELD_BYTES: usize = 16 << 10;
+
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Saves the files that console runs write, by sending them to the leader.
@@ -35,46 +49,82 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 pub struct RunFileSaver {
     bulk: Client,
     gateway: Gateway,
+    stop: CancellationToken,
+    /// One permit for each byte that may be held.
+    room: Arc<Semaphore>,
 }
 
 impl RunFileSaver {
-    /// Creates a saver that finds the leader in the routes of `gateway`.
-    pub fn new(bulk: Client, gateway: Gateway) -> Self {
-        Self { bulk, gateway }
+    /// Creates a saver that finds the leader in the routes of `gateway`, and retries until `stop` is cancelled.
+    pub fn new(bulk: Client, gateway: Gateway, stop: CancellationToken) -> Self {
+        Self {
+            bulk,
+            gateway,
+            stop,
+            room: Arc::new(Semaphore::new(MAX_HELD_BYTES)),
+        }
     }
 
-    /// Saves `files` to the function that wrote them. Keeps retrying if the leader changes.
+    /// Saves `files` to the function that wrote them. If no leader accepts them in time, they are sent later.
     pub async fn save(&self, files: RunFiles) -> KeptFiles {
-        if files.changes.is_empty() && files.emptied.is_empty() && !files.lost {
+        let loss = Bytes::from(encode(&RunFiles {
+            function: files.function.clone(),
+            user: files.user.clone(),
+            base: files.base,
+            changes: BTreeMap::new(),
+            killed: files.killed,
+            emptied: BTreeSet::new(),
+            lost: true,
+        }));
+        if files.changes.is_empty() && files.emptied.is_empty() {
+            if files.lost {
+                self.send_later(loss);
+            }
             return KeptFiles::default();
         }
-        if files.changes.values().flatten().map(Vec::len).sum::<usize>() > MAX_DATA_BYTES {
-            return KeptFiles::failed(too_much_data());
-        }
         let body = Bytes::from(spawn_blocking(move || encode(&files)).await.unwrap_or_default());
-        let unconfirmed = message!(
-            "files.unconfirmed",
-            "the program's files may not have been kept, because no controller responded; check that the Pis are running"
-        );
-        let mut result = KeptFiles {
+        let delivery = retry(|| self.attempt(body.clone()), MAX_PAUSE);
+        if let Ok(kept) = timeout(TOTAL_TIMEOUT, delivery).await {
+            return kept;
+        }
+        let problem = if self.send_later(body) {
+            message!(
+                "files.held",
+                "the program's files have not been saved yet, because the controllers are unavailable; leave its Pi switched on, and it will keep trying"
+            )
+        } else {
+            self.send_later(loss);
+            message!(
+                "files.unconfirmed",
+                "the program's files may not have been kept, because no controller responded; check that the Pis are running"
+            )
+        };
+        KeptFiles {
             version: None,
-            problem: Some(unconfirmed.into()),
+            problem: Some(problem.into()),
+        }
+    }
+
+    /// Holds a request in memory until a leader accepts it. Returns `false` if there is no room for it.
+    fn send_later(&self, body: Bytes) -> bool {
+        // A request may take only half of the remaining room, so that large files cannot crowd out small ones.
+        let size = body.len().max(MIN_HELD_BYTES);
+        let permits = u32::try_from(size)
+            .ok()
+            .filter(|_| size <= self.room.available_permits() / 2);
+        let Some(room) = permits.and_then(|permits| self.room.clone().try_acquire_many_owned(permits).ok())
+        else {
+            return false;
         };
-        let attempts = async {
-            let mut pause = PAUSE;
-            loop {
-                if let Some((status, kept)) = self.attempt(body.clone()).await {
-                    result = kept;
-                    if status != StatusCode::SERVICE_UNAVAILABLE {
-                        return;
-                    }
-                }
-                sleep(pause).await;
-                pause = MAX_PAUSE.min(pause * 2);
+        let saver = self.clone();
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
+            let kept = retry(|| saver.attempt(body.clone()), MAX_LATER_PAUSE).await;
+            if let Some(problem) = kept.problem {
+                tracing::warn!("after a console run had ended: {}", problem.text);
             }
-        };
-        _ = timeout(TOTAL_TIMEOUT, attempts).await;
-        result
+            drop(room);
+        }));
+        true
     }
 
     /// Sends the files once. Gives up as soon as the leader changes, because an unplugged leader never closes its
@@ -96,6 +146,64 @@ impl RunFileSaver {
         let request = Request::post(RUN_FILES_PATH).body(Body::from(body)).ok()?;
         let (head, body) = self.bulk.request(peer, request).await.ok()?.into_parts();
         let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.ok()?;
-        Some((head.status, decode(&body.to_bytes()).ok()?))
+        match decode(&body.to_bytes()) {
+            Ok(kept) => Some((head.status, kept)),
+            Err(_) if head.status == StatusCode::BAD_REQUEST => {
+                let reason = message!(
+                    "files.leader-too-old",
+                    "the leader cannot set them aside; update all Pis"
+                );
+                Some((head.status, KeptFiles::failed(reason)))
+            }
+            Err(_) => None,
+        }
+    }
+}
+
+/// Makes attempts until one has a final result. The pauses grow up to `longest` while the leader asks for retries.
+async fn retry<F: Future<Output = Option<(StatusCode, KeptFiles)>>>(
+    mut attempt: impl FnMut() -> F,
+    longest: Duration,
+) -> KeptFiles {
+    let mut pause = PAUSE;
+    loop {
+        pause = pause.min(match attempt().await {
+            Some((StatusCode::SERVICE_UNAVAILABLE, _)) => longest,
+            Some((_, kept)) => return kept,
+            None => MAX_PAUSE,
+        });
+        sleep(pause).await;
+        pause *= 2;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn files_outlast_a_long_outage_without_wearing_out_the_leader() {
+        let saved = KeptFiles {
+            version: Some(2),
+            problem: None,
+        };
+        let busy = (StatusCode::SERVICE_UNAVAILABLE, KeptFiles::default());
+        for (failure, expected) in [(None, 1000..2000), (Some(busy), 2..20)] {
+            let (start, mut attempts) = (Instant::now(), 0);
+            let attempt = || {
+                attempts += 1;
+                ready(if start.elapsed().as_secs() < 3600 {
+                    failure.clone()
+                } else {
+                    Some((StatusCode::OK, saved.clone()))
+                })
+            };
+            assert_eq!(retry(attempt, MAX_LATER_PAUSE).await, saved);
+            assert!(expected.contains(&attempts), "{attempts}");
+        }
     }
 }
