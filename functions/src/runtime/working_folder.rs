@@ -1,8 +1,10 @@
 //! Private, writable copies of the function's files, for HTTP calls to scripts.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::{env, io, process};
 
@@ -31,6 +33,13 @@ impl Drop for WorkingFolder {
     fn drop(&mut self) {
         _ = fs::remove_dir_all(&self.0);
     }
+}
+
+/// Logs that a call's changes to its files are discarded, unless this process has already done so.
+pub(super) fn report_discarded() {
+    static REPORTED: Once = Once::new();
+    const NOTE: &str = "Note: this call changed files in its folder, but only console runs keep them. To store data from calls, use the key-value store.\n";
+    REPORTED.call_once(|| _ = io::stderr().write_all(NOTE.as_bytes()));
 }
 
 fn parent() -> PathBuf {

@@ -10,7 +10,7 @@ use std::{fs, io, thread};
 use parking_lot::Mutex;
 
 use super::small_thread;
-use crate::runtime::working_folder::WorkingFolder;
+use crate::runtime::working_folder::{WorkingFolder, report_discarded};
 
 /// The limit on the total size of spare working folders, which count against the replica's memory.
 const SPARE_BYTES: u64 = 4 << 20;
@@ -56,6 +56,8 @@ impl Folders {
             if size * (spare.len() as u64) < SPARE_BYTES {
                 spare.push(folder);
             }
+        } else {
+            report_discarded();
         }
     }
 }

@@ -34,7 +34,13 @@ fn start(language: &str, code: &str) -> UserFunction {
     } else {
         "handler.js"
     };
-    UserFunction::start(language, "60s", &[(file, code), ("data/names", "names:")])
+    let logged = format!("logged functions runtime {language}");
+    UserFunction::start_with(
+        language,
+        "60s",
+        &[("fprocess", &logged)],
+        &[(file, code), ("data/names", "names:")],
+    )
 }
 
 /// Returns the number of per-call working folders, or `None` if the runtime has never created any.
@@ -63,6 +69,9 @@ fn files_written_by_a_call_are_private_and_discarded() {
             function.store_value("go", "1");
         });
         wait::until("the copies to be deleted", || count_copies(function) == Some(0));
+        wait::until("the note", || {
+            function.log().matches("only console runs keep").count() == 1
+        });
         assert_eq!(function.running.get("").text(), "names:");
     }
 }

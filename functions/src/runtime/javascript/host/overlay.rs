@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use crate::runtime::working_folder::WorkingFolder;
+use crate::runtime::working_folder::{WorkingFolder, report_discarded};
 
 pub(super) struct Overlay {
     /// The function's folder, or `None` if no paths are redirected.
@@ -27,6 +27,7 @@ impl Overlay {
     pub(super) fn for_writing(&self, path: &str) -> io::Result<PathBuf> {
         if self.copy.get().is_none() && self.relative(path).is_some() {
             _ = self.copy.set(WorkingFolder::create()?);
+            report_discarded();
         }
         Ok(self.for_reading(path))
     }

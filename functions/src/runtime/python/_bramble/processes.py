@@ -165,8 +165,9 @@ class Run:
         if self.has_processes and not report.has_handler:
             self.kill_processes()
         if writes.real_access(self.home, posix.F_OK):
-            from _bramble.workspace import remove
+            from _bramble.workspace import remove, report_discarded
 
+            report_discarded(self.home + "/files/", self.log)
             remove(self.home)
         head, body = self.response(report)
         self.log.end()

@@ -128,6 +128,7 @@ fn killing_a_call_removes_its_private_workspace() {
         "{body}"
     );
     assert_eq!(count_entries(&function, ".bramble/calls"), 0);
+    assert_eq!(function.log().matches("only console runs keep").count(), 1);
 }
 
 fn is_running(pid: &str) -> bool {
