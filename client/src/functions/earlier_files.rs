@@ -46,7 +46,14 @@ pub(crate) enum EarlierFilesCommand {
     },
     /// Put a set back, and keep the files that it replaces as a new set
     #[command(after_help = "Example:\n  bramble earlier-files restore diary 12")]
-    Restore(SetArgs),
+    Restore {
+        #[command(flatten)]
+        set: SetArgs,
+
+        /// If the function runs an image, replace that with the function's last source code
+        #[arg(long)]
+        with_code: bool,
+    },
     /// Delete a set permanently
     #[command(aliases = ["rm", "remove"], after_help = "Example:\n  bramble earlier-files delete diary 12 --yes")]
     Delete {
@@ -88,7 +95,7 @@ pub(crate) async fn run(command: EarlierFilesCommand, out: &Out) -> Result<(), F
     match command {
         EarlierFilesCommand::List { function, json } => list(&function, json, out).await,
         EarlierFilesCommand::Download { set, folder } => download(&set, &folder, out).await,
-        EarlierFilesCommand::Restore(set) => restore(&set, out).await,
+        EarlierFilesCommand::Restore { set, with_code } => restore(&set, with_code, out).await,
         EarlierFilesCommand::Delete { set, yes } => {
             let (api, name, set) = set.find().await?;
             if !yes {
@@ -191,9 +198,15 @@ async fn download(args: &SetArgs, folder: &Path, out: &Out) -> Result<(), Failur
     Ok(())
 }
 
-async fn restore(args: &SetArgs, out: &Out) -> Result<(), Failure> {
+async fn restore(args: &SetArgs, with_code: bool, out: &Out) -> Result<(), Failure> {
     let (api, name, set) = args.find().await?;
-    let url = format!("{}/{}/restore", path(&name), set.id);
+    if !with_code && describe::read(&api, &name).await?.source.is_none() {
+        return Err(Failure::failed(format!(
+            "{} runs an image, which cannot have data files: add --with-code to go back to its source code, or use `bramble earlier-files download`",
+            display_name(&name)
+        )));
+    }
+    let url = format!("{}/{}/restore?with_code={with_code}", path(&name), set.id);
     let response = api.send_json(Method::POST, &url, &()).await?;
     let saved: FilesSaved = response.json(&url).map_err(|error| api.failure(error))?;
     for file in set.files.keys() {

@@ -38,14 +38,16 @@ function fileView(name, size, address) {
 export async function showSets(address, load, restored) {
   if ($("earlier-files")) return;
   const [list, note, problem] = [h("ol"), h("p", { class: "faint" }), h("p", { class: "problem", role: "alert" })];
+  const question = h("p", { class: "line", role: "alert", hidden: true });
   const controls = h("fieldset", null, list);
-  const close = h("button", { type: "button", autofocus: true }, t("data_files.close"));
+  const close = h("button", { type: "button" }, t("data_files.close"));
   const dialog = h("dialog", { id: "earlier-files", class: "card", "aria-label": t("earlier_files.title") },
-    h("div", { class: "line" }, h("h2", null, t("earlier_files.title")), close), h("p", null, t("earlier_files.about")), problem, controls, note);
+    h("div", { class: "line" }, h("h2", null, t("earlier_files.title")), close), h("p", null, t("earlier_files.about")), problem, question, controls, note);
 
   /** @param {() => Promise<unknown>} action */
   async function change(action) {
     controls.disabled = true;
+    question.hidden = true;
     say(problem, await action().then(() => "", reasonOf));
     await draw();
     controls.disabled = false;
@@ -53,8 +55,15 @@ export async function showSets(address, load, restored) {
   }
 
   /** @param {number} id */
-  async function restore(id) {
-    const { notice } = await json(await send("POST", `${address}/${id}/restore`));
+  async function restore(id, replacesImage = false) {
+    const response = await send("POST", `${address}/${id}/restore?with_code=${replacesImage}`).catch((error) => {
+      if (replacesImage || error.id?.id !== "files.restore-needs-source") throw error;
+      const onclick = () => change(() => restore(id, true));
+      question.replaceChildren(t("earlier_files.image"), h("button", { type: "button", id: "replace-image", onclick }, t("earlier_files.replace_image")));
+      question.hidden = false;
+    });
+    if (!response) return;
+    const { notice } = await json(response);
     await restored();
     dialog.close();
     notify(notice ? t("earlier_files.restored_with", { notice: notice.text.replaceAll("`", "") }) : t("earlier_files.restored"));

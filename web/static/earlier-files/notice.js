@@ -70,8 +70,9 @@ export function earlierFiles(fn, restored) {
 
   async function open() {
     const { showSets } = await import("./dialog.js");
-    await showSets(address(), refresh, () => {
+    await showSets(address(), refresh, async () => {
       dismiss();
+      await refresh();
       return restored();
     });
   }
@@ -83,8 +84,8 @@ export function earlierFiles(fn, restored) {
     /** Call this when a run starts, and its result when it ends. Keeps a report about files that left no set behind. */
     watchRun() {
       const before = earlier.sets.map(keyOf);
-      return async (/** @type {import("../console/run.js").Exit} */ { error }) => {
-        if (!error || !/"id":"[^"]*(file|kill)/.test(JSON.stringify(error))) return;
+      return async (/** @type {import("../console/run.js").Exit} */ { error, version }) => {
+        if (!error || !(version || /"id":"[^"]*file/.test(JSON.stringify(error)))) return;
         const { sets } = await refresh();
         if (sets.every((set) => before.includes(keyOf(set)))) remember({ ...memory, run: error.text });
       };

@@ -149,8 +149,10 @@ fn files_outlive_an_image(club: &Club) {
         b"new"
     );
     club.assert_says(&download, 1, "saved is not empty");
-    club.operator.succeeds("up club");
-    club.restore_newest();
+    let restore = format!("earlier-files restore club {}", club.newest_set());
+    club.assert_says(&restore, 1, "--with-code");
+    club.assert_says(&format!("{restore} --with-code"), 0, "Restored: c.db");
+    club.assert_says("up club", 0, "runs have changed: c.db");
     club.assert_rows("c.db", 3);
 
     let delete = format!("earlier-files delete club {}", club.newest_set());

@@ -176,6 +176,10 @@ fn notice_outlives_the_console_and_leads_to_the_earlier_files(visit: &Visit) {
         browser.wait_for_text("#earlier-files li", "image");
         browser.wait_for_text("#earlier-files li", "diary.csv");
     }
+    browser.click("#earlier-files .restore");
+    browser.click("#replace-image");
+    browser.wait_for_text("#data-files", "diary.csv");
+    assert_eq!(client.get(&path).text(), "upload");
 }
 
 #[test]
