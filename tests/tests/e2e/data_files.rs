@@ -97,6 +97,12 @@ fn node_can_access_data_files_only_for_functions_it_hosts() {
         );
         assert_eq!(demo.client().get(&scores_path("quiz")).text(), contents);
     }
+    // The other node may have run the function before an outage, so its files were set aside.
+    let earlier = demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/quiz/earlier-files")
+        .json();
+    assert_eq!(earlier["sets"][0]["cause"], "refused");
 }
 
 /// In this handler, a call with a body blocks until the last upload has arrived. Calls without a body report whether

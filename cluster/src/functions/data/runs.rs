@@ -24,6 +24,32 @@ impl Planner<'_> {
     /// # Errors
     /// Fails if the files can be neither saved nor set aside.
     pub fn run(&self, run: &RunFiles, written: &DataFiles) -> Result<FilePlan, Message> {
+        self.plan_run(run, written, None)
+    }
+
+    /// Sets the files of `run` aside for `reason`, without any change to the function's current files.
+    ///
+    /// # Errors
+    /// Returns `reason` if the controllers cannot store earlier files.
+    pub fn refuse_run(
+        &self,
+        run: &RunFiles,
+        written: &DataFiles,
+        reason: Message,
+    ) -> Result<FilePlan, Message> {
+        if self.supports_sets {
+            self.plan_run(run, written, Some(reason))
+        } else {
+            Err(reason)
+        }
+    }
+
+    fn plan_run(
+        &self,
+        run: &RunFiles,
+        written: &DataFiles,
+        refusal: Option<Message>,
+    ) -> Result<FilePlan, Message> {
         let paths = run.changes.keys().chain(&run.emptied);
         let mut files: Contents = paths
             .map(|path| (path.clone(), written.get(path).cloned()))
@@ -45,7 +71,11 @@ impl Planner<'_> {
                     .get(path)
                     .is_some_and(|stored| stored.version > run.base)
         };
-        let (cause, reason) = match self.keep(run, &files, is_edited) {
+        let kept = match refusal {
+            Some(reason) => Err((Cause::Refused, reason)),
+            None => self.keep(run, &files, is_edited),
+        };
+        let (cause, reason) = match kept {
             Ok(plan) => return Ok(plan),
             Err(refused) => refused,
         };

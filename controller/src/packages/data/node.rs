@@ -59,14 +59,18 @@ pub(in crate::packages) async fn save_run_files(
     let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
     let run = run.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
     let allowed = check_run(&packages.bramble.state(), from, &run);
-    if let Err((status, reason)) = allowed.map_err(ApiError::into_parts) {
-        return Ok((status, encode(&KeptFiles::failed(reason))));
-    }
-    let (status, kept) = match store(&packages, &run).await.map_err(ApiError::into_parts) {
-        Ok(kept) => (StatusCode::OK, kept),
+    let is_host = match allowed.map_err(ApiError::into_parts) {
+        Ok(is_host) => is_host,
+        Err((status, reason)) => return Ok((status, encode(&KeptFiles::failed(reason)))),
+    };
+    let stored = store(&packages, &run, is_host).await;
+    let is_unsaved = run.lost || stored.is_err();
+    let (status, kept) = match stored.map_err(ApiError::into_parts) {
+        Ok(kept) if is_host => (StatusCode::OK, kept),
+        Ok(kept) => (StatusCode::FORBIDDEN, kept),
         Err((status, reason)) => (status, KeptFiles::failed(reason)),
     };
-    if status != RETRY && (run.lost || status != StatusCode::OK) {
+    if is_unsaved && status != RETRY {
         // Nobody may be watching the console.
         let report = EarlierFilesAction::ReportUnsavedRun { name: run.function };
         _ = packages.bramble.change_as(&run.user, report.into()).await;
@@ -74,7 +78,8 @@ pub(in crate::packages) async fn save_run_files(
     Ok((status, encode(&kept)))
 }
 
-fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError> {
+/// Checks the user's permissions, and returns whether the node `from` may change the function's current files.
+fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiError> {
     // Accept files while the lesson is paused. Pausing ends the pupils' runs and removes their replicas, but their
     // files must not be lost.
     match check_access(state, &run.user, &run.function) {
@@ -83,20 +88,11 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError
     }
     let function = state.function(&run.function);
     let function = function.ok_or_else(|| Refusal::NoSuchFunction(run.function.clone()))?;
-    if state.wanted(function) > 0
-        && !state
-            .replicas_of(&run.function)
-            .any(|(_, replica)| replica.node == from)
-    {
-        return Err(ApiError::forbidden(message!(
-            "files.function-moved",
-            "the function has moved to another Pi; run it again"
-        )));
-    }
-    Ok(())
+    let mut replicas = state.replicas_of(&run.function);
+    Ok(state.wanted(function) == 0 || replicas.any(|(_, replica)| replica.node == from))
 }
 
-async fn store(packages: &Packages, run: &RunFiles) -> Result<KeptFiles, ApiError> {
+async fn store(packages: &Packages, run: &RunFiles, is_host: bool) -> Result<KeptFiles, ApiError> {
     // Limit the number of files, because each stays open until it is stored. The limit is twice `MAX_DATA_FILES`, to
     // allow for text files as well.
     if run.changes.values().flatten().count() + run.emptied.len() > 2 * MAX_DATA_FILES {
@@ -120,7 +116,14 @@ async fn store(packages: &Packages, run: &RunFiles) -> Result<KeptFiles, ApiErro
         written.extend(run.emptied.iter().map(|path| (path.clone(), DataFile::of(&[]))));
     }
     let saved = packages.change_files(&run.user, &run.function, contents, |planner| {
-        planner.run(run, &written)
+        if is_host {
+            return planner.run(run, &written);
+        }
+        let reason = message!(
+            "files.function-moved",
+            "the function has moved to another Pi; run it again"
+        );
+        planner.refuse_run(run, &written, reason)
     });
     let saved = saved.await?;
     Ok(KeptFiles {
