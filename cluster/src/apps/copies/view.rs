@@ -48,7 +48,10 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
 fn reason(origin: Option<Origin>) -> Message {
     match origin {
         Some(Origin::Update) => message!("apps.origin-update", "Before an update"),
-        Some(Origin::FailedUpdate) => message!("apps.origin-failed-update", "Before a failed update"),
+        Some(Origin::FailedUpdate) => message!(
+            "apps.origin-failed-update",
+            "Before an update that may have failed"
+        ),
         Some(Origin::RevertedUpdate) => message!("apps.origin-reverted-update", "Before a reverted update"),
         Some(Origin::Replaced) => message!("apps.origin-replaced", "Replaced by an earlier copy"),
         Some(Origin::Removed) => message!("apps.origin-removed", "Kept when the app was removed"),
