@@ -106,7 +106,7 @@ impl Apps {
     }
 
     /// Returns the first release that can hold the apps.
-    pub(crate) fn release(&self) -> Release {
+    pub fn release(&self) -> Release {
         let has_updates = self.apps.values().any(|app| !app.updates.is_unused());
         let has_exclusions = self.apps.values().any(|app| !app.exclusions.is_empty());
         Release::newest([

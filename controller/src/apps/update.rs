@@ -27,7 +27,7 @@ use cluster::{
         },
     },
     functions::images::{Resolution, resolve_name},
-    state::versions::Release,
+    state::versions::{Release, controllers_before},
 };
 use http::StatusCode;
 
@@ -99,15 +99,18 @@ impl Apps {
     }
 
     /// Checks that every node involved supports app updates. A controller whose own update is still on trial does not
-    /// count, because it may roll back to 0.7.
+    /// count, because it may roll back to 0.7, unless the stored apps already rule that out.
     fn check_versions(&self, app: &App) -> Result<(), Message> {
-        if !self.bramble.all_controllers_have(Release::V0_8) {
+        let state = self.bramble.state();
+        let is_in_use =
+            state.apps().release() >= Release::V0_8 && controllers_before(&state, Release::V0_8).is_empty();
+        if !is_in_use && !self.bramble.all_controllers_have(Release::V0_8) {
             return Err(message!(
                 "apps.controllers-outdated",
                 "app updates that can be rolled back need Bramble 0.8 on every controller; finish updating the bramble first"
             ));
         }
-        plan::check_version(&self.bramble.state(), app)
+        plan::check_version(&state, app)
     }
 
     /// Converts a deployment to an app update if the deployment changes an image, or if an update is already in
@@ -185,15 +188,36 @@ impl Apps {
         request: Request<'_>,
     ) -> Result<Decision, ApiError> {
         self.label_copies(user).await?;
-        let (state, memory) = (self.bramble.state(), self.bramble.memory());
-        begin::decide(
-            memory.nodes(&state),
-            name,
-            app,
-            request,
-            self.bramble.clock.wall(),
-        )
-        .map_err(ApiError::conflict)
+        let mut decision = {
+            let (state, memory) = (self.bramble.state(), self.bramble.memory());
+            begin::decide(
+                memory.nodes(&state),
+                name,
+                app,
+                request,
+                self.bramble.clock.wall(),
+            )
+            .map_err(ApiError::conflict)?
+        };
+        // Use only commands that 0.8 can read while a controller runs it, or may return to it.
+        if let Decision::Begin(
+            Update::Begin {
+                give_up,
+                long_running,
+                ..
+            },
+            _,
+        ) = &mut decision
+            && !self.bramble.all_controllers_have(Release::V0_9)
+        {
+            long_running.clear();
+            for generation in std::mem::take(give_up) {
+                self.bramble
+                    .change(user, AppAction::DeleteVolumes { generation })
+                    .await?;
+            }
+        }
+        Ok(decision)
     }
 
     async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {

@@ -92,7 +92,7 @@ pub fn decide(
         Ok(()) => Copying::Required,
         Err(reason) if choices.ask => {
             let mut copies = room::in_the_way(nodes, name, app);
-            let would_help = apps.labels_copies() && room::check(nodes, name, app, needs, &copies).is_ok();
+            let would_help = room::check(nodes, name, app, needs, &copies).is_ok();
             copies.retain(|copy| would_help && !give_up.contains(copy));
             let text = message!(
                 "apps.ask-room",
