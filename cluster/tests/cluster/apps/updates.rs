@@ -1,5 +1,7 @@
 //! Updates and rollbacks, with Pis that can lose power between any two steps.
 
+mod copies;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
@@ -13,7 +15,7 @@ use cluster::{
     Action, AppAction, LeaderMemory,
     apps::{
         AppChange, Fate, Step,
-        copies::room,
+        copies::{room, thinning::Ages},
         orders::{digest, orders},
         update::{
             Copying, Edition, Retention, Update, image_changes,
@@ -29,7 +31,8 @@ use cluster::{
 
 use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
-/// Returns a version of the app `shop`. Versions whose names start with `bad` never become healthy.
+/// Returns a version of the app `shop`. Versions whose names start with `bad` never become healthy, and those
+/// that start with `exits` exit with code 0.
 fn edition(version: &str) -> Edition {
     let variant = ImageVariant {
         ids: [version.to_owned()].into(),
@@ -97,6 +100,8 @@ impl Pis {
                 data.rows += 1;
                 let phase = if version.starts_with("bad") {
                     ServicePhase::Failing
+                } else if version.starts_with("exits") {
+                    ServicePhase::Completed
                 } else {
                     ServicePhase::Running
                 };
@@ -143,6 +148,7 @@ struct World {
     leader: Leader,
     pis: Pis,
     trials: Trials,
+    ages: Ages,
 }
 
 impl World {
@@ -162,6 +168,7 @@ impl World {
             leader,
             pis: Pis::default(),
             trials: Trials::default(),
+            ages: Ages::default(),
         };
         world.settle();
         world
@@ -174,6 +181,7 @@ impl World {
         if leader.second % 2 == 1 {
             let mut actions = leader.planned();
             actions.extend(self.trials.observe(leader.nodes(), leader.now()));
+            actions.extend(self.ages.observe(&leader.state, leader.now()));
             actions.into_iter().for_each(|action| leader.does(action));
         } else {
             let nodes = leader.state.nodes().iter();
@@ -218,6 +226,7 @@ impl World {
             Cut::Everything => {
                 self.leader.memory = LeaderMemory::new(&self.leader.state, self.leader.now());
                 self.trials = Trials::default();
+                self.ages = Ages::default();
             }
         }
     }

@@ -92,4 +92,74 @@ fn app_updates_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     }
     matches_golden("state-app-updates", &state);
+    earlier_copies_match_their_golden_files(state, &edition);
+}
+
+/// Continues with the update that began at revision 16.
+fn earlier_copies_match_their_golden_files(mut state: State, edition: &Edition) {
+    let change = |change| AppAction::change("shop", change);
+    let update = |update| change(AppChange::Update(update));
+    let advance = |id, done| update(Update::Advance { id, done });
+    let begin = Update::Begin {
+        replaces: 15,
+        edition: Box::new(edition.clone()),
+        copying: Copying::Preferred,
+        retention: Retention::Replace,
+        namespaces: None,
+        starts: false,
+        give_up: [copy(5)].into(),
+        long_running: ["db".to_owned()].into(),
+    };
+    let actions = [
+        (Some("label"), AppAction::LabelCopies),
+        (Some("give-up"), update(begin)),
+        (None, advance(16, Step::Preparing)),
+        (None, advance(16, Step::Stopping)),
+        (None, advance(16, Step::Copying)),
+        (
+            Some("age"),
+            AppAction::AgeCopies {
+                seconds: [(copy(16), 21_600)].into(),
+            },
+        ),
+        (
+            Some("use"),
+            update(Update::UseCopy {
+                replaces: 21,
+                copy: copy(16),
+            }),
+        ),
+        (
+            None,
+            update(Update::Cancel {
+                id: 23,
+                failure: None,
+            }),
+        ),
+        (
+            Some("thin"),
+            change(AppChange::ThinCopy {
+                copy: copy(16),
+                among: [copy(16)].into(),
+            }),
+        ),
+        (None, change(AppChange::Remove { volumes: false })),
+        (
+            Some("recreate"),
+            AppAction::RecreateApp {
+                copy: copy(3),
+                stopped: false,
+            },
+        ),
+    ];
+    for (kind, action) in actions {
+        let command = Command::by_user("ada", AT, action);
+        if let Some(kind) = kind {
+            matches_golden(&format!("command-app-copies-{kind}"), &command);
+        }
+        state.apply(command).into_result().unwrap();
+        if kind == Some("use") {
+            matches_golden("state-app-copies", &state);
+        }
+    }
 }
