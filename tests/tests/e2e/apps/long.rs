@@ -123,6 +123,47 @@ impl Drop for Mounted {
     }
 }
 
+/// Lets an app on the second host outgrow the room for its standby copy, beside an app on the first.
+fn outgrown_standby_copy_stops_no_app(bramble: &Bramble) {
+    deploy(bramble, "neighbour", FILES, 0);
+    deploy(bramble, "files", FILES, 1);
+    let neighbour = bramble.containers("neighbour");
+    let standby = json!({"node": bramble.name(0), "every_minutes": 1});
+    bramble.change("PUT", "/api/v1/apps/files/standby", &standby);
+    bramble.wait("the first standby copy", || {
+        bramble.app("files")["standby"]["copied_at"].is_string()
+    });
+    bramble.exec("neighbour", "fallocate -l 500M /data/large");
+    bramble.wait(
+        "the app to grow, which fails while it is paused for a copy",
+        || {
+            let (host, id) = bramble.containers("files").pop()?;
+            let grow = "head -c 250000000 /dev/zero >/data/large";
+            bramble
+                .engine(host)
+                .docker(&["exec", &id, "sh", "-ec", grow])
+                .ok()
+        },
+    );
+    bramble.wait("the next copy to be refused", || {
+        bramble.app("files")["transfer_error"]
+            .to_string()
+            .contains("the volumes do not fit")
+    });
+    assert_eq!(bramble.containers("neighbour"), neighbour);
+    bramble.wait("only the first standby copy to remain", || {
+        bramble.copies("files").len() == 2
+    });
+    for name in ["files", "neighbour"] {
+        bramble.change(
+            "DELETE",
+            &format!("/api/v1/apps/{name}?volumes=true"),
+            &Value::Null,
+        );
+        bramble.wait("the space to be freed", || bramble.copies(name).is_empty());
+    }
+}
+
 #[test]
 fn app_that_fills_the_sd_card_is_stopped_to_protect_the_controller() {
     if !has_docker() {
@@ -142,16 +183,21 @@ fn app_that_fills_the_sd_card_is_stopped_to_protect_the_controller() {
         );
         host.run(&mount);
     };
-    let Some(bramble) = Bramble::start_with(1, small_card) else {
+    let Some(bramble) = Bramble::start_with(2, small_card) else {
         return;
     };
-    let _card = Mounted(format!("{}/state", bramble.lan.hosts[0].folder().display()));
+    let _cards = [0, 1].map(|host| Mounted(format!("{}/state", bramble.lan.hosts[host].folder().display())));
     bramble.push("tools");
+    outgrown_standby_copy_stops_no_app(&bramble);
     let hog = FILES.replace(
         "[sleep, infinity]",
         "[sh, -c, 'for size in 64 8 1; do while fallocate -l $${size}M /data/$$((n += 1)); do :; done; done; cat /dev/zero >/data/rest; sleep infinity']",
     );
-    bramble.change("PUT", "/api/v1/apps/hog", &json!({"compose": hog}));
+    bramble.change(
+        "PUT",
+        "/api/v1/apps/hog",
+        &json!({"compose": hog, "node": bramble.name(0)}),
+    );
     bramble.wait("the app to be stopped", || {
         bramble.app("hog")["sentence"]["text"]
             .as_str()?
