@@ -9,10 +9,14 @@ const FILE: &str = "/api/v1/apps/diary/file?path=/data/entries";
 
 /// Deploys an app that runs as a non-root user, and waits until it runs with the given `EDITION` value.
 fn deploy(bramble: &Bramble, edition: &str) {
+    deploy_image(bramble, edition, "debian-tools:test");
+}
+
+fn deploy_image(bramble: &Bramble, edition: &str, image: &str) {
     let compose = format!(
         "services:
   diary:
-    image: debian-tools:test
+    image: {image}
     command: [sleep, 1d]
     user: '1000'
     stop_signal: SIGKILL
@@ -41,6 +45,67 @@ fn update(bramble: &mut Bramble, host: usize) {
 fn write(bramble: &Bramble, entry: &str) {
     bramble.wait_for_status("diary", "running");
     bramble.exec("diary", &format!("echo {entry} >>/data/entries"));
+}
+
+fn earlier_copies(bramble: &Bramble) -> Vec<Value> {
+    let copies = bramble.app("diary")["updates"]["copies"].take();
+    serde_json::from_value(copies).unwrap()
+}
+
+/// Switches to an earlier copy, and returns its entries.
+fn use_copy(bramble: &Bramble, copy: &Value) -> String {
+    let path = format!("/api/v1/app-volumes/{}/use", copy["id"].as_str().unwrap());
+    bramble.change("POST", &path, &Value::Null);
+    bramble.wait("the switch", || {
+        bramble.app("diary")["updates"]["progress"].is_null()
+    });
+    bramble.wait_for_status("diary", "running");
+    bramble.send("GET", FILE, &Value::Null).text()
+}
+
+fn stop_controller(bramble: &Bramble, host: usize) {
+    let name = bramble.name(host);
+    bramble.change(
+        "PUT",
+        &format!("/api/v1/nodes/{name}/controller"),
+        &json!({"wish": "excluded"}),
+    );
+    bramble.wait("the Pi to stop its controller", || {
+        let nodes = bramble.send("GET", "/api/v1/nodes", &Value::Null).json();
+        nodes
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|node| node["name"] == name && node["controller"] == false)
+    });
+}
+
+/// Updates the app twice on the second Pi, whose release kept only one copy, and returns to the older of the two.
+/// That Pi is a controller only during the first update, because copies cannot be chosen while it is one.
+fn older_pi_keeps_earlier_copies(bramble: &mut Bramble) {
+    let entries = bramble.send("GET", FILE, &Value::Null).text();
+    for tag in ["diary:1", "diary:2"] {
+        let docker = |arguments: &[&str]| bramble.engine(0).docker(arguments).unwrap();
+        let container = docker(&["create", "debian-tools:test"]);
+        docker(&["commit", &format!("--change=ENV TAG={tag}"), &container, tag]);
+        deploy_image(bramble, tag, tag);
+        write(bramble, tag);
+        bramble.wait("the update's trial to end", || {
+            bramble.app("diary")["updates"]["on_trial"] != true
+        });
+        stop_controller(bramble, 1);
+    }
+    bramble.lan.hosts[1].shut_down();
+    bramble.lan.hosts[1].power_on();
+    let copies = bramble.wait("two measured and usable copies", || {
+        let is_ready = |copy: &Value| copy["bytes"].is_u64() && copy["cannot_use"].is_null();
+        Some(earlier_copies(bramble)).filter(|copies| copies.len() == 2 && copies.iter().all(is_ready))
+    });
+    assert_eq!(use_copy(bramble, &copies[1]), entries);
+    assert_eq!(
+        (earlier_copies(bramble).len(), bramble.copies("diary").len()),
+        (2, 3)
+    );
 }
 
 #[test]
@@ -75,6 +140,9 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         bramble.move_to("diary", host);
         write(&bramble, entry);
     }
+    if release() >= Release::V0_8 {
+        older_pi_keeps_earlier_copies(&mut bramble);
+    }
 
     update(&mut bramble, 1);
     deploy(&bramble, "third");
@@ -83,4 +151,8 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         bramble.send("GET", FILE, &Value::Null).text(),
         "released\nnew-leader\nedited\nmoved\nmoved-back\nupdated\n"
     );
+    if release() >= Release::V0_8 {
+        let replaced = use_copy(&bramble, &earlier_copies(&bramble)[0]);
+        assert!(replaced.ends_with("moved-back\ndiary:1\ndiary:2\n"), "{replaced}");
+    }
 }
