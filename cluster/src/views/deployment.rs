@@ -40,6 +40,7 @@ pub fn deployment_notes(
         _ => false,
     });
     notes.extend(status);
+    notes.extend(function.earlier_files.warning(name));
     notes.extend(function.spec.ignored_settings().into_iter().take(MAX_IGNORED));
     notes.extend(health_check::advice(state, memory, function));
     notes

@@ -125,7 +125,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             .collect(),
         invocations_by_code: memory.finished_by_status(name, function),
         trigger: None,
-        has_earlier_source: !function.earlier_sources.is_empty(),
+        has_earlier_source: !function.earlier_sources.is_empty() || !function.earlier_files.sets.is_empty(),
         source: function.source.as_ref().map(|current| v1::SourceInUse {
             runtime: current.source.runtime,
             version: current.version,
