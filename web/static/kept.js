@@ -9,8 +9,8 @@ import { t } from "./texts.js";
 /** Holds the time and the user of the last sign-out, so that other pages learn of it. */
 const SIGNED_OUT = "bramble-signed-out";
 
-/** What is kept: code that is not saved, the last request to each function, and earlier calls. */
-const KINDS = ["text", "request", "call"];
+/** What is kept: code that is not saved, the last request to each function, earlier calls, and dismissed notices. */
+const KINDS = ["text", "request", "call", "notice"];
 
 const user = encodeURIComponent(document.querySelector("header .user").dataset.user);
 

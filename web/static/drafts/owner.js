@@ -22,7 +22,7 @@ function writtenAt(key) {
 try {
   const owner = localStorage.getItem(OWNER);
   if (owner !== joined) {
-    const prefixes = ["text", "request", "call"].map((kind) => `bramble-${kind} ${user} `);
+    const prefixes = ["text", "request", "call", "notice"].map((kind) => `bramble-${kind} ${user} `);
     const entries = Object.keys(localStorage).filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
     // Version 0.7 recorded no owner, so its entries are judged by their age. Undated ones go if any is too old.
     if (owner || entries.some((key) => writtenAt(key) < Number(joined))) {
