@@ -3,6 +3,7 @@
 
 mod decisions;
 mod harness;
+mod model;
 mod names;
 mod updates;
 
@@ -56,6 +57,8 @@ struct Leader {
     memory: LeaderMemory,
     /// The time in seconds.
     second: u64,
+    /// How far the wall clock is ahead, in seconds.
+    skew: u64,
 }
 
 impl Leader {
@@ -66,6 +69,7 @@ impl Leader {
             state,
             memory,
             second: 0,
+            skew: 0,
         };
         leader.does(NodeAction::Found {
             name: "bramble".to_owned(),
@@ -79,7 +83,7 @@ impl Leader {
     }
 
     fn wall(&self) -> Timestamp {
-        Timestamp::from_millis(self.second * 1000)
+        Timestamp::from_millis((self.second + self.skew) * 1000)
     }
 
     fn nodes(&self) -> Nodes<'_> {

@@ -1,0 +1,81 @@
+//! A seeded model test of earlier copies. An owner acts at random over several weeks, and every acknowledged write must
+//! stay in a complete copy that the owner can reach, unless `oracle` allows that copy to be deleted.
+//!
+//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p cluster --test cluster apps::model` runs more seeds.
+
+mod decisions;
+mod oracle;
+mod pis;
+mod world;
+
+use fastrand::Rng;
+
+use self::{
+    oracle::DAY,
+    pis::Kind,
+    world::{Step, World},
+};
+
+/// Returns a step. One in `good_run` updates is bad, so some histories have long runs in which copies are thinned out.
+fn random_step(rng: &mut Rng, good_run: u32) -> Step {
+    let bad = rng.choice([Kind::LooksHealthy, Kind::Crashes, Kind::ExitsWithZero]);
+    let kind = bad.filter(|_| rng.u32(..good_run) == 0).unwrap_or(Kind::Good);
+    match rng.u32(..100) {
+        0..40 => Step::Update(kind),
+        40..43 => Step::UpdateWithoutCopy(kind),
+        43..49 => Step::RevertTag,
+        49..53 => Step::RollBack,
+        53..57 => Step::UseCopy(rng.u8(..)),
+        57..59 => Step::DeleteCopy(rng.u8(..)),
+        59..63 => Step::Move(rng.u128(1..=3)),
+        63..65 => Step::Redeploy,
+        65 => Step::Reinstall,
+        66..68 => Step::BackUp,
+        68..70 => Step::Restore,
+        70..74 => Step::SetClock(rng.u64(..3000) * DAY),
+        74..77 => Step::ElectLeader,
+        77..82 => Step::Write(rng.u32(1..5)),
+        _ => Step::Wait(rng.choice([3600, DAY, DAY, 2 * DAY, 5 * DAY, 13 * DAY]).unwrap()),
+    }
+}
+
+/// Runs a history with copies of this size on cards of 4,000 MiB. Returns how many copies were thinned out.
+fn run(copy_mib: u64, steps: &[Step]) -> Result<usize, String> {
+    let mut world = World::new(copy_mib << 20);
+    let mut first_breach = None;
+    for (index, step) in steps.iter().enumerate() {
+        let explain = |violation: &String| format!("{violation}, after {:?}", &steps[..=index]);
+        world.take(*step).map_err(|loss| explain(&loss))?;
+        first_breach = first_breach.or_else(|| world.oracle.breaches.first().map(explain));
+    }
+    first_breach.map_or(Ok(world.oracle.thinned), Err)
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a variable sets the number of seeds")]
+fn acknowledged_writes_stay_in_some_complete_copy() {
+    let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(24, |text| text.parse().unwrap());
+    let (mut thinned, mut violations) = (0, Vec::new());
+    for seed in 0..seeds {
+        let mut rng = Rng::with_seed(seed);
+        let (copy_mib, good_run) = (rng.choice([1, 1, 600]).unwrap(), rng.u32(2..6));
+        let steps = Vec::from_iter((0..50).map(|_| random_step(&mut rng, good_run)));
+        match run(copy_mib, &steps) {
+            Ok(count) => thinned += count,
+            Err(violation) => violations.push(format!("seed {seed}: {violation}")),
+        }
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    assert!(thinned > 0, "no history thinned out a copy");
+}
+
+#[test]
+fn rows_survive_a_reverted_tag_and_updates_that_exit_with_zero() {
+    let exits = Step::Update(Kind::ExitsWithZero);
+    let results = [
+        [Step::Update(Kind::LooksHealthy), Step::RevertTag],
+        [exits, exits],
+    ]
+    .map(|[first, second]| run(1, &[Step::Write(500), first, second]));
+    assert_eq!(results, [Ok(0), Ok(0)]);
+}

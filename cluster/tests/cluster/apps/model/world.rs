@@ -1,0 +1,300 @@
+//! Applies the owner's steps to the real leader, and shows the results to the oracle.
+
+use std::sync::Arc;
+
+use api::{
+    Generation, Timestamp,
+    apps::sync::{Report, ServicePhase},
+    functions::images::{ImageFacts, ImageSource, ImageVariant},
+};
+use cluster::{
+    AppAction, LeaderMemory,
+    apps::{
+        AppChange,
+        orders::{digest, orders},
+        update::{Edition, plan},
+        view,
+    },
+    sealed::Sealed,
+    views,
+};
+
+use super::{
+    super::{Leader, card, facts, outline, pi},
+    decisions::{self, Timers},
+    oracle::{Automatic, Oracle},
+    pis::{Kind, Pis, phase},
+};
+
+const CARD_MIB: u64 = 4000;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    Write(u32),
+    Update(Kind),
+    UpdateWithoutCopy(Kind),
+    /// Deploys the image from before the last update.
+    RevertTag,
+    RollBack,
+    /// Uses the earlier copy with this index, which wraps around.
+    UseCopy(u8),
+    DeleteCopy(u8),
+    Move(u128),
+    Redeploy,
+    /// Removes the app without its volumes, and deploys it again.
+    Reinstall,
+    BackUp,
+    /// Removes the app without its volumes, and restores the last backup.
+    Restore,
+    /// Sets the wall clock this many seconds ahead.
+    SetClock(u64),
+    ElectLeader,
+    Wait(u64),
+}
+
+fn edition(kind: Kind, number: u64) -> Edition {
+    let name = format!("db:{number}-{kind:?}");
+    let variant = ImageVariant {
+        ids: [name.clone()].into(),
+        ..ImageVariant::default()
+    };
+    let image = ImageFacts {
+        digest: name.clone(),
+        source: ImageSource::Registry,
+        variants: [("linux/arm64".parse().unwrap(), variant)].into(),
+        resolved_at: Timestamp::default(),
+        problem: None,
+    };
+    let mut outline = outline(64);
+    outline.services.get_mut("db").unwrap().image.clone_from(&name);
+    Edition {
+        definition: Sealed(name.clone()),
+        outline,
+        images: [(name, Arc::new(image))].into(),
+    }
+}
+
+fn names(text: &str, copy: Generation) -> bool {
+    text.contains(&format!(" {copy} "))
+}
+
+pub(super) struct World {
+    leader: Leader,
+    timers: Timers,
+    pis: Pis,
+    pub(super) oracle: Oracle,
+    backed_up: Edition,
+    /// The edition from before the last update and the copy of its data, until the owner switches to other data.
+    previous: Option<(Edition, Option<Generation>)>,
+    /// Whether the service has been seen to keep running on this data.
+    is_long_running: bool,
+}
+
+impl World {
+    pub(super) fn new(copy_bytes: u64) -> Self {
+        let mut world = Self {
+            leader: Leader::new(),
+            timers: Timers::default(),
+            pis: Pis::default(),
+            oracle: Oracle::default(),
+            backed_up: edition(Kind::Good, 0),
+            previous: None,
+            is_long_running: false,
+        };
+        world.pis.copy_bytes = copy_bytes;
+        (1..=3).for_each(|number| world.leader.admit(number, facts(number), CARD_MIB));
+        world.deploy(edition(Kind::Good, 0), false);
+        world.settle();
+        world
+    }
+
+    /// Takes a step, waits for the bramble to settle, and fails if an acknowledged write is lost.
+    pub(super) fn take(&mut self, step: Step) -> Result<(), String> {
+        let (before, second) = (self.leader.shop().clone(), self.leader.second);
+        let listed = Vec::from_iter(self.oracle.earlier.keys().copied());
+        let pick = |index: u8| listed.iter().cycle().nth(index.into()).copied();
+        // The database keeps writing during updates, moves and switches.
+        self.pis.rate = 1;
+        match step {
+            Step::Write(rows) => {
+                self.pis.rate = rows;
+                self.tick();
+                self.pis.rate = 0;
+            }
+            Step::Update(kind) => self.update(edition(kind, second), false),
+            Step::UpdateWithoutCopy(kind) => self.update(edition(kind, second), true),
+            Step::RevertTag => {
+                if let Some((edition, copy)) = self.previous.take() {
+                    copy.into_iter().for_each(|copy| self.oracle.revert_to(copy));
+                    self.update(edition, false);
+                }
+            }
+            Step::RollBack => {
+                if let Ok(update) = plan::roll_back(self.leader.nodes(), "shop", &before) {
+                    self.switch(AppAction::change("shop", AppChange::Update(update)));
+                }
+            }
+            Step::UseCopy(index) => {
+                if let Some(copy) = pick(index) {
+                    self.switch(decisions::use_copy(&self.leader, copy));
+                    assert_eq!(self.home(), copy);
+                }
+            }
+            Step::DeleteCopy(index) => {
+                if let Some(generation) = pick(index) {
+                    // Deleting the rollback's copy ends the trial, and with it the comparison with that version.
+                    self.is_long_running &= before.updates.earlier_copy() != Some(generation);
+                    self.oracle.release(generation);
+                    self.leader.does(AppAction::DeleteVolumes { generation });
+                }
+            }
+            Step::Move(number) if before.home.node == pi(number) => {}
+            Step::Move(number) => self.leader.change(AppChange::Move(card(number))),
+            Step::Redeploy => self.deploy(before.edition(), false),
+            Step::Reinstall => self.replace(before.edition(), false),
+            Step::BackUp => {
+                (self.backed_up, self.pis.backup) = (before.edition(), self.pis.disks[&self.home()].clone())
+            }
+            Step::Restore => self.replace(self.backed_up.clone(), true),
+            Step::SetClock(skew) => self.leader.skew = skew,
+            Step::ElectLeader => {
+                self.leader.memory = LeaderMemory::new(&self.leader.state, self.leader.now());
+                self.timers = Timers::default();
+            }
+            Step::Wait(seconds) => self.leader.second += seconds,
+        }
+        self.settle();
+        self.check()
+    }
+
+    fn home(&self) -> Generation {
+        self.leader.shop().home.generation
+    }
+
+    fn phase(&self) -> ServicePhase {
+        phase(&self.leader.shop().outline.services["db"].image)
+    }
+
+    fn deploy(&mut self, edition: Edition, is_restore: bool) {
+        let mut put = self.leader.put("shop", edition.outline, card(2));
+        if let AppAction::PutApp {
+            definition,
+            images,
+            restoring,
+            ..
+        } = &mut put
+        {
+            (*definition, *images, *restoring) = (edition.definition, edition.images, is_restore);
+        }
+        self.leader.does(put);
+    }
+
+    fn replace(&mut self, edition: Edition, is_restore: bool) {
+        (self.previous, self.is_long_running) = (None, false);
+        self.leader.change(AppChange::Remove { volumes: false });
+        self.deploy(edition, is_restore);
+    }
+
+    fn switch(&mut self, action: AppAction) {
+        (self.previous, self.is_long_running) = (None, false);
+        self.leader.does(action);
+        self.settle();
+        self.oracle.revert_to(self.home());
+    }
+
+    fn update(&mut self, edition: Edition, no_copy: bool) {
+        self.report_free_space();
+        self.is_long_running |= self.phase() == ServicePhase::Running;
+        let old = self.leader.shop().edition();
+        let (change, notes) = decisions::update(&self.leader, edition, no_copy);
+        for copy in Vec::from_iter(self.oracle.earlier.keys().copied()) {
+            if notes
+                .iter()
+                .any(|note| names(note, copy) && note.contains("make room"))
+            {
+                self.oracle.drop_for_room(copy);
+            }
+        }
+        if no_copy || notes.iter().any(|note| note.contains("not copied")) {
+            let rows = &self.pis.disks[&self.home()].rows;
+            self.oracle.excused.extend(rows);
+        }
+        self.leader.change(change);
+        let incoming = self.leader.shop().updates.incoming();
+        let (copy, second) = (
+            incoming.map(|(incoming, _)| incoming.copy.generation),
+            self.leader.second,
+        );
+        self.settle();
+        let has_failed = self.phase() == ServicePhase::Failing
+            || (self.phase() == ServicePhase::Completed && self.is_long_running);
+        if has_failed && !self.leader.shop().updates.is_on_trial() {
+            self.oracle
+                .breaches
+                .push("a failed update counts as healthy".to_owned());
+        }
+        let automatic = Automatic {
+            second,
+            has_failed_or_was_reverted: has_failed,
+        };
+        self.oracle.automatic.extend(copy.map(|copy| (copy, automatic)));
+        self.previous = Some((old, copy));
+    }
+
+    fn report_free_space(&mut self) {
+        for number in 1..=3 {
+            let used = orders(&self.leader.state, pi(number)).copies.len() as u64 * self.pis.copy_bytes;
+            let mut request = fixtures::report(facts(number));
+            request.vitals.disk_total_bytes = CARD_MIB << 20;
+            request.vitals.disk_free_bytes = (CARD_MIB << 20).saturating_sub(used);
+            self.leader.receive_report(pi(number), &request).unwrap();
+        }
+    }
+
+    /// Lets the Pis work and the leader decide. Returns whether the leader changed anything.
+    fn tick(&mut self) -> bool {
+        let leader = &mut self.leader;
+        leader.second += plan::TRIAL.as_secs();
+        for node in (1..=3).map(pi) {
+            let orders = orders(&leader.state, node);
+            let copies = orders
+                .copies
+                .iter()
+                .map(|(copy, order)| (*copy, self.pis.work(*copy, order)));
+            let report = Report {
+                copies: copies.collect(),
+                digest: digest(&orders),
+                ..Report::default()
+            };
+            leader.memory.apps.record(&leader.state, node, report);
+        }
+        let mut actions = leader.planned();
+        actions.extend(self.timers.observe(leader));
+        actions.iter().for_each(|action| leader.does(action.clone()));
+        !actions.is_empty()
+    }
+
+    fn settle(&mut self) {
+        assert!((0..50).any(|_| !self.tick()), "planning does not terminate");
+        // An update's trial ends one tick after the app has started.
+        if self.leader.shop().updates.is_on_trial() && self.tick() {
+            self.settle();
+        }
+    }
+
+    fn check(&mut self) -> Result<(), String> {
+        let (leader, home) = (&self.leader, self.home());
+        let listed = view::list(leader.nodes(), leader.wall()).kept;
+        let reachable = listed.iter().map(|copy| copy.id.parse().unwrap()).chain([home]);
+        let copies = reachable
+            .map(|copy: Generation| (copy, self.pis.disks[&copy].rows.clone()))
+            .collect();
+        let was_told = |copy| {
+            views::events(&leader.state)
+                .iter()
+                .any(|event| names(event.text.as_str(), copy) && event.text.as_str().contains("deleted"))
+        };
+        self.oracle.owed.append(&mut self.pis.acknowledged);
+        self.oracle.check(copies, home, leader.second, was_told)
+    }
+}
