@@ -24,10 +24,17 @@ pub(super) struct Ledger {
     /// The sequence number of the last acknowledged write, keyed by the app's original volume copy. Each write builds
     /// on all earlier writes.
     writes: BTreeMap<Generation, u64>,
-    /// The last write before each app update, keyed by the volume copy that was made for that update.
-    before_update: BTreeMap<Generation, u64>,
+    /// The last write in each earlier copy that an update has made or a rollback has left behind.
+    set_aside: BTreeMap<Generation, u64>,
     /// The volume copies that recoveries and rollbacks left behind, until an admin deletes them.
     left_behind: Vec<Location>,
+}
+
+impl Ledger {
+    /// Whether `copy` is an earlier copy of the app's data whose last write is known.
+    pub(super) fn knows(&self, name: &str, copy: Generation) -> bool {
+        self.set_aside.contains_key(&copy) && self.lineage.get(&copy) == self.origins.get(name)
+    }
 }
 
 fn require(holds: bool, violation: impl FnOnce() -> String) -> Result<(), String> {
@@ -85,7 +92,7 @@ impl Simulation {
                 let mut unused = state.apps().unused().map(|unused| &unused.location);
                 let found = unused.find(|location| location.generation == copy);
                 let found = found.and_then(|location| self.data(location));
-                require(found == Some(self.ledger.before_update[&copy]), || {
+                require(found == Some(self.ledger.set_aside[&copy]), || {
                     format!("the copy for a rollback of {name} lacks acknowledged writes")
                 })?;
             }
@@ -143,12 +150,14 @@ impl Simulation {
                     AppChange::Update(_) => {
                         let (new, origin) = (state.apps().get(name).unwrap(), self.ledger.origins[name]);
                         if new.home != old.home {
-                            let write = self.ledger.before_update[&new.home.generation];
-                            self.ledger.writes.insert(origin, write);
+                            let write = self.ledger.set_aside.remove(&new.home.generation).unwrap();
+                            let replaced = self.ledger.writes.insert(origin, write).unwrap();
+                            self.ledger.set_aside.insert(old.home.generation, replaced);
+                            self.ledger.left_behind.retain(|copy| *copy != new.home);
                             self.ledger.left_behind.push(old.home.clone());
                         } else if let Some(copy) = new.updates.earlier_copy() {
                             let write = self.ledger.writes[&origin];
-                            self.ledger.before_update.entry(copy).or_insert(write);
+                            self.ledger.set_aside.entry(copy).or_insert(write);
                             self.ledger.lineage.insert(copy, origin);
                         }
                     }

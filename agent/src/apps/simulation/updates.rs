@@ -1,9 +1,10 @@
-//! Simulations in which the admin also updates apps and rolls them back.
+//! Simulations in which the admin also updates apps, rolls them back and uses earlier copies.
 
 use cluster::{
     AppAction,
     apps::{
         AppChange,
+        copies::use_copy,
         update::{Copying, Update, plan},
     },
 };
@@ -14,15 +15,33 @@ use super::Simulation;
 const FIRST_SEED: u64 = 1_000_000;
 
 impl Simulation {
-    /// Occasionally starts, cancels, confirms or rolls back an update.
+    /// Occasionally starts, cancels, confirms or rolls back an update, or switches to an earlier copy.
     pub(super) fn update_apps(&mut self) {
         if self.world.seed < FIRST_SEED {
             return;
+        }
+        // The first minutes run as under a leader from before 0.9.
+        if self.second() >= 200 && !self.leader.state.apps().labels_copies() {
+            self.propose(AppAction::LabelCopies);
         }
         let (leader, roll) = (&self.leader, self.rng.u32(..150));
         let Some((name, app)) = self.rng.choice(Vec::from_iter(leader.state.apps().iter())) else {
             return;
         };
+        if (30..36).contains(&roll) && leader.state.apps().labels_copies() {
+            let copies = leader
+                .state
+                .apps()
+                .copies_of(name)
+                .into_iter()
+                .map(|copy| copy.location.generation);
+            let known = Vec::from_iter(copies.filter(|copy| self.ledger.knows(name, *copy)));
+            let action = self
+                .rng
+                .choice(known)
+                .and_then(|copy| use_copy(leader.nodes(), copy).ok());
+            return action.into_iter().for_each(|action| self.propose(action));
+        }
         let begin = |copying| Update::Begin {
             replaces: app.version,
             edition: Box::new(app.edition()),
@@ -56,7 +75,12 @@ fn invariants_hold_when_faults_hit_updates_and_rollbacks() {
     let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(8, |text| text.parse().unwrap());
     let run = |seed| Simulation::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let events = Vec::from_iter((FIRST_SEED..FIRST_SEED + seeds).flat_map(run));
-    for id in ["apps.updated", "apps.update-failed", "apps.rolled-back"] {
+    for id in [
+        "apps.updated",
+        "apps.update-failed",
+        "apps.rolled-back",
+        "apps.switched",
+    ] {
         let count = events.iter().filter(|event| *event == id).count();
         println!("{id}: {count}");
         assert!(count > 0, "no simulation produced the event {id}");
