@@ -546,6 +546,13 @@ fn messages_about_functions_match_their_golden_files() {
         lost: false,
     };
     matches_golden("run-files", &run);
+    let killed = api::functions::source::RunFiles {
+        killed: true,
+        emptied: ["log.txt".to_owned()].into(),
+        lost: true,
+        ..run
+    };
+    matches_golden("run-files-killed", &killed);
     let kept = api::functions::source::KeptFiles {
         version: Some(8),
         ..api::functions::source::KeptFiles::failed("no room".into())
