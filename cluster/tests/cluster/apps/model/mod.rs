@@ -79,3 +79,14 @@ fn rows_survive_a_reverted_tag_and_updates_that_exit_with_zero() {
     .map(|[first, second]| run(1, &[Step::Write(500), first, second]));
     assert_eq!(results, [Ok(0), Ok(0)]);
 }
+
+#[test]
+fn failed_update_is_remembered_after_a_redeployment_or_a_rollback_without_data() {
+    let [good, crashes, exits] = [Kind::Good, Kind::Crashes, Kind::ExitsWithZero].map(Step::Update);
+    assert_eq!(run(1, &[crashes, Step::Redeploy, exits]), Ok(0));
+    let uncopied = Step::UpdateWithoutCopy(Kind::Crashes);
+    assert_eq!(
+        run(1, &[good, uncopied, crashes, Step::RollBack, good, good, good]),
+        Ok(0)
+    );
+}
