@@ -123,7 +123,8 @@ impl Apps {
         })
     }
 
-    /// If going from `old` to `new` puts an earlier image back, returns the newest copy that this image ran on.
+    /// If going from `old` to `new` puts an earlier image back, returns the newest of the copies that ran most
+    /// of those images.
     pub(super) fn matching_copy(&self, name: &str, old: &Edition, new: &Edition) -> Option<&UnusedCopy> {
         let returns_to = |earlier: &Edition, service: &str| {
             let (earlier, old, new) = (earlier.image(service)?, old.image(service)?, new.image(service)?);
@@ -133,11 +134,12 @@ impl Apps {
                     || (new.name != old.name && new.name == earlier.name),
             )
         };
-        let matches = |earlier: &Edition| {
+        let returning = |earlier: &Edition| {
             new.outline
                 .services
                 .keys()
-                .any(|service| returns_to(earlier, service) == Some(true))
+                .filter(|service| returns_to(earlier, service) == Some(true))
+                .count()
         };
         // Trying an update again after a rollback is not a return, so replaced copies do not count.
         let copies = self.copies_of(name).into_iter();
@@ -148,7 +150,10 @@ impl Apps {
                     Some(Origin::Update | Origin::FailedUpdate | Origin::RevertedUpdate)
                 )
             })
-            .find(|copy| copy.edition().is_some_and(matches))
+            .map(|copy| (copy, copy.edition().map_or(0, returning)))
+            .filter(|(_, count)| *count > 0)
+            .min_by_key(|(_, count)| Reverse(*count))
+            .map(|(copy, _)| copy)
     }
 
     /// Returns the app's automatic copies whose updates are undone by going back to `copy`.
