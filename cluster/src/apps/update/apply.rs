@@ -290,6 +290,14 @@ impl Change<'_> {
         let (apps, before) = (&self.state.apps, app.clone());
         let (edition, copy) =
             destination(self.state, name, &before, chosen).map_err(|_| changed_meanwhile(name))?;
+        // The switch ends the trial, so record now that the last update has not passed it.
+        if (app.updates.is_on_trial() || copy.is_none())
+            && let Some(newest) = apps.automatic_copies(name).first()
+        {
+            effects
+                .origins
+                .push((newest.location.generation, Origin::FailedUpdate));
+        }
         app.updates.earlier = None;
         let replaced =
             self.switch_edition(name, app, edition.cloned().unwrap_or_else(|| before.edition()))?;
