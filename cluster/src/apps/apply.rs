@@ -557,7 +557,7 @@ impl Change<'_> {
         }
         for (generation, origin) in effects.origins {
             if let Some(label) = self.copy_label_mut(generation) {
-                label.origin = origin;
+                label.mark(origin);
             }
         }
         for (namespace, known) in before {

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{Generation, Timestamp, apps::sync::CopyPhase};
 
-use super::Origin;
+use super::{Label, Origin};
 use crate::{
     apps::{App, AppAction, AppChange, Location, UnusedCopy, place::Nodes, plan::is_up},
     state::State,
@@ -23,6 +23,15 @@ const NEWEST: usize = 3;
 
 /// How often the ages are stored. A change of leader loses up to this much, which only keeps copies for longer.
 const AGE_STEP: Duration = Duration::from_hours(6);
+
+impl Label {
+    /// Records that a later update failed or was reverted. If the copy is already too old for that to protect it, it is
+    /// kept until an admin deletes it.
+    pub(in crate::apps) fn mark(&mut self, origin: Origin) {
+        self.origin = origin;
+        self.age_seconds.take_if(|age| *age >= WINDOW.as_secs());
+    }
+}
 
 fn is_recent(copy: &UnusedCopy) -> bool {
     copy.age_seconds().is_some_and(|age| age < WINDOW.as_secs())
@@ -65,7 +74,13 @@ pub(in crate::apps) fn next(nodes: Nodes<'_>, name: &str, app: &App) -> Option<A
     let (newest, older) = copies.split_first()?;
     let surplus = surplus(older, newest.label.as_ref()?.at);
     let mut surplus = surplus.iter().map(|copy| copy.location.generation);
-    let copy = surplus.find(|copy| Some(*copy) != app.updates.earlier_copy())?;
+    let offered = app
+        .updates
+        .earlier
+        .as_ref()
+        .map(|earlier| [earlier.copy, earlier.matching_copy])
+        .unwrap_or_default();
+    let copy = surplus.find(|copy| !offered.contains(&Some(*copy)))?;
     Some(AppChange::ThinCopy { copy, among })
 }
 

@@ -241,6 +241,9 @@ impl Change<'_> {
                 (earlier.long_running, earlier.matching_copy) = (long_running, matching_copy);
             }
             _ => {
+                if retention == Retention::SetAside {
+                    self.protect_rollback_copy(name, app, effects);
+                }
                 // Release 0.8 kept only one copy of a healthy app.
                 if copied.is_ok() && retention == Retention::Replace && !apps.labels_copies() {
                     self.forget_earlier(app, effects);
@@ -258,6 +261,16 @@ impl Change<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Marks the rollback copy again if it has outlasted later updates, because it is about to lose that role.
+    fn protect_rollback_copy(&self, name: &str, app: &App, effects: &mut Effects) {
+        for copy in self.state.apps.automatic_copies(name).into_iter().skip(1) {
+            let generation = copy.location.generation;
+            if app.updates.earlier_copy() == Some(generation) {
+                effects.origins.insert(0, (generation, Origin::FailedUpdate));
+            }
+        }
     }
 
     /// Stops the app for a switch to `copy`, or for a rollback.
@@ -298,6 +311,7 @@ impl Change<'_> {
                 .origins
                 .push((newest.location.generation, Origin::FailedUpdate));
         }
+        self.protect_rollback_copy(name, app, effects);
         app.updates.earlier = None;
         let replaced =
             self.switch_edition(name, app, edition.cloned().unwrap_or_else(|| before.edition()))?;

@@ -129,12 +129,11 @@ pub fn decide(
         retention => retention,
     };
     if !matches!(copying, Copying::Skipped(_)) {
-        spared.extend(
-            app.updates
-                .earlier_copy()
-                .filter(|_| retention == Retention::Keep),
-        );
         let mut older = apps.automatic_copies(name);
+        if retention != Retention::Replace {
+            spared.extend(app.updates.earlier_copy());
+            spared.extend(older.first().map(|copy| copy.location.generation));
+        }
         older.retain(|copy| !give_up.contains(copy));
         let surplus = thinning::surplus(&older, now).into_iter();
         notes.extend(

@@ -176,6 +176,16 @@ fn copies_from_before_failed_and_reverted_updates_are_kept_for_14_days() {
 }
 
 #[test]
+fn copy_survives_a_tag_that_is_reverted_after_14_days() {
+    let mut world = World::after(&["2"]);
+    world.wait(15);
+    world.install("1");
+    world.install("3");
+    world.wait(15);
+    assert_eq!(world.copies(), ["1 2 1 3", "1", "1 2 1"]);
+}
+
+#[test]
 fn correcting_the_clock_expires_nothing() {
     for (before, after) in [(0, 20_000), (20_000, 0)] {
         let mut world = World::after(&[]);
