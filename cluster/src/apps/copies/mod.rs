@@ -19,6 +19,7 @@ use super::{
     ports,
     update::{Edition, Update, plan},
 };
+use crate::state::versions::{Release, controllers_before};
 
 /// What is known about an earlier copy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -176,6 +177,14 @@ pub fn use_copy(nodes: Nodes<'_>, generation: Generation) -> Result<AppAction, M
         let update = if app.updates.earlier_copy() == Some(generation) {
             plan::roll_back(nodes, name, app)?
         } else {
+            let outdated = controllers_before(nodes.state, Release::V0_9).join(", ");
+            if !outdated.is_empty() {
+                return Err(message!(
+                    "apps.copy-needs-update",
+                    "using this copy needs Bramble 0.9 on every controller; update {outdated} first",
+                    outdated
+                ));
+            }
             plan::check_switch(nodes, name, app, Some(generation))?;
             Update::UseCopy {
                 replaces: app.version,

@@ -57,7 +57,10 @@ fn reason(origin: Option<Origin>) -> Message {
         Some(Origin::Removed) => message!("apps.origin-removed", "Kept when the app was removed"),
         Some(Origin::Recovery) => message!("apps.origin-recovery", "Replaced by the standby copy"),
         Some(Origin::Standby) => message!("apps.origin-standby", "Former standby copy"),
-        None => message!("apps.origin-unknown", "Kept by an older version of Bramble"),
+        None => message!(
+            "apps.origin-unknown",
+            "Kept before all controllers had Bramble 0.9"
+        ),
     }
 }
 
