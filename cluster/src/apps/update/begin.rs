@@ -226,11 +226,7 @@ fn long_running(nodes: Nodes<'_>, app: &App, model: &Model) -> BTreeSet<String> 
             _ if is_known => true,
             Some(ServicePhase::Running) => true,
             Some(ServicePhase::Completed) => false,
-            _ => {
-                !service.ports.is_empty()
-                    || service.healthcheck.is_some()
-                    || (app.stopped && model.services.len() == 1)
-            }
+            _ => !service.ports.is_empty() || service.healthcheck.is_some(),
         }
     };
     let services = model
