@@ -73,6 +73,7 @@ impl RunFileSaver {
             base: files.base,
             changes: BTreeMap::new(),
             killed: files.killed,
+            failed: files.failed,
             emptied: BTreeSet::new(),
             lost: true,
         }));

@@ -177,12 +177,10 @@ impl Collected {
     /// Builds the request that saves the files of a program that exited with `code`.
     pub(super) fn take_request(&mut self, function: FunctionName, user: String, code: u16) -> RunFiles {
         let is_empty = |content: &Option<Vec<u8>>| content.as_ref().is_some_and(Vec::is_empty);
-        let is_fatal = SIGNALLED.contains(&code) && code != INTERRUPTED;
-        // Ctrl+C may arrive between emptying a file and writing it, so the leader must keep the previous contents.
-        let killed = is_fatal || (code == INTERRUPTED && self.changes.values().any(is_empty));
+        let killed = SIGNALLED.contains(&code) && code != INTERRUPTED;
         let emptied = self
             .changes
-            .extract_if(.., |_, content| is_fatal && is_empty(content));
+            .extract_if(.., |_, content| killed && is_empty(content));
         let emptied = emptied.map(|(name, _)| name).collect();
         RunFiles {
             function,
@@ -190,6 +188,7 @@ impl Collected {
             base: self.base,
             changes: mem::take(&mut self.changes),
             killed,
+            failed: code != 0,
             emptied,
             lost: self.lost.is_some(),
         }
@@ -289,13 +288,13 @@ mod tests {
         for (code, expected) in [
             (0, (false, 3)),
             (1, (false, 3)),
-            (130, (true, 3)),
+            (130, (false, 3)),
             (139, (true, 2)),
         ] {
             let files = request(&controls, code).await;
             assert_eq!((files.killed, files.changes.len()), expected, "{code}");
+            assert_eq!(files.failed, code != 0);
         }
-        assert!(!request(&controls[1..], INTERRUPTED).await.killed);
     }
 
     #[tokio::test]

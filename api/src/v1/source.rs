@@ -165,7 +165,7 @@ pub enum EarlierFilesCause {
     Refused,
     /// A run wrote them, but it was killed after emptying one of them.
     Unfinished,
-    /// A killed run replaced them.
+    /// A killed run replaced them, or a failed or stopped run shortened them.
     Killed,
     /// An upload or an edit replaced them.
     Upload,

@@ -542,6 +542,7 @@ fn messages_about_functions_match_their_golden_files() {
         base: 7,
         changes: changes.into(),
         killed: false,
+        failed: false,
         emptied: Default::default(),
         lost: false,
     };

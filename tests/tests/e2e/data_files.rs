@@ -86,6 +86,7 @@ fn node_can_access_data_files_only_for_functions_it_hosts() {
             base,
             changes: [("scores.txt".to_owned(), Some(b"new".to_vec()))].into(),
             killed: false,
+            failed: false,
             emptied: Default::default(),
             lost: false,
         };

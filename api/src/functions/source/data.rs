@@ -106,6 +106,9 @@ pub struct RunFiles {
     /// Whether the program was killed, and so could not finish writing its files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub killed: bool,
+    /// Whether the program failed or was stopped, possibly while it was rewriting a file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed: bool,
     /// The files that a killed program left empty. They are not in `changes`, because a 0.8 leader would store them
     /// without keeping the previous contents.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

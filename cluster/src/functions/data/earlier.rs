@@ -91,7 +91,7 @@ impl FileSet {
             ),
             Cause::Killed => message!(
                 "files.cause-killed",
-                "A killed run replaced files, and may not have finished writing them."
+                "An interrupted run replaced files, and may not have finished writing them."
             ),
             Cause::Upload => message!("files.cause-upload", "An upload or edit replaced files."),
             Cause::Code => message!("files.cause-code", "New source code replaced files."),

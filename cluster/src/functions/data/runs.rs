@@ -3,7 +3,7 @@
 
 use api::{
     Message, ToMessage as _,
-    functions::source::{DataFiles, RunFiles, check_data_name, database_files, database_of},
+    functions::source::{DataFile, DataFiles, RunFiles, check_data_name, database_files, database_of},
     message,
     v1::EarlierFilesCause as Cause,
 };
@@ -153,7 +153,13 @@ impl Planner<'_> {
             let fits = Usage::of(self.state, Resource::Source).check(namespace, needed as u64);
             fits.map_err(|exhausted| refused(exhausted.message()))?;
         }
-        self.change(changes, run.killed.then_some(Cause::Killed))
+        // Many programs always end with Stop. If each of those runs made a set, they would push out the useful ones.
+        let is_shortened = |(path, file): (&String, &Option<DataFile>)| {
+            let bytes = file.as_ref().map_or(0, |file| file.bytes);
+            database_of(path) == path && current.file(path).is_some_and(|old| bytes < old.bytes)
+        };
+        let may_be_damaged = run.killed || (run.failed && files.iter().any(is_shortened));
+        self.change(changes, may_be_damaged.then_some(Cause::Killed))
             .map_err(refused)
     }
 

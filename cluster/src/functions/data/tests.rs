@@ -60,6 +60,10 @@ fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result
 
 /// Saves the files that a console run wrote, and returns the notice.
 fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
+    end_run(world, base, files, false)
+}
+
+fn end_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)], failed: bool) -> String {
     let changes = files
         .iter()
         .map(|(path, text)| ((*path).to_owned(), text.map(Vec::from)));
@@ -69,6 +73,7 @@ fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> Str
         base,
         changes: changes.collect(),
         killed: false,
+        failed,
         emptied: Default::default(),
         lost: false,
     };
@@ -100,6 +105,29 @@ fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(),
             ..FileChanges::default()
         },
     )
+}
+
+#[test]
+fn failed_run_that_shortens_a_file_leaves_the_whole_one_within_reach() {
+    for (text, failed, is_kept) in [
+        (Some("Ada"), true, true),
+        (Some(""), true, true),
+        (None, true, true),
+        (Some("Ada Ben Cleo"), true, false),
+        (Some("Ada"), false, false),
+    ] {
+        let mut world = game();
+        let base = current(&world).version;
+        save_run(&mut world, base, &[("names.txt", Some("Ada Ben"))]);
+        let base = current(&world).version;
+        let notice = end_run(&mut world, base, &[("names.txt", text)], failed);
+        let sets = &world.state.function(&name("game")).unwrap().earlier_files.sets;
+        let kept = sets
+            .first()
+            .and_then(|stored| stored.set.files["names.txt"].clone());
+        assert_eq!(kept, is_kept.then(|| DataFile::of(b"Ada Ben")), "{text:?}");
+        assert_eq!(notice.contains("can be restored"), is_kept);
+    }
 }
 
 #[test]

@@ -121,6 +121,7 @@ impl Bramble {
             base,
             changes: BTreeMap::new(),
             killed,
+            failed: killed,
             emptied: Default::default(),
             lost: false,
         };
