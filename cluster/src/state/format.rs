@@ -24,7 +24,7 @@ impl Versioned for State {
 
 impl State {
     /// Returns the first release that can hold everything in the state that is newer than 0.6.
-    fn release(&self) -> Release {
+    pub fn release(&self) -> Release {
         let functions = self.functions.values();
         let namespaces = self.namespaces.values();
         let pupils = namespaces

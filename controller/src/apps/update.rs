@@ -27,7 +27,7 @@ use cluster::{
         },
     },
     functions::images::{Resolution, resolve_name},
-    state::versions::{Release, controllers_before},
+    state::versions::Release,
 };
 use http::StatusCode;
 
@@ -98,13 +98,10 @@ impl Apps {
         }
     }
 
-    /// Checks that every node involved supports app updates. A controller whose own update is still on trial does not
-    /// count, because it may roll back to 0.7, unless the stored apps already rule that out.
+    /// Checks that every node involved supports app updates.
     fn check_versions(&self, app: &App) -> Result<(), Message> {
         let state = self.bramble.state();
-        let is_in_use =
-            state.apps().release() >= Release::V0_8 && controllers_before(&state, Release::V0_8).is_empty();
-        if !is_in_use && !self.bramble.all_controllers_have(Release::V0_8) {
+        if !self.bramble.all_controllers_have(Release::V0_8) {
             return Err(message!(
                 "apps.controllers-outdated",
                 "app updates that can be rolled back need Bramble 0.8 on every controller; finish updating the bramble first"

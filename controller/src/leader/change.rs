@@ -102,11 +102,12 @@ impl Bramble {
     }
 
     /// Returns whether all controllers run `version` or later, and no update is in progress that could roll one of them
-    /// back.
+    /// back. Once the state needs `version`, there is no way back to protect.
     pub(crate) fn all_controllers_have(&self, version: Release) -> bool {
         let (state, members) = (self.state(), self.raft.members());
         let update = updates::view(&state, &self.memory().reports, &members, self.clock.now());
-        update.phase != UpdatePhase::Running && controllers_before(&state, version).is_empty()
+        (update.phase != UpdatePhase::Running || state.release() >= version)
+            && controllers_before(&state, version).is_empty()
     }
 
     /// Refuses a request while a controller is older than `version`.
