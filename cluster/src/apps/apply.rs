@@ -41,6 +41,8 @@ pub(super) struct Effects {
     unused: Vec<(Location, Fate, Option<Label>)>,
     /// The earlier copies whose origin changes.
     pub(super) origins: Vec<(Generation, Origin)>,
+    /// The earlier copy that is now kept until an admin deletes it.
+    pub(super) permanent: Option<Generation>,
 }
 
 impl Effects {
@@ -554,6 +556,11 @@ impl Change<'_> {
                     label,
                 },
             );
+        }
+        if let Some(copy) = effects.permanent
+            && let Some(label) = self.copy_label_mut(copy)
+        {
+            label.age_seconds = None;
         }
         for (generation, origin) in effects.origins {
             if let Some(label) = self.copy_label_mut(generation) {

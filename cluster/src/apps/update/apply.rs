@@ -242,7 +242,7 @@ impl Change<'_> {
             }
             _ => {
                 if retention == Retention::SetAside {
-                    self.protect_rollback_copy(name, app, effects);
+                    effects.permanent = app.updates.earlier_copy();
                 }
                 // Release 0.8 kept only one copy of a healthy app.
                 if copied.is_ok() && retention == Retention::Replace && !apps.labels_copies() {

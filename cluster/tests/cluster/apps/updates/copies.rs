@@ -186,6 +186,17 @@ fn copy_survives_a_tag_that_is_reverted_after_14_days() {
 }
 
 #[test]
+fn copy_that_0_8_would_set_aside_never_expires() {
+    let mut world = World::after(&["2"]);
+    world.wait(13);
+    world.leader.change(AppChange::Stop);
+    world.settle();
+    world.install("3");
+    world.wait(100);
+    assert_eq!(world.kept(), ["2", "1"]);
+}
+
+#[test]
 fn correcting_the_clock_expires_nothing() {
     for (before, after) in [(0, 20_000), (20_000, 0)] {
         let mut world = World::after(&[]);
