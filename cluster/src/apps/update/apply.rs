@@ -239,6 +239,9 @@ impl Change<'_> {
             Some(earlier) if retention == Retention::Keep => {
                 (earlier.updated_at, earlier.is_on_trial) = (self.at, true);
                 (earlier.long_running, earlier.matching_copy) = (long_running, matching_copy);
+                if apps.labels_copies() && earlier.copy.is_some() {
+                    earlier.no_copy = copied.err().flatten();
+                }
             }
             _ => {
                 if retention == Retention::SetAside {

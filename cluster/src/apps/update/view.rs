@@ -100,11 +100,19 @@ pub(in crate::apps) fn warnings(nodes: Nodes<'_>, app: &App, status: v1::AppPhas
         .as_ref()
         .and_then(|earlier| earlier.no_copy.as_ref())
     {
-        warnings.push(message!(
-            "apps.no-copy-warning",
-            "The volumes were not copied before the update ({reason}), so a rollback cannot restore the data.",
-            reason = reason.message()
-        ));
+        warnings.push(if updates.earlier_copy().is_some() {
+            message!(
+                "apps.no-new-copy-warning",
+                "The volumes were not copied before the last update ({reason}). A rollback restores an older copy.",
+                reason = reason.message()
+            )
+        } else {
+            message!(
+                "apps.no-copy-warning",
+                "The volumes were not copied before the update ({reason}), so a rollback cannot restore the data.",
+                reason = reason.message()
+            )
+        });
     }
     if let Some(copy) = matching_copy(nodes, app).filter(|_| status == v1::AppPhase::Failing) {
         warnings.push(matching_advice(copy));

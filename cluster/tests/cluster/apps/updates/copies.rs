@@ -335,6 +335,8 @@ fn failing_updates_cannot_pile_up_copies() {
         assert_eq!(world.install(&format!("bad{number}")), "");
     }
     assert_contains(world.install("bad"), "already has 20 earlier copies");
+    let shown = view::list(world.leader.nodes(), world.leader.wall());
+    assert_contains(format!("{shown:?}"), "not copied before the last update");
     world.wait(100);
     assert_eq!(world.kept(), ["bad18", "1"]);
 }
