@@ -91,7 +91,7 @@ impl RunFileSaver {
         let problem = if self.send_later(body) {
             message!(
                 "files.held",
-                "the program's files have not been saved yet, because the controllers are unavailable; leave its Pi switched on, and it will keep trying"
+                "the program's files have not been saved yet, because the controllers are unavailable or out of space; leave its Pi switched on, and it will keep trying"
             )
         } else {
             self.send_later(loss);
@@ -169,7 +169,7 @@ async fn retry<F: Future<Output = Option<(StatusCode, KeptFiles)>>>(
     let mut pause = PAUSE;
     loop {
         pause = pause.min(match attempt().await {
-            Some((StatusCode::SERVICE_UNAVAILABLE, _)) => longest,
+            Some((StatusCode::SERVICE_UNAVAILABLE | StatusCode::INSUFFICIENT_STORAGE, _)) => longest,
             Some((_, kept)) => return kept,
             None => MAX_PAUSE,
         });
@@ -193,7 +193,8 @@ mod tests {
             problem: None,
         };
         let busy = (StatusCode::SERVICE_UNAVAILABLE, KeptFiles::default());
-        for (failure, expected) in [(None, 1000..2000), (Some(busy), 2..20)] {
+        let full = (StatusCode::INSUFFICIENT_STORAGE, KeptFiles::default());
+        for (failure, expected) in [(None, 1000..2000), (Some(busy), 2..20), (Some(full), 2..20)] {
             let (start, mut attempts) = (Instant::now(), 0);
             let attempt = || {
                 attempts += 1;

@@ -70,7 +70,7 @@ pub(in crate::packages) async fn save_run_files(
         Ok(kept) => (StatusCode::FORBIDDEN, kept),
         Err((status, reason)) => (status, KeptFiles::failed(reason)),
     };
-    if is_unsaved && status != RETRY {
+    if is_unsaved && ![RETRY, StatusCode::INSUFFICIENT_STORAGE].contains(&status) {
         // Nobody may be watching the console.
         let report = EarlierFilesAction::ReportUnsavedRun { name: run.function };
         _ = packages.bramble.change_as(&run.user, report.into()).await;
