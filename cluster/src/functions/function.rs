@@ -105,6 +105,13 @@ impl Function {
         }
     }
 
+    /// Whether the history shows that the function was created after the source code `version`, which therefore
+    /// belonged to an earlier function with the same name.
+    pub fn was_created_after(&self, version: u64) -> bool {
+        self.sources().all(|source| source.first_version() > version)
+            && self.sources().any(|source| source.at == self.created)
+    }
+
     /// Returns all stored versions of the function's source code, oldest first, decompressing them if necessary.
     pub fn sources(&self) -> impl DoubleEndedIterator<Item = Arc<SourceVersion>> + use<> {
         self.earlier_sources

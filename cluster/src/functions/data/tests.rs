@@ -131,6 +131,23 @@ fn failed_run_that_shortens_a_file_leaves_the_whole_one_within_reach() {
 }
 
 #[test]
+fn run_of_a_removed_function_is_told_apart_from_its_namesake() {
+    let world = game();
+    let base = current(&world).version;
+    let is_namesake = |world: &World| {
+        world
+            .state
+            .function(&name("game"))
+            .unwrap()
+            .was_created_after(base)
+    };
+    let world = world.does(edit(&[("handler.py", "two")], base));
+    assert!(!is_namesake(&world));
+    let world = world.does(FunctionAction::RemoveFunction { name: name("game") });
+    assert!(is_namesake(&world.does(deploy("game"))));
+}
+
+#[test]
 fn stale_edit_cannot_overwrite_files_saved_by_a_console_run() {
     let mut world = game();
     let opened = current(&world).version;

@@ -86,7 +86,11 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiErr
         Ok(()) | Err(Denied::Paused { .. }) => {}
         Err(denied) => return Err(denied.into()),
     }
-    let function = state.function(&run.function);
+    // A node may have held the files for so long that their pupil was deleted, and another has taken the name.
+    // An incomplete run may have no base.
+    let function = state
+        .function(&run.function)
+        .filter(|function| run.base == 0 || !function.was_created_after(run.base));
     let function = function.ok_or_else(|| Refusal::NoSuchFunction(run.function.clone()))?;
     let mut replicas = state.replicas_of(&run.function);
     Ok(state.wanted(function) == 0 || replicas.any(|(_, replica)| replica.node == from))
