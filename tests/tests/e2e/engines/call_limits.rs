@@ -113,11 +113,12 @@ fn nested_calls_inherit_the_deadline_unless_run_in_the_background() {
 #[test]
 fn recursive_calls_stop_when_the_outermost_call_times_out() {
     let (demo, client) = start();
-    // Without a shared deadline, this makes more than a million calls.
+    // Without a shared deadline, this makes about 2,000 calls instead of about 30. A wider tree would overload the
+    // node, and the time that a request spends in a socket does not count towards its deadline.
     let code = "const bramble = require('bramble');\nmodule.exports = async (event) => {\n\
         if (event.path === '/warm') return 'warm';\n\
         await new Promise((done) => setTimeout(done, 700));\n\
-        await Promise.all([1, 2, 3, 4].map(() => bramble.call('tree')));\n};";
+        await Promise.all([1, 2].map(() => bramble.call('tree')));\n};";
     deploy(&demo, "tree", "javascript", "2s", code);
     demo.wait("the interpreter", || {
         client.get("/function/tree/warm").text() == "warm"
@@ -133,7 +134,7 @@ fn recursive_calls_stop_when_the_outermost_call_times_out() {
                 .sum()
         };
         let started = sum("gateway_function_invocation_started");
-        assert!(started < 1400, "{started} calls");
+        assert!(started < 600, "{started} calls");
         started > 0 && started == sum("gateway_function_invocation_total")
     });
 }
