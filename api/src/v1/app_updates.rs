@@ -97,7 +97,7 @@ pub struct UpdateApp {
 /// A decision that an update needs from the app's owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UpdateQuestion {
-    /// What the question is about.
+    /// The kind of question.
     pub kind: UpdateQuestionKind,
     /// The situation, in whole sentences.
     pub text: Reason,

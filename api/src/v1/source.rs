@@ -119,7 +119,7 @@ pub struct FilesSaved {
     /// The id of the set of earlier files that holds what was replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<u64>,
-    /// What happened to the replaced files.
+    /// A notice about the replaced files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<Reason>,
 }

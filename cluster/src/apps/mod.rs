@@ -386,7 +386,7 @@ pub struct UnusedCopy {
     pub location: Location,
     /// Whether the volumes are kept or deleted.
     pub fate: Fate,
-    /// What the copy holds, unless it dates from 0.8 or is being deleted.
+    /// The copy's metadata, unless it dates from 0.8 or is being deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<copies::Label>,
 }

@@ -1,6 +1,6 @@
 //! Restores pupils whose namespace or name has been taken since the backup was made.
 //!
-//! Whoever has it now may be the same child or another one, and only the teacher knows. The backed-up pupil therefore
+//! Only the teacher knows whether the current owner is the same child. The backed-up pupil therefore
 //! returns as a separate member of their class, whom the teacher can merge. The items are rewritten before they reach
 //! the log, so older controllers can apply them.
 

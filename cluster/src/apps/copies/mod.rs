@@ -21,7 +21,7 @@ use super::{
 };
 use crate::state::versions::{Release, controllers_before};
 
-/// What is known about an earlier copy.
+/// The metadata of an earlier copy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Label {
     /// The date of the data, by the leader's clock, which may have been wrong.

@@ -27,7 +27,7 @@ pub struct Request<'a> {
     pub edition: Edition,
     /// The new edition's model.
     pub model: &'a Model,
-    /// What the caller has already decided.
+    /// The caller's options and answers.
     pub choices: &'a v1::UpdateApp,
     /// For a deployment, the namespaces that may connect. A deployment also starts a stopped app.
     pub deployment: Option<BTreeSet<String>>,

@@ -131,7 +131,7 @@ pub struct StoredSet {
     pub set: FileSet,
 }
 
-/// What is known about the earlier contents of a function's files.
+/// A function's sets of earlier files, and the origins of its current files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EarlierFiles {

@@ -22,8 +22,8 @@ pub struct Origin {
     pub superseded: BTreeSet<String>,
 }
 
-/// Returns the hash that stands in for an unknown upload. An empty file is the usual placeholder for a program's data.
-fn placeholder() -> String {
+/// Returns the hash of an empty file. An unrecorded upload is assumed to have been empty, as most data files start out.
+fn empty_hash() -> String {
     DataFile::of(&[]).sha256
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn superseded(function: &Function) -> BTreeMap<String, BTreeSet<Strin
         return uploads;
     };
     let filled = current.data.iter().filter(|(_, stored)| stored.file.bytes > 0);
-    uploads.extend(filled.map(|(path, _)| (path.clone(), BTreeSet::from([placeholder()]))));
+    uploads.extend(filled.map(|(path, _)| (path.clone(), BTreeSet::from([empty_hash()]))));
     if current.by_run
         && let Some(saved) = function.sources().rfind(|saved| !saved.by_run)
     {
@@ -81,7 +81,7 @@ pub(super) fn written(function: &Function, current: &SourceVersion, files: Conte
     for (path, file) in files {
         let mut superseded = known.remove(&path).unwrap_or_default();
         if superseded.is_empty() || find(function, &path).is_none() {
-            superseded.insert(current.file(&path).map_or_else(placeholder, |file| file.sha256));
+            superseded.insert(current.file(&path).map_or_else(empty_hash, |file| file.sha256));
         }
         origins.insert(path, Origin { file, superseded });
     }
@@ -90,9 +90,9 @@ pub(super) fn written(function: &Function, current: &SourceVersion, files: Conte
 
 /// Removes the origins that no longer apply, and limits those of deleted files.
 pub(super) fn prune(origins: &mut Origins, current: Option<&SourceVersion>) {
-    let (placeholder, mut deleted) = (placeholder(), 0..MAX_DATA_FILES);
+    let (empty_hash, mut deleted) = (empty_hash(), 0..MAX_DATA_FILES);
     origins.retain(|path, origin| {
-        let was_uploaded = origin.superseded.iter().any(|hash| *hash != placeholder);
+        let was_uploaded = origin.superseded.iter().any(|hash| *hash != empty_hash);
         current.is_some_and(|current| current.file(path) == origin.file)
             && (origin.file.is_some() || (was_uploaded && deleted.next().is_some()))
     });

@@ -36,7 +36,7 @@ pub struct FilePlan {
     pub texts: Vec<String>,
     /// Whether the action stores a set of earlier files.
     pub has_set: bool,
-    /// What to tell the user.
+    /// A notice for the user.
     pub notice: Option<Message>,
 }
 
