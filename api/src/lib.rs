@@ -25,6 +25,7 @@ pub mod ids;
 pub mod jobs;
 pub mod leader;
 pub mod lessons;
+pub mod memory;
 pub mod message;
 pub mod names;
 pub mod nodes;

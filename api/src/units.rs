@@ -56,6 +56,12 @@ impl Memory {
     }
 }
 
+impl std::iter::Sum for Memory {
+    fn sum<I: Iterator<Item = Self>>(amounts: I) -> Self {
+        amounts.fold(Self::ZERO, Self::saturating_add)
+    }
+}
+
 impl fmt::Display for Memory {
     /// Formats the amount in whole mebibytes (`128 MiB`), or in bytes if it is below 1 MiB.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

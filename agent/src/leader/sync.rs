@@ -384,6 +384,7 @@ impl SyncLoop {
             generation: self.outputs.orders.generation(),
             routes: self.routes,
             accepts_route_changes: true,
+            memory: None,
             replicas: report.replicas,
             counters: if brief {
                 self.gateway.busy_counters()

@@ -37,6 +37,7 @@ use crate::{
     i18n,
     ids::{FunctionName, Generation, NodeId, ReplicaId, SessionId},
     leader::totals::Totals,
+    memory::MemoryReport,
     nodes::{
         devices::Devices,
         facts::{NodeFacts, NodeVitals},
@@ -143,6 +144,9 @@ pub struct SyncRequest {
     /// All replicas on this node, or `None` if the agent has not yet been able to get the list from its container
     /// engine.
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
+    /// The state of the node's memory and engine; `None` before version 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoryReport>,
     /// The gateway's counters since this process started.
     pub counters: Vec<FunctionCounters>,
     /// Whether `counters` lists only functions that have running or waiting calls. If so, the response omits the

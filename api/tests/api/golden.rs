@@ -201,6 +201,7 @@ fn sync_requests_match_their_golden_files() {
         generation: Some(Generation { epoch: 1, number: 42 }),
         routes: Some(Generation { epoch: 1, number: 40 }),
         accepts_route_changes: false,
+        memory: None,
         brief: false,
         replicas: Some(BTreeMap::from([(
             ReplicaId(3),

@@ -213,6 +213,7 @@ impl Node {
             systems_on_stick: Vec::new(),
             urgent: None,
             accepts_route_changes: true,
+            memory: None,
             brief: false,
             totals: agent.leader_totals.clone(),
         };

@@ -1,0 +1,11 @@
+//! A node's memory is reservations plus a cache (docs/internals/decisions/0041-sandboxes.md).
+//!
+//! Apps and the replicas that must stay up have reservations. The rest is a cache of the functions that may sleep. The
+//! leader chooses their nodes, and each node decides which of them are loaded.
+
+mod account;
+mod report;
+pub mod tuning;
+
+pub use account::MemoryAccount;
+pub use report::{EngineHealth, MemoryReport, Obstacle, Residence};

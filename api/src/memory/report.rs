@@ -1,0 +1,81 @@
+//! A node's report on its memory and its engine.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::MemoryAccount;
+use crate::ReplicaId;
+
+/// The state of a replica in its node's memory. Only the node changes it, and it never reaches the Raft log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Residence {
+    /// The replica has no process, and needs none.
+    #[default]
+    Unloaded,
+    /// The replica is waiting for its turn to load.
+    Waiting,
+    /// The replica has its memory, and is starting.
+    Loading,
+    /// A handler or a console run is in progress, with or without its client.
+    Busy,
+    /// The replica is ready for a call.
+    Idle,
+    /// The replica keeps its memory, but uses no CPU.
+    Frozen,
+    /// The replica is giving up its memory.
+    Unloading,
+}
+
+impl Residence {
+    /// Whether a replica in this state occupies memory.
+    pub fn holds_memory(self) -> bool {
+        !matches!(self, Self::Unloaded | Self::Waiting)
+    }
+}
+
+/// The reason why a called replica is not running yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Obstacle {
+    /// The processor is busy starting this replica or those ahead of it.
+    #[default]
+    Starts,
+    /// Reservations and running work hold the memory.
+    Memory,
+    /// The memory is held by callers that are all waiting for nested calls, so waiting longer would not help.
+    Callers,
+    /// The engine is not responding.
+    Engine,
+}
+
+/// Whether a node's engine can start replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum EngineHealth {
+    /// The engine responds.
+    #[default]
+    Working,
+    /// A response is overdue, so other nodes are preferred.
+    Late,
+    /// The engine is hung or not running, so the node gets no new work.
+    Down,
+}
+
+/// The part of a sync request that describes the node's memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemoryReport {
+    /// The uses of the node's memory.
+    pub account: MemoryAccount,
+    /// The condition of the engine.
+    pub engine: EngineHealth,
+    /// The state of each replica, apart from the unloaded ones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub residences: BTreeMap<ReplicaId, Residence>,
+    /// The called replicas that this node cannot load soon. The leader moves them if another node has room.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub blocked: BTreeMap<ReplicaId, Obstacle>,
+}

@@ -1,0 +1,53 @@
+//! Every constant of the memory policy, with its reason.
+
+use std::time::Duration;
+
+// Loading and unloading
+
+/// The number of called replicas that load at once. A Pi has four cores.
+pub const CONCURRENT_LOADS: usize = 4;
+
+/// A load or an unload that has taken this long is probably waiting for a download or a stuck program, so other
+/// replicas no longer wait for it.
+pub const SLOW_STEP: Duration = Duration::from_secs(3);
+
+/// How long a call waits for running work to end before something more costly is done for it, such as creating a
+/// container or moving its replica to another node. Most calls end sooner.
+pub const PATIENCE: Duration = Duration::from_millis(500);
+
+/// The time for a change to take effect. A new replica's first call arrives within it, and a node that has loaded
+/// nothing for this long has processor time to spare for its pools.
+pub const SETTLE: Duration = Duration::from_secs(1);
+
+/// The idle time after which a replica is frozen. It leaves time for work that continues after a response.
+pub const FREEZE_AFTER: Duration = Duration::from_secs(30);
+
+/// The time between measurements of memory, plus a margin. A decision that depends on a new measurement waits this
+/// long.
+pub const MEASURED_AFTER: Duration = Duration::from_secs(4);
+
+/// Nested calls may exceed a node's capacity by that capacity divided by this number. On a 1 GB Pi, that is three
+/// Python functions, and less than half of the memory that is set aside for the system.
+pub const NESTED_DIVISOR: u64 = 8;
+
+// Sandboxes
+
+/// A function or a recycled sandbox counts as in use for this long after a call. That is enough calls to tell whether
+/// the functions in use fit together.
+pub const IN_USE: Duration = Duration::from_secs(15);
+
+/// A replica in use keeps its sandbox once it has had this many calls there. Two can be a coincidence.
+pub const POPULAR_CALLS: u64 = 3;
+
+/// A pool's size divided by this number is kept for the calls that would otherwise wait for a new container.
+pub const POOL_RESERVE_DIVISOR: u8 = 4;
+
+// The engine
+
+/// An engine that takes this long to answer a ping is late. Waiting calls can then still move within two seconds.
+pub const ENGINE_LATE: Duration = Duration::from_secs(1);
+
+/// An engine that takes this long to answer a ping is hung. Even an overloaded Pi answers sooner.
+pub const ENGINE_HUNG: Duration = Duration::from_secs(10);
+
+// Placement
