@@ -43,6 +43,7 @@ pub mod files;
 pub mod images;
 mod leader;
 pub mod machine;
+pub mod memory;
 mod publish;
 pub mod replicas;
 pub mod runs;

@@ -196,6 +196,16 @@ pub struct StartPolicy {
     pub has_jobs: bool,
 }
 
+/// An engine's sandboxes at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SandboxStock {
+    /// The kind of each vacant sandbox, and the namespace that has used it, if any.
+    pub vacant: Vec<(SandboxKind, Option<String>)>,
+    /// The replicas that have a sandbox, and whether it can be recycled. A replica stays listed while its sandbox is
+    /// being cleaned.
+    pub occupied: BTreeMap<ReplicaId, bool>,
+}
+
 /// Counts of the sandboxes that could run a given replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Supply {

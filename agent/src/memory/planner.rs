@@ -1,0 +1,410 @@
+//! The policy: who loads next, who makes room, and who has to wait.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use api::{
+    Memory, ReplicaId,
+    functions::sandboxes::{Pool, SANDBOX_MEMORY},
+    memory::{
+        EngineHealth, MemoryAccount, Obstacle, Residence,
+        tuning::{
+            CONCURRENT_LOADS, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, POPULAR_CALLS, SETTLE,
+            SLOW_STEP,
+        },
+    },
+};
+
+use super::{
+    Class, Entry, Need, Snapshot,
+    snapshot::total,
+    spares::{Spares, fit_pools},
+};
+
+/// The changes to make now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The waiting replicas that may start.
+    pub load: Vec<ReplicaId>,
+    /// The idle replicas that give up their memory or their sandbox.
+    pub unload: Vec<ReplicaId>,
+    /// The replicas to freeze.
+    pub freeze: Vec<ReplicaId>,
+    /// The frozen replicas to resume.
+    pub thaw: Vec<ReplicaId>,
+    /// The new replicas that are reported as ready without loading. Their calls then wait on this node.
+    pub defer: Vec<ReplicaId>,
+    /// The reason why each called replica is not running yet.
+    pub obstacles: BTreeMap<ReplicaId, Obstacle>,
+    /// Those of the `obstacles` that justify a move to another node.
+    pub blocked: BTreeMap<ReplicaId, Obstacle>,
+    /// The unused sandboxes to keep.
+    pub pools: Vec<Pool>,
+    /// Whether missing sandboxes may be created now.
+    pub refill: bool,
+    /// When to plan again if nothing else happens.
+    pub due: Option<Duration>,
+}
+
+/// Decides the next changes to the memory of `node`.
+pub fn plan(node: &Snapshot<'_>) -> Plan {
+    let mut planner = Planner::new(node);
+    if node.engine != EngineHealth::Down {
+        planner.shed_excess();
+        planner.load_reserved();
+        planner.load_cached();
+        planner.break_deadlock();
+        planner.freeze_idle();
+    }
+    planner.size_pools();
+    planner.attend_to_calls();
+    planner.plan
+}
+
+struct Planner<'a> {
+    node: &'a Snapshot<'a>,
+    plan: Plan,
+    /// The memory as it will be once the unloads have finished, and the replicas that wait for them have loaded.
+    account: MemoryAccount,
+    /// The replicas that could be unloaded, least recently used first.
+    idle: Vec<&'a Entry<'a>>,
+    /// The replicas that are being unloaded, apart from those whose sandbox has been promised.
+    unloading: Vec<&'a Entry<'a>>,
+    /// The replicas that hold memory for work in progress, or have been promised it.
+    working: Vec<&'a Entry<'a>>,
+    /// The called replicas for which there is no memory, in the order of their turns.
+    starved: Vec<&'a Entry<'a>>,
+    spares: Spares<'a>,
+    /// The number of called replicas that are loading, or about to.
+    loads: usize,
+}
+
+impl<'a> Planner<'a> {
+    fn new(node: &'a Snapshot<'a>) -> Self {
+        let mut planner = Self {
+            node,
+            plan: Plan::default(),
+            account: node.account(),
+            idle: node.entries.iter().filter(|entry| entry.is_idle()).collect(),
+            unloading: Vec::new(),
+            working: node.entries.iter().filter(|entry| entry.is_working()).collect(),
+            starved: Vec::new(),
+            spares: Spares::new(node),
+            loads: 0,
+        };
+        planner.idle.sort_by_key(|entry| entry.recency());
+        for entry in node.entries.iter().filter(|entry| entry.class == Class::Cached) {
+            match entry.residence {
+                Residence::Loading
+                    if entry.need == Need::Call && !planner.is_past(entry.since + SLOW_STEP) =>
+                {
+                    planner.loads += 1;
+                }
+                Residence::Unloading if !planner.is_past(entry.since + SLOW_STEP) => {
+                    planner.account.busy = planner.account.busy.saturating_sub(entry.request);
+                    planner.unloading.push(entry);
+                }
+                _ => {}
+            }
+        }
+        planner
+    }
+
+    /// Whether `time` has come. If not, the next plan is due by then.
+    fn is_past(&mut self, time: Duration) -> bool {
+        if self.node.now < time {
+            self.plan.due = Some(self.plan.due.map_or(time, |due| due.min(time)));
+        }
+        self.node.now >= time
+    }
+
+    fn unload(&mut self, index: usize) {
+        let entry = self.idle.remove(index);
+        self.account.idle = self.account.idle.saturating_sub(entry.request);
+        self.unloading.push(entry);
+        self.plan.unload.push(entry.replica);
+    }
+
+    /// Unloads idle replicas until `request` exceeds the capacity by no more than `allowance`, or none is left.
+    fn make_room(&mut self, request: Memory, allowance: Memory) {
+        while self.account.shortfall(request) > allowance && !self.idle.is_empty() {
+            self.unload(0);
+        }
+    }
+
+    /// Returns memory to new reservations, to the kernel during a shortage, and after nested calls.
+    fn shed_excess(&mut self) {
+        let has_callers = self.working.iter().any(|entry| entry.is_calling);
+        self.make_room(
+            Memory::ZERO,
+            if has_callers {
+                self.account.nested_allowance()
+            } else {
+                Memory::ZERO
+            },
+        );
+
+        // One replica may be enough to end a shortage, which the next measurement will show.
+        let gone = |entry: &&Entry<'_>| matches!(entry.residence, Residence::Unloading | Residence::Unloaded);
+        let last_unload = self
+            .node
+            .entries
+            .iter()
+            .filter(gone)
+            .map(|entry| entry.since)
+            .max();
+        if self.node.is_short
+            && self.plan.unload.is_empty()
+            && let Some(index) = self
+                .idle
+                .iter()
+                .position(|entry| entry.residence == Residence::Frozen)
+            && last_unload.is_none_or(|at| self.is_past(at + MEASURED_AFTER))
+        {
+            self.unload(index);
+        }
+    }
+
+    /// Starts the replicas with reservations. They wait for replicas that are stopping, but not for running work.
+    fn load_reserved(&mut self) {
+        let entries = &self.node.entries;
+        let present = || entries.iter().filter(|entry| entry.residence.holds_memory());
+        let is_freeing = !self.unloading.is_empty() || present().any(|entry| entry.class == Class::Leaving);
+        let mut started = MemoryAccount {
+            reserved: total(present().filter(|entry| entry.class == Class::Reserved)),
+            ..self.node.account()
+        };
+        for entry in entries {
+            // The leader may overcommit a node during an update. It has not yet made room for a replica that was
+            // unloaded when its function stopped being allowed to sleep.
+            if (entry.class, entry.residence) == (Class::Reserved, Residence::Waiting)
+                && (entry.request <= started.free()
+                    || !is_freeing && (entry.is_new || entry.request <= started.cache()))
+            {
+                started.reserved = started.reserved.saturating_add(entry.request);
+                self.plan.load.push(entry.replica);
+            }
+        }
+    }
+
+    fn load_cached(&mut self) {
+        for entry in queue(self.node) {
+            let allowance = self.allowance(entry);
+            let fits = match entry.need {
+                Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
+                _ => self.account.shortfall(entry.request) <= self.account.idle.saturating_add(allowance),
+            };
+            if !fits || self.must_yield(entry) {
+                if entry.is_new && entry.need != Need::Trial {
+                    self.plan.defer.push(entry.replica);
+                }
+                if entry.need == Need::Call {
+                    self.plan.obstacles.insert(entry.replica, Obstacle::Memory);
+                    self.starved.push(entry);
+                }
+            } else if self.loads < CONCURRENT_LOADS {
+                self.admit(entry);
+            } else if entry.is_new && entry.need == Need::Call {
+                // The call's depth, and so its place in the queue, is known only once it has reached this node.
+                self.plan.defer.push(entry.replica);
+            }
+        }
+    }
+
+    /// Returns the amount by which `entry` may exceed the capacity. Only a nested call may, because its callers cannot
+    /// free their memory before it has run. They lend it what they have requested but do not use.
+    ///
+    /// A part is kept for other namespaces, and a part for the deepest call, so that some chain can always continue.
+    fn allowance(&self, entry: &Entry<'_>) -> Memory {
+        if entry.depth == 0 || entry.request > self.account.cache() {
+            return Memory::ZERO;
+        }
+        let lenders = self
+            .working
+            .iter()
+            .filter(|other| other.is_calling && !self.node.is_short);
+        let unused = lenders.filter_map(|other| {
+            Some(
+                other
+                    .request
+                    .saturating_sub(other.measured?)
+                    .saturating_sub(SANDBOX_MEMORY),
+            )
+        });
+        let whole = self.account.nested_allowance().saturating_add(unused.sum());
+        let rivals = self.working.iter().filter(|other| other.depth >= entry.depth);
+        let quarters = rivals
+            .map(|other| if other.namespace == entry.namespace { 2 } else { 3 })
+            .min();
+        Memory::from_bytes(whole.bytes() / 4 * quarters.unwrap_or(4))
+    }
+
+    /// Whether `entry` must let its namespace's work drain, to make room for a larger replica of another namespace.
+    fn must_yield(&self, entry: &Entry<'_>) -> bool {
+        let held = |namespace| {
+            total(
+                self.working
+                    .iter()
+                    .copied()
+                    .filter(|other| other.namespace == namespace),
+            )
+        };
+        entry.depth == 0
+            && self.starved.iter().any(|other| {
+                other.request > entry.request
+                    && other.request <= self.account.cache()
+                    && held(entry.namespace) > held(other.namespace).saturating_add(other.request)
+            })
+    }
+
+    /// Gives `entry` its memory. It loads now, unless it is taking the place of replicas that are still unloading.
+    fn admit(&mut self, entry: &'a Entry<'a>) {
+        let node = self.node;
+        let is_sibling = |other: &Entry<'_>| (other.namespace, other.kind) == (entry.namespace, entry.kind);
+        let is_donor = |other: &Entry<'_>| {
+            is_sibling(other) && node.sandboxes.occupied.get(&other.replica) == Some(&true)
+        };
+        let can_give = |other: &&Entry<'_>| {
+            is_donor(other)
+                && (other.calls < POPULAR_CALLS || other.used_at.is_none_or(|at| node.now >= at + IN_USE))
+        };
+        let lacks_sandbox = entry.need == Need::Call && !self.spares.has_recycled(entry);
+
+        if lacks_sandbox && !self.unloading.iter().any(|other| is_donor(other)) && self.should_borrow(entry) {
+            if let Some(index) = self.idle.iter().position(can_give) {
+                self.unload(index);
+            } else if self.working.iter().any(can_give) && !self.is_past(entry.since + PATIENCE) {
+                return;
+            }
+        }
+        self.make_room(entry.request, Memory::ZERO);
+
+        let loading = self
+            .working
+            .iter()
+            .copied()
+            .filter(|other| self.plan.load.contains(&other.replica));
+        let is_vacated =
+            node.account().shortfall(total(loading.chain([entry]))) <= self.account.shortfall(entry.request);
+        if lacks_sandbox && let Some(index) = self.unloading.iter().position(|other| is_donor(other)) {
+            self.unloading.remove(index);
+        } else if is_vacated {
+            self.spares.take(entry);
+            self.plan.load.push(entry.replica);
+        }
+        self.account.busy = self.account.busy.saturating_add(entry.request);
+        self.working.push(entry);
+        self.loads += usize::from(entry.need == Need::Call);
+    }
+
+    /// Whether `entry` should take over the sandbox of another replica in its namespace, which is ten times as fast as
+    /// creating a container. A replica that could stay loaded gets its own, or the two would displace each other.
+    fn should_borrow(&self, entry: &Entry<'_>) -> bool {
+        let has_own = entry.request <= self.account.free() && self.spares.has_plenty(entry, self.node.pools);
+        self.node.is_short || !has_own && !self.node.could_stay_loaded(entry, self.account.cache())
+    }
+
+    /// Gives up one nested call if every working replica is waiting for one. Its callers then free their memory.
+    fn break_deadlock(&mut self) {
+        let nested = self.starved.iter().rfind(|entry| entry.depth > 0).copied();
+        if let Some(entry) = nested
+            && self.working.iter().all(|other| other.is_calling)
+            && self.is_past(entry.since + MEASURED_AFTER)
+        {
+            self.plan.obstacles.insert(entry.replica, Obstacle::Callers);
+        }
+    }
+
+    fn freeze_idle(&mut self) {
+        for entry in std::mem::take(&mut self.idle) {
+            let idle_since = entry.since.max(entry.used_at.unwrap_or_default());
+            if entry.residence == Residence::Idle && self.is_past(idle_since + FREEZE_AFTER) {
+                self.plan.freeze.push(entry.replica);
+            }
+        }
+    }
+
+    /// Fills the free memory with unused sandboxes, when that does not slow down calls.
+    fn size_pools(&mut self) {
+        let node = self.node;
+        // A replica's request includes the sandbox that it is about to take, so that sandbox must not be removed.
+        let starting = node
+            .entries
+            .iter()
+            .filter(|entry| entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica));
+        let takers = starting
+            .filter(|entry| entry.kind.is_some() && !node.sandboxes.occupied.contains_key(&entry.replica));
+        let room = self
+            .account
+            .free()
+            .saturating_add(takers.map(|_| SANDBOX_MEMORY).sum());
+        self.plan.pools = fit_pools(node.pools, if node.is_short { Memory::ZERO } else { room });
+
+        let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
+        let is_calm = !node.has_jobs && last_load.is_none_or(|at| self.is_past(at + SETTLE));
+        self.plan.refill =
+            self.loads == 0 && self.plan.load.is_empty() && (is_calm || self.spares.is_exhausted());
+    }
+
+    /// Resumes the frozen replicas that are needed, and says why the other called replicas are not running.
+    fn attend_to_calls(&mut self) {
+        for entry in &self.node.entries {
+            match entry.residence {
+                Residence::Frozen if !entry.is_idle() => self.plan.thaw.push(entry.replica),
+                Residence::Waiting | Residence::Loading | Residence::Unloading
+                    if entry.need == Need::Call =>
+                {
+                    let obstacle = self.plan.obstacles.entry(entry.replica).or_default();
+                    if self.node.engine != EngineHealth::Working {
+                        *obstacle = Obstacle::Engine;
+                    }
+                    let obstacle = *obstacle;
+                    if obstacle != Obstacle::Starts && self.is_past(entry.since + PATIENCE) {
+                        self.plan.blocked.insert(entry.replica, obstacle);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// A waiting replica's place in the queue. The lowest goes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    need: Need,
+    /// Nested calls go first, because their callers hold memory in the meantime.
+    is_outer: bool,
+    /// The replica's place within its namespace, so that each namespace loads one replica per round.
+    round: usize,
+    namespace_loaded_at: Option<Duration>,
+    since: Duration,
+}
+
+/// Returns the waiting replicas of the cache, in the order of their turns.
+fn queue<'a>(node: &'a Snapshot<'a>) -> Vec<&'a Entry<'a>> {
+    let cached = || node.entries.iter().filter(|entry| entry.class == Class::Cached);
+    let mut waiting: Vec<_> = cached()
+        .filter(|entry| entry.residence == Residence::Waiting)
+        .collect();
+    waiting.sort_by_key(|entry| (entry.need, Reverse(entry.depth), entry.since));
+
+    let mut namespaces = BTreeMap::new();
+    let mut turns = Vec::new();
+    for entry in waiting {
+        let (round, loaded_at) = namespaces.entry(entry.namespace).or_insert_with(|| {
+            let siblings = cached().filter(|other| other.namespace == entry.namespace);
+            (0, siblings.filter_map(|other| other.loaded_at).max())
+        });
+        *round += 1;
+        let turn = Turn {
+            need: entry.need,
+            is_outer: entry.depth == 0,
+            round: *round,
+            namespace_loaded_at: *loaded_at,
+            since: entry.since,
+        };
+        turns.push((turn, entry));
+    }
+    turns.sort_by(|(one, _), (other, _)| one.cmp(other));
+    turns.into_iter().map(|(_, entry)| entry).collect()
+}

@@ -1,0 +1,151 @@
+//! The planner's input.
+
+use std::time::Duration;
+
+use api::{
+    Memory, ReplicaId,
+    functions::sandboxes::{Pool, SANDBOX_MEMORY, SandboxKind},
+    memory::{EngineHealth, MemoryAccount, Residence, tuning::IN_USE},
+};
+
+use crate::engine::SandboxStock;
+
+/// A node's memory at one moment. Times are measured from the agent's start.
+#[derive(Clone, Debug)]
+pub struct Snapshot<'a> {
+    /// The current time.
+    pub now: Duration,
+    /// The memory for apps and replicas.
+    pub capacity: Memory,
+    /// The memory that apps have reserved.
+    pub apps: Memory,
+    /// Whether the kernel reports a shortage, because programs use more than they requested.
+    pub is_short: bool,
+    /// Whether a job needs the processor.
+    pub has_jobs: bool,
+    /// The condition of the engine.
+    pub engine: EngineHealth,
+    /// The pools that the leader recommends, most important first.
+    pub pools: &'a [Pool],
+    /// The sandboxes that exist.
+    pub sandboxes: &'a SandboxStock,
+    /// Every replica that is desired or still exists.
+    pub entries: Vec<Entry<'a>>,
+}
+
+/// One replica.
+#[derive(Clone, Debug)]
+pub struct Entry<'a> {
+    /// The replica's id.
+    pub replica: ReplicaId,
+    /// The namespace of its function.
+    pub namespace: &'a str,
+    /// Its claim to memory.
+    pub class: Class,
+    /// Its state.
+    pub residence: Residence,
+    /// When it entered that state.
+    pub since: Duration,
+    /// The reason to run it.
+    pub need: Need,
+    /// Whether the leader is still waiting for it to become ready for the first time.
+    pub is_new: bool,
+    /// The memory that it is charged while it is loaded.
+    pub request: Memory,
+    /// The memory that it was last measured to use.
+    pub measured: Option<Memory>,
+    /// The kind of sandbox that it can run in.
+    pub kind: Option<&'a SandboxKind>,
+    /// When it last began to load.
+    pub loaded_at: Option<Duration>,
+    /// When it last ran a call. A waiting call does not count.
+    pub used_at: Option<Duration>,
+    /// The number of calls since it was loaded.
+    pub calls: u64,
+    /// The number of callers above its most deeply nested call, whether running or waiting.
+    pub depth: u8,
+    /// Whether it is waiting for a call of its own.
+    pub is_calling: bool,
+}
+
+/// A replica's claim to memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Class {
+    /// The replica must stay up.
+    Reserved,
+    /// The replica may be unloaded while it is idle.
+    #[default]
+    Cached,
+    /// The replica is no longer desired, and keeps its memory until it has stopped.
+    Leaving,
+}
+
+/// The reason to run a replica, most pressing first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Need {
+    /// A call or a console run is waiting or in progress.
+    Call,
+    /// The replica must show that it works before it is reported as ready.
+    Trial,
+    /// A call may come later.
+    #[default]
+    Nothing,
+}
+
+impl Entry<'_> {
+    /// Whether the replica could be unloaded now.
+    pub(super) fn is_idle(&self) -> bool {
+        self.class == Class::Cached
+            && self.need != Need::Call
+            && matches!(self.residence, Residence::Idle | Residence::Frozen)
+    }
+
+    /// Whether the replica holds a part of the cache for work in progress.
+    pub(super) fn is_working(&self) -> bool {
+        self.class != Class::Reserved
+            && self.residence.holds_memory()
+            && self.residence != Residence::Unloading
+            && !self.is_idle()
+    }
+
+    /// The key by which replicas are unloaded, lowest first.
+    pub(super) fn recency(&self) -> Option<Duration> {
+        self.used_at.max(self.loaded_at)
+    }
+}
+
+/// Adds up the requests of `entries`.
+pub(super) fn total<'a>(entries: impl IntoIterator<Item = &'a Entry<'a>>) -> Memory {
+    entries.into_iter().map(|entry| entry.request).sum()
+}
+
+impl Snapshot<'_> {
+    /// Returns the uses of the node's memory.
+    pub fn account(&self) -> MemoryAccount {
+        let mut account = MemoryAccount {
+            capacity: self.capacity,
+            apps: self.apps,
+            sandboxes: self.sandboxes.vacant.iter().map(|_| SANDBOX_MEMORY).sum(),
+            ..MemoryAccount::default()
+        };
+        for entry in &self.entries {
+            let sum = match entry.class {
+                Class::Reserved => &mut account.reserved,
+                _ if entry.is_idle() => &mut account.idle,
+                _ if entry.residence.holds_memory() => &mut account.busy,
+                _ => continue,
+            };
+            *sum = sum.saturating_add(entry.request);
+        }
+        account
+    }
+
+    /// Whether `entry` is being called again, and fits in `cache` together with the other replicas in use.
+    pub(super) fn could_stay_loaded(&self, entry: &Entry<'_>, cache: Memory) -> bool {
+        entry.used_at.is_some_and(|used_at| {
+            let horizon = Some(used_at.min(self.now.saturating_sub(IN_USE)));
+            let cached = self.entries.iter().filter(|other| other.class == Class::Cached);
+            total(cached.filter(|other| other.need == Need::Call || other.used_at >= horizon)) <= cache
+        })
+    }
+}
