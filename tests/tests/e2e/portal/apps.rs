@@ -6,7 +6,7 @@ mod backup;
 use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
-    demo::{Client, Demo},
+    demo::{Client, Demo, wait_for},
 };
 
 use super::visit::Visit;
@@ -177,14 +177,20 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
 
 fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
     wait_for_text(browser, "#kept", "Use this copy");
-    let corner = browser.position("#kept .use");
-    let [top, right] = [0, 1].map(|index| corner[index].as_f64().unwrap());
+    // The page's layout can shift while the rest of it loads, so each event aims at the button again.
+    wait_for_text(browser, "#ready-made", "Mosquitto");
     let mouse = |kind: &str| {
+        let corner = browser.position("#kept .use");
+        let [top, right] = [0, 1].map(|index| corner[index].as_f64().unwrap());
         let event =
-            json!({"type": kind, "x": right - 10.0, "y": top + 10.0, "button": "left", "clickCount": 1});
+            json!({"type": kind, "x": right - 40.0, "y": top + 15.0, "button": "left", "clickCount": 1});
         browser.cdp("Input.dispatchMouseEvent", event);
     };
-    mouse("mousePressed");
+    wait_for("the button to be pressed", || {
+        mouse("mouseMoved");
+        mouse("mousePressed");
+        browser.value("document.querySelector('#kept .use').matches(':active')") == true
+    });
     browser.run(
         "const real = fetch;
         window.polls = 0;
