@@ -2,7 +2,7 @@
 //!
 //! Only objects that carry the node's label are touched.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use api::NodeId;
 use bollard::{
@@ -13,9 +13,16 @@ use bollard::{
         RemoveContainerOptionsBuilder,
     },
 };
+use tokio::time::{Instant, sleep};
 
 use super::{connect, firewall::remove_rules, labels};
 use crate::engine::EngineError;
+
+/// How long Docker may go on creating or removing containers for a node that has exited.
+const PENDING_REQUESTS: Duration = Duration::from_secs(20);
+
+/// The pause between attempts to remove a node's containers and networks.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// A node's containers could not be removed.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +75,21 @@ impl DockerHost {
     /// # Errors
     /// Fails if Docker does not respond or refuses a request.
     pub async fn remove_all(&self, node: NodeId) -> Result<(), EngineError> {
+        // Docker refuses to remove a container that it is already removing, or a network that a late container has
+        // joined.
+        let mut deadline = None;
+        while let Err(error) = self.remove_listed(node).await {
+            let deadline = *deadline.get_or_insert(Instant::now() + PENDING_REQUESTS);
+            if Instant::now() >= deadline || self.0.ping().await.is_err() {
+                return Err(error);
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        remove_rules(node).await;
+        Ok(())
+    }
+
+    async fn remove_listed(&self, node: NodeId) -> Result<(), EngineError> {
         for id in self.containers(node, true).await? {
             let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
             let removed = self.0.remove_container(&id, Some(options)).await;
@@ -87,7 +109,6 @@ impl DockerHost {
                     .map_err(failed("remove a network"))?;
             }
         }
-        remove_rules(node).await;
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 //! `BRAMBLE_TEST_WITHOUT_DOCKER=1` is set.
 
 mod images;
+mod leftovers;
 mod log_shares;
 mod networks;
 mod registry;
