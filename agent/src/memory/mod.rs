@@ -6,6 +6,8 @@
 mod planner;
 mod snapshot;
 mod spares;
+#[cfg(test)]
+mod tests;
 
 pub use planner::{Plan, plan};
 pub use snapshot::{Class, Entry, Need, Snapshot};
