@@ -12,6 +12,7 @@ use crate::{
     i18n,
     ids::{NodeId, ReplicaId},
     leader::sync::Phase,
+    memory::{Obstacle, Residence},
 };
 
 /// Response to GET and body of PUT `/api/v1/sleep`.
@@ -157,6 +158,13 @@ pub struct Placement {
     #[serde(flatten, with = "i18n::reason")]
     #[schemars(!flatten, with = "Message")]
     pub reason: Message,
+    /// The replica's state in its node's memory. An unloaded replica is still `ready`, because a call loads it.
+    /// Omitted if it is unknown, as it is on nodes before 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub residence: Option<Residence>,
+    /// The reason why the replica cannot load, if one is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
     /// The number of restarts after a crash.
     pub restarts: u32,
     /// The version of the function that the replica runs.

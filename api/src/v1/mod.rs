@@ -11,6 +11,7 @@ mod history;
 mod images;
 mod kv;
 mod lessons;
+mod memory;
 mod namespaces;
 mod nodes;
 mod packages;
@@ -50,6 +51,7 @@ pub use history::{FunctionSample, History, NodeSample};
 pub use images::{Image, PushedImages};
 pub use kv::{KeptKey, KeptValue, KvPreview, KvSummary};
 pub use lessons::{Copied, CopyFunction, Join, Joined, Lesson, NewLesson, PauseLesson, Pupil};
+pub use memory::{MemoryHolder, MemoryPart, MemoryUse};
 pub use namespaces::{ChangeNamespace, Namespace, Quota, Share};
 pub use nodes::{
     AdmitListed, AdmittedNodes, AllowDevices, Controllers, Dissolve, Fact, Identify, Leader, Meeting,

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{MemoryHolder, MemoryUse};
 use crate::{
     Message, i18n,
     ids::NodeId,
@@ -51,13 +52,16 @@ pub struct Node {
     pub power: Option<PowerAction>,
     /// The memory visible to the operating system.
     pub memory_bytes: u64,
-    /// The memory requested by the node's replicas.
+    /// The memory requested by the node's apps and replicas, apart from unloaded replicas.
     pub memory_requested_bytes: u64,
     /// The total memory that replicas may request, which excludes a reserve for the system.
     pub memory_for_replicas_bytes: u64,
     /// The available memory. Omitted until the node has reported to the current leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_available_bytes: Option<u64>,
+    /// The uses of the memory. Omitted until the node has reported to the current leader, and for nodes before 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_use: Option<MemoryUse>,
     /// The number of CPU cores.
     pub cores: u32,
     /// The one-minute load average. Null until the node has reported.
@@ -92,7 +96,7 @@ pub struct Node {
     #[serde(flatten, with = "i18n::warnings")]
     #[schemars(!flatten, with = "Vec<Message>")]
     pub warnings: Vec<Message>,
-    /// The node's hardware and controller problems, in structured form.
+    /// The node's hardware, engine and controller problems, in structured form.
     #[serde(default)]
     pub problems: Vec<Warning>,
     /// Sensor readings. Omitted until the node has reported to the current leader.
@@ -130,6 +134,9 @@ pub struct NodeInWords {
     pub node: Node,
     /// Facts about the board and its condition, in display order.
     pub about: Vec<Fact>,
+    /// The apps and functions in `memory_use`, largest first. Those that the user may not view are omitted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub memory_holders: Vec<MemoryHolder>,
 }
 
 /// One fact about a node.
