@@ -194,6 +194,10 @@ impl Engine for SharedFakeEngine {
         Ok(())
     }
 
+    async fn ping(&self) -> Result<(), EngineError> {
+        self.lock_if_reachable().map(drop)
+    }
+
     async fn images(&self) -> Result<Vec<HeldImage>, EngineError> {
         self.lock_if_reachable().map(|engine| engine.images.clone())
     }

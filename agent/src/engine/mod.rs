@@ -67,19 +67,17 @@ pub trait Engine: Send + Sync + 'static {
     /// anyway.
     fn set_start_policy(&self, _policy: StartPolicy) {}
 
-    /// Counts the sandboxes (pre-started containers) that could run `desired`. An engine without sandboxes reports an
-    /// unlimited supply.
-    fn supply(&self, _desired: &DesiredReplica) -> Supply {
-        Supply {
-            unused: usize::MAX,
-            ..Supply::default()
-        }
+    /// Returns the sandboxes (pre-started containers) that exist. Reads no files and sends no requests.
+    fn sandboxes(&self) -> SandboxStock {
+        SandboxStock::default()
     }
 
-    /// Whether the sandbox of the replica identified by [`ObservedReplica::run`] could be reused in the same namespace
-    /// after the replica stops.
-    fn can_recycle(&self, _run: &str) -> bool {
-        false
+    /// Checks that the engine responds. The caller sets the time limit.
+    ///
+    /// # Errors
+    /// Fails if the engine cannot be reached, or has not been opened.
+    fn ping(&self) -> impl Future<Output = Result<(), EngineError>> + Send {
+        async { Ok(()) }
     }
 
     /// Returns when a function was last assigned to the recycled sandbox at `address`.
@@ -192,8 +190,8 @@ pub struct StartPolicy {
     pub pools: Vec<Pool>,
     /// The replicas that are stopping and can no longer receive calls. Their sandboxes may be recycled.
     pub retired: BTreeSet<ReplicaId>,
-    /// Whether there are jobs, which need the CPU more urgently than refilling the sandbox pools does.
-    pub has_jobs: bool,
+    /// Whether the node has time to create missing sandboxes, and to rename used ones.
+    pub refill: bool,
 }
 
 /// An engine's sandboxes at one moment.
@@ -204,17 +202,6 @@ pub struct SandboxStock {
     /// The replicas that have a sandbox, and whether it can be recycled. A replica stays listed while its sandbox is
     /// being cleaned.
     pub occupied: BTreeMap<ReplicaId, bool>,
-}
-
-/// Counts of the sandboxes that could run a given replica.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Supply {
-    /// Sandboxes that the replica's namespace has used before.
-    pub recycled: usize,
-    /// Sandboxes that have never been used.
-    pub unused: usize,
-    /// The number of unused sandboxes that are reserved for urgent starts.
-    pub reserved: usize,
 }
 
 /// Returns the kind of sandbox that suits `desired`, or `None` if it needs a container of its own.
@@ -254,7 +241,7 @@ pub const GATEWAY_NAMES: [&str; 3] = [
 
 /// The time that an idle replica gets to exit. The time is short because the replica has no calls to finish, and new
 /// calls may be waiting.
-const UNLOAD_GRACE: Duration = Duration::from_secs(2);
+const UNLOAD_GRACE: Duration = api::memory::tuning::PATIENCE;
 
 /// Makes the kernel kill replicas first when the node runs out of memory. The node's own score is negative.
 const OOM_SCORE: i16 = 500;

@@ -1,15 +1,17 @@
 //! Lists, inspects, stops and removes this node's containers.
 
-use std::{collections::HashMap, net::SocketAddr, time::Duration};
+use std::{collections::HashMap, net::SocketAddr, pin::pin, time::Duration};
 
 use api::{ReplicaId, access::namespaces::Egress, message};
 use bollard::{
     Docker,
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::{
-        ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
+        KillContainerOptions, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
+        StopContainerOptionsBuilder,
     },
 };
+use tokio::time::timeout;
 use tracing::warn;
 
 use super::{
@@ -169,7 +171,17 @@ impl DockerEngine {
                 .clone()
                 .with_timeout(grace + Duration::from_secs(60));
             self.log_shares.detach(id);
-            let stopped = docker.stop_container(id, Some(options)).await;
+            let mut stopping = pin!(docker.stop_container(id, Some(options)));
+            let stopped = match timeout(grace, &mut stopping).await {
+                Ok(stopped) => stopped,
+                Err(_) => {
+                    // Docker counts only whole seconds.
+                    if grace.subsec_millis() > 0 {
+                        _ = docker.kill_container(id, None::<KillContainerOptions>).await;
+                    }
+                    stopping.await
+                }
+            };
             self.log_shares.forget(id);
             ignore_statuses(stopped, &[304, 404]).map_err(|error| {
                 self.convert_error(

@@ -71,7 +71,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     CallerIdentity, Engine, EngineError, EngineFacts, HealthCheck, LogSelection, Measured, ObservedReplica,
-    OutputLine, Progress, StartPolicy, Step, Supply,
+    OutputLine, Progress, SandboxStock, StartPolicy, Step,
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
@@ -317,7 +317,7 @@ impl Engine for DockerEngine {
             ));
         }
         self.exits.keep_only(&containers);
-        self.sandboxes.observe(&containers);
+        self.observe_sandboxes(&containers);
         self.log_shares.watch(&connection.docker, &containers);
         for container in containers {
             list.extend(self.observe_replica(&connection, &container).await?);
@@ -350,12 +350,20 @@ impl Engine for DockerEngine {
         self.sandboxes.set_policy(policy);
     }
 
-    fn supply(&self, desired: &DesiredReplica) -> Supply {
-        self.sandboxes.supply(desired)
+    fn sandboxes(&self) -> SandboxStock {
+        self.sandboxes.stock()
     }
 
-    fn can_recycle(&self, run: &str) -> bool {
-        self.sandboxes.is_recyclable(run) && usage::tasks(&self.cgroups, run).is_some()
+    async fn ping(&self) -> Result<(), EngineError> {
+        let docker = self.connection()?.docker;
+        match docker.ping().await {
+            // A refusal also shows that Docker responds.
+            Err(error) if client::status(&error).is_none() => Err(unreachable(
+                &client::resolve_address(self.config.address.as_deref()),
+                error,
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn address_reused_at(&self, address: IpAddr) -> Option<Instant> {

@@ -1,8 +1,8 @@
 //! Starts a replica, by reusing its container, taking a sandbox or creating a new container.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, message};
+use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, memory::tuning::PATIENCE, message};
 use bollard::{
     errors::Error,
     models::{ContainerCreateBody, ContainerSummary},
@@ -18,10 +18,6 @@ use super::{
     network, sandboxes,
 };
 use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image};
-
-/// How long a starting replica waits for its first call. Calls often follow a deployment, and a replica with a waiting
-/// call may use a reserved sandbox.
-const FIRST_CALL_WAIT: Duration = Duration::from_millis(250);
 
 impl DockerEngine {
     /// Ensures that `replica` runs as `desired`, replacing its container if the container does not match.
@@ -67,8 +63,9 @@ impl DockerEngine {
         if self.start_in_sandbox(connection, &labels, desired).await? {
             return Ok(());
         }
+        // Calls often follow a deployment, and a replica with a waiting call may use the pool's reserve.
         if self.sandboxes.has_vacant_for(desired)
-            && timeout(FIRST_CALL_WAIT, self.start_queue.until_urgent(replica))
+            && timeout(PATIENCE, self.start_queue.until_urgent(replica))
                 .await
                 .is_ok()
             && self.start_in_sandbox(connection, &labels, desired).await?

@@ -1,46 +1,28 @@
 //! Limits how many containers start at once, and lets replicas with waiting calls go first.
+//!
+//! The planner limits only the loads for calls. After a reboot or a large deployment, it allows all other starts at once.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
-use api::ReplicaId;
-use tokio::{
-    sync::{Semaphore, SemaphorePermit, watch},
-    time::timeout,
-};
+use api::{ReplicaId, memory::tuning::CONCURRENT_LOADS};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use crate::publish::publish;
-
-/// The maximum number of containers started concurrently. More would only compete for the SD card.
-const MAX_CONCURRENT_STARTS: usize = 3;
-
-/// The maximum time that a background start waits for urgent starts to finish.
-const YIELD_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(super) struct StartQueue {
     all: Semaphore,
-    /// Non-urgent starts must acquire this smaller semaphore first, so that one start permit always remains for urgent
-    /// starts.
+    /// Non-urgent starts must acquire this smaller semaphore first, so that permits always remain for urgent starts.
     background: Semaphore,
     urgent: watch::Sender<BTreeSet<ReplicaId>>,
-    /// Tracks urgent starts. Each one holds a receiver while it is queued or running.
-    urgent_starts: watch::Sender<()>,
-}
-
-/// A permit to start one container.
-#[derive(Debug)]
-pub(super) struct StartPermit<'a> {
-    _permits: [Option<SemaphorePermit<'a>>; 2],
-    _urgent: Option<watch::Receiver<()>>,
 }
 
 impl StartQueue {
     pub(super) fn new() -> Self {
         Self {
-            all: Semaphore::new(MAX_CONCURRENT_STARTS),
-            background: Semaphore::new(MAX_CONCURRENT_STARTS - 1),
+            all: Semaphore::new(CONCURRENT_LOADS),
+            background: Semaphore::new(CONCURRENT_LOADS / 2),
             urgent: watch::Sender::default(),
-            urgent_starts: watch::Sender::default(),
         }
     }
 
@@ -63,36 +45,25 @@ impl StartQueue {
 
     /// Whether no container is being started.
     pub(super) fn is_idle(&self) -> bool {
-        self.all.available_permits() == MAX_CONCURRENT_STARTS
+        self.all.available_permits() == CONCURRENT_LOADS
     }
 
     /// Waits for a permit to start `replica`. The replica skips the queue as soon as a call is waiting for it.
-    pub(super) async fn acquire(&self, replica: ReplicaId) -> StartPermit<'_> {
-        let queue = async {
-            let permit = self.background.acquire().await;
-            _ = timeout(YIELD_TIMEOUT, self.urgent_starts.closed()).await;
-            permit.ok()
-        };
+    pub(super) async fn acquire(&self, replica: ReplicaId) -> [Option<SemaphorePermit<'_>>; 2] {
         let background = tokio::select! {
             biased;
             () = self.until_urgent(replica) => None,
-            permit = queue => permit,
+            permit = self.background.acquire() => permit.ok(),
         };
-        StartPermit {
-            _urgent: background.is_none().then(|| self.urgent_starts.subscribe()),
-            _permits: [background, self.all.acquire().await.ok()],
-        }
+        [background, self.all.acquire().await.ok()]
     }
 
     /// Waits for a background permit to start a sandbox.
-    pub(super) async fn acquire_for_sandbox(&self) -> StartPermit<'_> {
-        StartPermit {
-            _urgent: None,
-            _permits: [
-                self.background.acquire().await.ok(),
-                self.all.acquire().await.ok(),
-            ],
-        }
+    pub(super) async fn acquire_for_sandbox(&self) -> [Option<SemaphorePermit<'_>>; 2] {
+        [
+            self.background.acquire().await.ok(),
+            self.all.acquire().await.ok(),
+        ]
     }
 }
 
@@ -118,10 +89,9 @@ mod tests {
         assert!(early.as_mut().now_or_never().is_none());
         assert!(late.as_mut().now_or_never().is_none());
         queue.set_urgent([ReplicaId(3)].into());
-        let urgent = late.now_or_never().unwrap();
-        drop(running);
+        assert!(late.now_or_never().is_some());
         assert!(early.as_mut().now_or_never().is_none());
-        drop(urgent);
+        drop(running);
         assert!(early.now_or_never().is_some());
     }
 }

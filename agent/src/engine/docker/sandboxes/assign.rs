@@ -26,8 +26,9 @@ impl DockerEngine {
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
         let is_urgent = self.start_queue.is_urgent(labels.replica);
-        let Some(kind) =
-            sandbox_kind(desired).filter(|_| self.sandboxes.supply(desired).is_available(is_urgent))
+        let namespace = desired.spec.name.namespace();
+        let Some(kind) = sandbox_kind(desired)
+            .filter(|kind| self.sandboxes.lock().is_available(kind, namespace, is_urgent))
         else {
             return Ok(false);
         };
@@ -64,11 +65,15 @@ impl DockerEngine {
             return Ok(false);
         };
         let (key, assignment) = (random_key(), self.assignment(labels, desired));
-        let _claim = self.sandboxes.lock().claim(&key);
+        let _claim = self
+            .sandboxes
+            .claim(&mut self.sandboxes.lock(), &key, labels.replica);
         let body = self.prepare_sandbox(connection, &kind, &key).await?;
-        let occupant = Occupant::new(assignment.labels.clone(), None);
+        let occupant = Occupant {
+            is_new: true,
+            ..Occupant::new(assignment.labels.clone(), None)
+        };
         self.sandboxes.lock().assigned.insert(key.clone(), occupant);
-        self.sandboxes.changed.notify_one();
         // Name the container after the sandbox key, because the replica's previous sandbox may still have the replica's
         // name.
         let (home, name) = (self.sandboxes.home.clone(), self.sandbox_name(&key));
@@ -106,10 +111,7 @@ impl DockerEngine {
         labels: &mut HashMap<String, String>,
     ) -> Option<(Sandbox, File)> {
         let mut inventory = self.sandboxes.lock();
-        if !inventory
-            .supply(kind, function.namespace())
-            .is_available(is_urgent)
-        {
+        if !inventory.is_available(kind, function.namespace(), is_urgent) {
             return None;
         }
         let open = |index: usize| {
@@ -120,7 +122,7 @@ impl DockerEngine {
         let (index, pipe) = recycled.chain(inventory.suitable(kind, None)).find_map(open)?;
         let Vacant { sandbox, used } = inventory.vacant.remove(index);
         let (function, container) = (function.clone(), sandbox.container.clone());
-        inventory.record_assignment(used.is_some());
+        inventory.is_named &= used.is_some();
         // Register the function's address now, because the function may use the key-value store before the containers
         // are next listed.
         if used.is_some() {

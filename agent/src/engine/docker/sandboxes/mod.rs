@@ -13,7 +13,7 @@ use std::{
     hash::{BuildHasher, RandomState},
     net::IpAddr,
     path::PathBuf,
-    sync::{Arc, Weak},
+    sync::Once,
     time::Duration,
 };
 
@@ -21,14 +21,16 @@ use api::{
     Egress, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
+    memory::tuning::POOL_RESERVE_DIVISOR,
 };
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
-use super::{containers::label, labels};
-use crate::engine::{StartPolicy, Supply, sandbox_kind};
+use super::{DockerEngine, containers::label, labels, usage};
+use crate::engine::{SandboxStock, StartPolicy, sandbox_kind};
 pub(crate) use folder::write_through;
 
 /// This node's sandboxes. After a restart, the agent rebuilds this state from Docker and from the sandboxes' folders.
@@ -39,6 +41,8 @@ pub(super) struct Sandboxes {
     inventory: Mutex<Inventory>,
     /// Wakes the task that maintains the pools.
     changed: Notify,
+    /// Limits the warning about missing control groups to the first sandbox.
+    first_check: Once,
 }
 
 #[derive(Debug, Default)]
@@ -47,15 +51,19 @@ struct Inventory {
     pools: Option<Vec<Pool>>,
     /// See [`StartPolicy::retired`].
     retired: BTreeSet<ReplicaId>,
-    has_jobs: bool,
+    /// See [`StartPolicy::refill`].
+    refill: bool,
     vacant: Vec<Vacant>,
     /// The replica in each assigned sandbox, by sandbox key.
     assigned: HashMap<String, Occupant>,
-    /// The sandboxes that are currently being created for a replica or being recycled. Pool maintenance must not remove
-    /// them.
-    claimed: HashMap<String, Weak<()>>,
-    last_assigned: Option<Instant>,
-    last_busy: Option<Instant>,
+    /// The number of [`Claim`]s on each sandbox. An entry protects its sandbox until the next listing, even at zero.
+    claimed: HashMap<String, usize>,
+    /// The replicas whose sandboxes are being cleaned.
+    cleaning: BTreeSet<ReplicaId>,
+    /// Whether nothing has happened that requires a comparison with Docker's container list.
+    is_current: bool,
+    /// Whether the containers' names reflect their use.
+    is_named: bool,
     /// When a sandbox was last assigned or recycled.
     changed_at: Option<Instant>,
     /// The key of each sandbox in Docker's latest container list, and whether that sandbox was running.
@@ -69,6 +77,34 @@ struct Sandbox {
     container: String,
     kind: SandboxKind,
     address: IpAddr,
+    /// Whether the kernel reports its number of processes, without which it cannot be recycled safely.
+    is_countable: bool,
+}
+
+/// Protects a sandbox from removal while it is created for a replica, or cleaned after one.
+struct Claim<'a> {
+    sandboxes: &'a Sandboxes,
+    key: String,
+    replica: ReplicaId,
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        let mut inventory = self.sandboxes.lock();
+        inventory
+            .claimed
+            .entry(self.key.clone())
+            .and_modify(|claims| *claims -= 1);
+        inventory.cleaning.remove(&self.replica);
+        if !inventory
+            .vacant
+            .iter()
+            .any(|vacant| vacant.sandbox.key == self.key)
+        {
+            inventory.is_current = false;
+        }
+        self.sandboxes.changed.notify_one();
+    }
 }
 
 #[derive(Debug)]
@@ -84,6 +120,8 @@ struct Occupant {
     labels: HashMap<String, String>,
     /// `None` if the sandbox has not appeared in Docker's container list yet, or has an outdated runtime.
     sandbox: Option<Sandbox>,
+    /// Whether the sandbox was created for this replica, and has not been seen running yet.
+    is_new: bool,
     /// Whether the replica's container is being stopped.
     is_unloading: bool,
     /// Cancelled when the replica leaves the sandbox. This ends the replica's log streams before the next function's
@@ -100,11 +138,12 @@ impl Occupant {
         }
     }
 
+    fn replica(&self) -> Option<ReplicaId> {
+        self.labels.get(labels::REPLICA)?.parse().ok()
+    }
+
     fn is_replica(&self, replica: ReplicaId) -> bool {
-        self.labels
-            .get(labels::REPLICA)
-            .and_then(|label| label.parse().ok())
-            == Some(replica)
+        self.replica() == Some(replica)
     }
 }
 
@@ -120,6 +159,10 @@ fn random_key() -> String {
 /// Returns the key of a container that was started as a sandbox.
 pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
     label(container, labels::SANDBOX)
+}
+
+fn kind_of(container: &ContainerSummary) -> Option<SandboxKind> {
+    serde_json::from_str(label(container, labels::SANDBOX_KIND)?).ok()
 }
 
 impl Inventory {
@@ -141,25 +184,57 @@ impl Inventory {
         self.suitable(kind, None).count()
     }
 
-    fn supply(&self, kind: &SandboxKind, namespace: &str) -> Supply {
-        Supply {
-            recycled: self.suitable(kind, Some(namespace)).count(),
-            unused: self.unused(kind),
-            reserved: self.target_size(kind) / 4,
-        }
-    }
-
-    /// Prevents pool maintenance from removing a sandbox until the returned guard is dropped.
-    fn claim(&mut self, key: &str) -> Arc<()> {
-        let claim = Arc::new(());
-        self.claimed.insert(key.to_owned(), Arc::downgrade(&claim));
-        claim
+    /// Whether a replica in `namespace` may take a vacant sandbox. Only an urgent one may use the pool's reserve.
+    fn is_available(&self, kind: &SandboxKind, namespace: &str, is_urgent: bool) -> bool {
+        let reserve = self.target_size(kind) / usize::from(POOL_RESERVE_DIVISOR);
+        self.suitable(kind, Some(namespace)).next().is_some()
+            || self.unused(kind) > if is_urgent { 0 } else { reserve }
     }
 }
 
-impl Supply {
-    fn is_available(self, is_urgent: bool) -> bool {
-        self.recycled > 0 || self.unused > if is_urgent { 0 } else { self.reserved }
+impl DockerEngine {
+    /// Records Docker's full container list, so that new sandboxes can be recycled, and those that have exited or
+    /// disappeared are cleaned up.
+    pub(super) fn observe_sandboxes(&self, containers: &[ContainerSummary]) {
+        let mut inventory = self.sandboxes.lock();
+        let mut listed = BTreeSet::new();
+        for container in containers {
+            let Some(key) = key(container) else { continue };
+            listed.insert((key.clone(), container.state == Some(Shown::RUNNING)));
+            if let Some(occupant) = inventory.assigned.get_mut(key)
+                && occupant.is_new
+            {
+                occupant.sandbox = self.sandbox_in(container);
+                occupant.is_new = occupant.sandbox.is_none();
+            }
+        }
+        if inventory.listed != listed {
+            inventory.listed = listed;
+            inventory.is_current = false;
+            inventory.is_named = false;
+            self.sandboxes.changed.notify_one();
+        }
+    }
+
+    /// Returns the sandbox in `container`, if it is running.
+    fn sandbox_in(&self, container: &ContainerSummary) -> Option<Sandbox> {
+        if container.state != Some(Shown::RUNNING) {
+            return None;
+        }
+        let kind = kind_of(container)?;
+        let sandbox = Sandbox {
+            key: key(container)?.clone(),
+            container: container.id.clone()?,
+            address: self.address(container, &kind.egress)?.ip(),
+            is_countable: usage::tasks(&self.cgroups, container.id.as_ref()?).is_some(),
+            kind,
+        };
+        self.sandboxes.first_check.call_once(|| {
+            if !sandbox.is_countable {
+                warn!("sandboxes are not recycled, because this node cannot read their control groups");
+            }
+        });
+        Some(sandbox)
     }
 }
 
@@ -176,6 +251,7 @@ impl Sandboxes {
             home,
             inventory: Mutex::new(inventory),
             changed: Notify::new(),
+            first_check: Once::new(),
         }
     }
 
@@ -183,27 +259,42 @@ impl Sandboxes {
         self.inventory.lock()
     }
 
-    pub(super) fn set_policy(&self, policy: StartPolicy) {
-        let mut inventory = self.lock();
-        (inventory.retired, inventory.has_jobs) = (policy.retired, policy.has_jobs);
-        if inventory.pools.replace(policy.pools) != inventory.pools {
-            self.changed.notify_one();
+    fn claim(&self, inventory: &mut Inventory, key: &str, replica: ReplicaId) -> Claim<'_> {
+        *inventory.claimed.entry(key.to_owned()).or_default() += 1;
+        Claim {
+            sandboxes: self,
+            key: key.to_owned(),
+            replica,
         }
     }
 
-    /// Records Docker's full container list, so that sandboxes that have exited or disappeared are cleaned up.
-    pub(super) fn observe(&self, containers: &[ContainerSummary]) {
-        let state = |container: &ContainerSummary| {
-            Some((key(container)?.clone(), container.state == Some(Shown::RUNNING)))
-        };
+    pub(super) fn set_policy(&self, policy: StartPolicy) {
         let mut inventory = self.lock();
-        if std::mem::replace(
-            &mut inventory.listed,
-            containers.iter().filter_map(state).collect(),
-        ) != inventory.listed
-        {
+        if inventory.pools.as_ref() != Some(&policy.pools) || policy.refill && !inventory.refill {
             self.changed.notify_one();
         }
+        inventory.pools = Some(policy.pools);
+        inventory.retired = policy.retired;
+        inventory.refill = policy.refill;
+    }
+
+    pub(super) fn stock(&self) -> SandboxStock {
+        let inventory = self.lock();
+        let mut stock = SandboxStock::default();
+        for Vacant { sandbox, used } in &inventory.vacant {
+            let namespace = used.as_ref().map(|(namespace, _)| namespace.clone());
+            stock.vacant.push((sandbox.kind.clone(), namespace));
+        }
+        for occupant in inventory.assigned.values() {
+            // A replica that has restarted may briefly be listed in its old sandbox too.
+            if let Some(replica) = occupant.replica() {
+                *stock.occupied.entry(replica).or_default() |= occupant.recyclable().is_some();
+            }
+        }
+        stock
+            .occupied
+            .extend(inventory.cleaning.iter().map(|replica| (*replica, true)));
+        stock
     }
 
     /// Adds each replica's labels to the sandbox that it runs in, so that the sandbox looks like a normal replica
@@ -236,14 +327,12 @@ impl Sandboxes {
             .is_some_and(|at| at.elapsed() < Duration::from_millis(100))
     }
 
-    pub(super) fn supply(&self, desired: &DesiredReplica) -> Supply {
-        let supply = |kind| self.lock().supply(&kind, desired.spec.name.namespace());
-        sandbox_kind(desired).map(supply).unwrap_or_default()
-    }
-
     /// Whether a vacant sandbox suits `desired`.
     pub(super) fn has_vacant_for(&self, desired: &DesiredReplica) -> bool {
-        self.supply(desired).is_available(true)
+        sandbox_kind(desired).is_some_and(|kind| {
+            self.lock()
+                .is_available(&kind, desired.spec.name.namespace(), true)
+        })
     }
 
     /// Returns a token that is cancelled when the replica shown in `container` leaves its sandbox. Returns `None` if

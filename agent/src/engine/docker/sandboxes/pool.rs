@@ -2,11 +2,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
-    io,
+    io, mem,
     time::Duration,
 };
 
-use api::{ToMessage, functions::sandboxes::SandboxKind};
+use api::{
+    ToMessage,
+    functions::sandboxes::SandboxKind,
+    memory::tuning::{IN_USE, SLOW_STEP},
+};
 use bollard::{
     models::{ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::RenameContainerOptionsBuilder,
@@ -18,7 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Inventory, Sandbox, Vacant, folder, key, random_key};
+use super::{Inventory, Sandbox, Vacant, folder, key, kind_of, random_key};
 use crate::engine::{
     EngineError, PACKAGES,
     docker::{
@@ -32,26 +36,11 @@ use crate::engine::{
     packages_for_image,
 };
 
-/// How long to hold off creating sandboxes after one is assigned, so that the new replica has the CPU to itself.
-const HEAD_START: Duration = Duration::from_millis(300);
+/// The delay after a first failure to create a sandbox. Every attempt writes to the card, so it doubles each time.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
 
-/// How long a recycled sandbox is kept for reuse. The first value applies if there is a pool for its kind, and the
-/// second otherwise.
-const LINGER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
-
-/// How long a node counts as busy after it reuses a sandbox, or after it assigns two sandboxes less than this time
-/// apart.
-const BUSY_FOR: Duration = Duration::from_secs(2);
-
-/// The delay before a busy node creates each new sandbox. Creating one takes as much CPU time as starting ten functions
-/// in existing sandboxes.
-const BUSY_PAUSE: Duration = Duration::from_secs(20);
-
-/// The interval between maintenance rounds while work is pending.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The initial and maximum delay after a failure. Every attempt writes to the card, so the delay doubles each time.
-const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(1800));
+/// The longest delay after such a failure.
+const LAST_RETRY: Duration = Duration::from_secs(1800);
 
 /// The delay after Docker has failed to list or remove containers.
 const RECONNECT_DELAY: Duration = Duration::from_secs(5);
@@ -69,11 +58,11 @@ struct Backoff(BTreeMap<SandboxKind, (Instant, Duration)>);
 impl Backoff {
     /// Records a failure, and returns whether it is the first in a series.
     fn fail(&mut self, kind: &SandboxKind, now: Instant) -> bool {
-        self.0.retain(|_, (until, _)| now < *until + RETRY_DELAYS.1);
+        self.0.retain(|_, (until, _)| now < *until + LAST_RETRY);
         let pause = match self.0.get(kind) {
             Some((until, _)) if now < *until => return false,
-            Some((_, pause)) => (*pause * 2).min(RETRY_DELAYS.1),
-            None => RETRY_DELAYS.0,
+            Some((_, pause)) => (*pause * 2).min(LAST_RETRY),
+            None => FIRST_RETRY,
         };
         self.0.insert(kind.clone(), (now + pause, pause)).is_none()
     }
@@ -81,10 +70,6 @@ impl Backoff {
     fn remaining(&self, kind: &SandboxKind, now: Instant) -> Duration {
         self.0.get(kind).map_or(Duration::ZERO, |(until, _)| *until - now)
     }
-}
-
-fn kind_of(container: &ContainerSummary) -> Option<SandboxKind> {
-    serde_json::from_str(container.labels.as_ref()?.get(labels::SANDBOX_KIND)?).ok()
 }
 
 pub(super) fn folder_failed(source: io::Error) -> EngineError {
@@ -95,40 +80,72 @@ pub(super) fn folder_failed(source: io::Error) -> EngineError {
 }
 
 impl Inventory {
-    pub(super) fn record_assignment(&mut self, is_reused: bool) {
-        let previous = self.last_assigned.replace(Instant::now());
-        let is_frequent = previous.is_some_and(|at| at.elapsed() < BUSY_FOR);
-        // A busy node delays new sandboxes. If nothing is recycled and the pool is empty, that would only make the next
-        // start create its own container, so the node does not count as busy.
-        if is_reused || is_frequent && !self.vacant.is_empty() {
-            self.last_busy = self.last_assigned;
+    /// Gives up the recycled sandboxes that have waited long enough, and returns the time until the next is due.
+    ///
+    /// The newest fill the gaps in the pools, for which the planner has set memory aside. Any others stay only long
+    /// enough to be handed over.
+    fn expire_recycled(&mut self, now: Instant) -> Duration {
+        let pools = self.pools.iter().flatten();
+        let gaps: usize = pools
+            .map(|pool| usize::from(pool.size).saturating_sub(self.unused(&pool.kind)))
+            .sum();
+        let times: Vec<_> = self
+            .vacant
+            .iter()
+            .filter_map(|vacant| Some(vacant.used.as_ref()?.1))
+            .collect();
+        let mut next = Duration::MAX;
+        self.vacant.retain(|vacant| {
+            let Some((_, since)) = &vacant.used else {
+                return true;
+            };
+            let has_room = times.iter().filter(|other| *other >= since).count() <= gaps;
+            let until = *since + if has_room { IN_USE } else { SLOW_STEP };
+            next = next.min(until - now);
+            now < until
+        });
+        self.is_current &= !next.is_zero();
+        next
+    }
+
+    /// Returns the kind of sandbox to create next, and the time until that may be tried.
+    fn next_missing(&self, backoff: &Backoff, now: Instant) -> Option<(Duration, SandboxKind)> {
+        let kinds = self.pools.iter().flatten().map(|pool| &pool.kind);
+        kinds
+            .filter(|kind| self.refill && self.unused(kind) < self.target_size(kind))
+            .map(|kind| (backoff.remaining(kind, now), kind.clone()))
+            .min_by_key(|(delay, _)| *delay)
+    }
+
+    /// Returns the time until the pools need a request to Docker.
+    fn next_round(&mut self, backoff: &Backoff, now: Instant) -> Duration {
+        if self.pools.is_none() {
+            return Duration::MAX;
         }
-    }
-
-    fn is_busy(&self) -> bool {
-        self.has_jobs && !self.vacant.is_empty() || self.last_busy.is_some_and(|at| at.elapsed() < BUSY_FOR)
-    }
-
-    fn has_pending_work(&self) -> bool {
-        !self.claimed.is_empty() || self.vacant.iter().any(|vacant| vacant.used.is_some())
+        let expiry = self.expire_recycled(now);
+        let mut kinds = self.vacant.iter().map(|vacant| &vacant.sandbox.kind);
+        let has_surplus = kinds.any(|kind| self.unused(kind) > self.target_size(kind));
+        if has_surplus || !self.is_current || self.refill && !self.is_named {
+            return Duration::ZERO;
+        }
+        self.next_missing(backoff, now)
+            .map_or(expiry, |(delay, _)| delay.min(expiry))
     }
 }
 
 impl DockerEngine {
     /// Maintains the pools until `stop` is cancelled. The next agent adopts the sandboxes that are still wanted.
     pub(in crate::engine::docker) async fn maintain_pools(&self, stop: CancellationToken) {
-        let (mut backoff, mut paused_at) = (Backoff::default(), None);
+        let mut backoff = Backoff::default();
         stop.run_until_cancelled(async {
-            let mut next = Duration::MAX;
             loop {
-                _ = timeout(next, self.sandboxes.changed.notified()).await;
-                // Do not report errors here, because the reconciler already reports when Docker is unavailable.
-                next = self
-                    .reconcile_pools(&mut backoff, &mut paused_at)
-                    .await
-                    .unwrap_or(RECONNECT_DELAY);
-                if self.sandboxes.lock().has_pending_work() {
-                    next = next.min(RECHECK_INTERVAL);
+                let next = self.sandboxes.lock().next_round(&backoff, Instant::now());
+                if !next.is_zero() {
+                    _ = timeout(next, self.sandboxes.changed.notified()).await;
+                } else if self.reconcile_pools(&mut backoff).await.is_err() {
+                    // The reconciler already reports when Docker is unavailable.
+                    self.sandboxes.lock().is_current = false;
+                    sleep(RECONNECT_DELAY).await;
                 }
             }
         })
@@ -137,36 +154,27 @@ impl DockerEngine {
             let mut inventory = self.sandboxes.lock();
             inventory.vacant.retain(|vacant| vacant.used.is_none());
             inventory.listed.len() > inventory.assigned.len()
-                && inventory.pools.iter().flatten().all(|pool| pool.size == 0)
+                && inventory
+                    .pools
+                    .as_ref()
+                    .is_some_and(|pools| pools.iter().all(|pool| pool.size == 0))
         };
         if has_unwanted {
-            _ = timeout(
-                CLEANUP_TIMEOUT,
-                self.reconcile_pools(&mut backoff, &mut paused_at),
-            )
-            .await;
+            _ = timeout(CLEANUP_TIMEOUT, self.reconcile_pools(&mut backoff)).await;
         }
     }
 
-    /// Removes unwanted sandboxes, and creates at most one. Returns the time until the next round.
-    async fn reconcile_pools(
-        &self,
-        backoff: &mut Backoff,
-        paused_at: &mut Option<Instant>,
-    ) -> Result<Duration, EngineError> {
-        if self.sandboxes.lock().pools.is_none() {
-            return Ok(Duration::MAX);
-        }
+    /// Removes unwanted sandboxes. If the policy allows, also renames the used ones and creates one that is missing.
+    async fn reconcile_pools(&self, backoff: &mut Backoff) -> Result<(), EngineError> {
         let connection = self.connection()?;
-        if self.is_starting() {
-            sleep(HEAD_START).await;
-        }
-        // Forget released sandbox claims before listing the containers, not after. A claim that is released in the
-        // meantime must still protect its sandbox, because the container may be missing from the list.
-        self.sandboxes
-            .lock()
-            .claimed
-            .retain(|_, claim| claim.strong_count() > 0);
+        let must_rename = {
+            let mut inventory = self.sandboxes.lock();
+            // A claim that is released during the listing must still protect its sandbox, because the container may be
+            // missing from the list.
+            inventory.claimed.retain(|_, claims| *claims > 0);
+            inventory.is_current = true;
+            inventory.refill && !mem::replace(&mut inventory.is_named, true)
+        };
         let containers = self.recent_containers(&connection.docker).await?;
         let listed_at = Instant::now();
         for container in self.update_inventory(&containers).await? {
@@ -179,44 +187,21 @@ impl DockerEngine {
             self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
         }
-        if self.is_starting() {
-            return Ok(HEAD_START);
-        }
-        let is_busy = self.sandboxes.lock().is_busy();
-        if !is_busy {
+        if must_rename {
             self.rename_used(&connection, &containers).await;
-        } else if paused_at.get_or_insert_with(Instant::now).elapsed() < BUSY_PAUSE {
-            return Ok(RECHECK_INTERVAL);
         }
-        *paused_at = None;
-        let missing = {
-            let inventory = self.sandboxes.lock();
-            let kinds = inventory.pools.iter().flatten().map(|pool| &pool.kind);
-            let missing = kinds.filter(|kind| inventory.unused(kind) < inventory.target_size(kind));
-            missing.cloned().collect::<Vec<_>>()
-        };
-        let delays = missing
-            .iter()
-            .map(|kind| (backoff.remaining(kind, Instant::now()), kind));
-        let Some((delay, kind)) = delays.min_by_key(|(delay, _)| *delay) else {
-            return Ok(if is_busy { RECHECK_INTERVAL } else { Duration::MAX });
-        };
-        if delay.is_zero()
-            && let Err(error) = self.create_sandbox(&connection, kind).await
-            && backoff.fail(kind, Instant::now())
+        let missing = self.sandboxes.lock().next_missing(backoff, Instant::now());
+        if let Some((delay, kind)) = missing
+            && delay.is_zero()
         {
-            warn!(error = %error.message(), "failed to prepare a sandbox");
+            if let Err(error) = self.create_sandbox(&connection, &kind).await
+                && backoff.fail(&kind, Instant::now())
+            {
+                warn!(error = %error.message(), "failed to prepare a sandbox");
+            }
+            self.sandboxes.lock().is_current = false;
         }
-        Ok(delay)
-    }
-
-    fn is_starting(&self) -> bool {
-        !self.start_queue.is_idle()
-            || self
-                .sandboxes
-                .lock()
-                .last_assigned
-                .is_some_and(|at| at.elapsed() < HEAD_START)
+        Ok(())
     }
 
     /// Updates the inventory from Docker's container list, and returns the vacant sandboxes that are broken, outdated
@@ -257,24 +242,25 @@ impl DockerEngine {
             .collect();
         let mut unwanted = Vec::new();
         for (key, container, sandbox) in found {
+            let is_claimed = inventory.claimed.contains_key(key);
             if let Some(occupant) = inventory.assigned.get_mut(key) {
-                occupant.sandbox = sandbox;
+                // The list may have been made before a claimed sandbox started.
+                if !is_claimed {
+                    occupant.sandbox = sandbox;
+                }
                 continue;
             }
             let used = recycled.remove(key);
-            let is_wanted = |sandbox: &Sandbox| match (&used, inventory.target_size(&sandbox.kind)) {
-                (Some((_, since)), 0) => since.elapsed() < LINGER.1,
-                (Some((_, since)), _) => since.elapsed() < LINGER.0,
-                (None, wanted) => {
-                    inventory.unused(&sandbox.kind) < wanted
-                        && !inventory.claimed.contains_key(key)
+            let is_wanted = |sandbox: &Sandbox| {
+                used.is_some()
+                    || inventory.unused(&sandbox.kind) < inventory.target_size(&sandbox.kind)
+                        && !is_claimed
                         && name(container) == self.sandbox_name(key)
                         && folder::is_unused(&self.sandboxes.home.join(key))
-                }
             };
             match sandbox.filter(is_wanted) {
                 Some(sandbox) => inventory.vacant.push(Vacant { sandbox, used }),
-                None if inventory.claimed.contains_key(key) => {}
+                None if is_claimed => {}
                 None => unwanted.push(container),
             }
         }
@@ -288,20 +274,13 @@ impl DockerEngine {
         container: &ContainerSummary,
         runtimes: &mut BTreeMap<&'static str, Option<String>>,
     ) -> Option<Sandbox> {
-        let kind = kind_of(container)?;
-        let image = kind.runtime.image();
+        let sandbox = self.sandbox_in(container)?;
+        let image = sandbox.kind.runtime.image();
         let current = match runtimes.entry(image) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(self.runtime_label(image).await),
         };
-        let is_usable =
-            container.state == Some(Shown::RUNNING) && label(container, labels::RUNTIME) == current.as_ref();
-        is_usable.then_some(Sandbox {
-            key: key(container)?.clone(),
-            container: container.id.clone()?,
-            address: self.address(container, &kind.egress)?.ip(),
-            kind,
-        })
+        (label(container, labels::RUNTIME) == current.as_ref()).then_some(sandbox)
     }
 
     pub(super) fn sandbox_name(&self, key: &str) -> String {
@@ -322,6 +301,10 @@ impl DockerEngine {
                 _ => self.reused_name(key),
             };
             if name(container) != new_name {
+                if !self.sandboxes.lock().refill {
+                    self.sandboxes.lock().is_named = false;
+                    return;
+                }
                 let _change = self.listing.change();
                 let options = RenameContainerOptionsBuilder::default().name(&new_name).build();
                 // Refer to the container by its old name, so that this fails if it has since been renamed with the
@@ -399,7 +382,65 @@ impl DockerEngine {
 
 #[cfg(test)]
 mod tests {
+    use api::functions::sandboxes::Pool;
+
     use super::*;
+
+    /// Returns a settled inventory with a pool of `size`, and vacant sandboxes that were recycled at these times.
+    fn inventory(size: u8, recycled_at: &[Option<Instant>]) -> Inventory {
+        let kind = SandboxKind::for_lessons();
+        let vacant = recycled_at.iter().map(|at| Vacant {
+            sandbox: Sandbox {
+                key: random_key(),
+                container: random_key(),
+                kind: kind.clone(),
+                address: [127, 0, 0, 1].into(),
+                is_countable: true,
+            },
+            used: at.map(|at| ("lab".to_owned(), at)),
+        });
+        Inventory {
+            vacant: vacant.collect(),
+            pools: Some(vec![Pool { kind, size }]),
+            is_current: true,
+            is_named: true,
+            ..Inventory::default()
+        }
+    }
+
+    #[test]
+    fn docker_is_asked_only_to_shrink_a_pool_or_to_refill_it_when_allowed() {
+        for (size, refill, expected) in [
+            (1, true, Duration::MAX),
+            (2, false, Duration::MAX),
+            (2, true, Duration::ZERO),
+            (0, false, Duration::ZERO),
+        ] {
+            let mut inventory = inventory(size, &[None]);
+            inventory.refill = refill;
+            assert_eq!(
+                inventory.next_round(&Backoff::default(), Instant::now()),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn recycled_sandboxes_linger_only_in_the_memory_of_the_pools() {
+        let first = Instant::now();
+        let second = first + Duration::from_millis(1);
+        for (size, age, expected) in [
+            (0, Duration::ZERO, 2),
+            (0, SLOW_STEP, 0),
+            (1, SLOW_STEP, 1),
+            (8, IN_USE, 0),
+        ] {
+            let mut inventory = inventory(size, &[Some(first), Some(second)]);
+            inventory.expire_recycled(second + age);
+            assert_eq!(inventory.vacant.len(), expected);
+            assert_eq!(inventory.is_current, expected == 2);
+        }
+    }
 
     #[test]
     fn retry_delay_doubles_separately_for_each_sandbox_kind() {
@@ -410,13 +451,10 @@ mod tests {
             ..python.clone()
         };
         assert_eq!(
-            [now, now, now + RETRY_DELAYS.0].map(|at| backoff.fail(&shell, at)),
+            [now, now, now + FIRST_RETRY].map(|at| backoff.fail(&shell, at)),
             [true, false, false]
         );
-        assert_eq!(
-            backoff.remaining(&shell, now + RETRY_DELAYS.0),
-            2 * RETRY_DELAYS.0
-        );
+        assert_eq!(backoff.remaining(&shell, now + FIRST_RETRY), 2 * FIRST_RETRY);
         assert_eq!(backoff.remaining(&python, now), Duration::ZERO);
     }
 }

@@ -3,7 +3,7 @@
 //! The watchdog cleans the container, and exits if it cannot. A function could forge the watchdog's completion signal,
 //! so the signal is trusted only once the kernel reports that no other process is left.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, time::Duration};
 
 use api::{FunctionName, ReplicaId};
 use tokio::{
@@ -12,7 +12,7 @@ use tokio::{
 };
 use tracing::info;
 
-use super::{Occupant, Sandbox, Sandboxes, Vacant, folder};
+use super::{Claim, Occupant, Sandbox, Sandboxes, Vacant, folder};
 use crate::engine::{
     EngineError,
     docker::{Connection, DockerEngine, labels, priority, usage},
@@ -22,18 +22,14 @@ use crate::engine::{
 const CLEAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Occupant {
-    fn recyclable(&self) -> Option<&Sandbox> {
-        self.sandbox.as_ref().filter(|_| !self.is_unloading)
+    pub(super) fn recyclable(&self) -> Option<&Sandbox> {
+        self.sandbox
+            .as_ref()
+            .filter(|sandbox| sandbox.is_countable && !self.is_unloading)
     }
 }
 
 impl Sandboxes {
-    pub(in crate::engine::docker) fn is_recyclable(&self, run: &str) -> bool {
-        let inventory = self.lock();
-        let mut sandboxes = inventory.assigned.values().filter_map(Occupant::recyclable);
-        sandboxes.any(|sandbox| run.starts_with(&sandbox.container))
-    }
-
     /// Ensures that no other function gets the container of `replica`, which is about to be stopped.
     pub(in crate::engine::docker) fn forbid_recycling(&self, replica: ReplicaId) {
         for occupant in self.lock().assigned.values_mut() {
@@ -43,17 +39,20 @@ impl Sandboxes {
 
     /// Unassigns the sandbox of a `replica` that can no longer receive calls. Returns the replica's function, the
     /// sandbox, and a guard that protects the sandbox from removal.
-    fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Arc<()>)> {
+    fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Claim<'_>)> {
         let mut inventory = self.lock();
         inventory.retired.get(&replica)?;
         let occupant = inventory
             .assigned
             .values()
-            .find(|occupant| occupant.is_replica(replica))?;
+            .find(|occupant| occupant.is_replica(replica) && occupant.recyclable().is_some())?;
         let function = occupant.labels.get(labels::FUNCTION)?.parse().ok()?;
         let sandbox = occupant.recyclable()?.clone();
+        let was_recycled = occupant.labels.contains_key(labels::TAG);
+        inventory.is_named &= was_recycled;
         inventory.assigned.remove(&sandbox.key)?.vacated.cancel();
-        let claim = inventory.claim(&sandbox.key);
+        inventory.cleaning.insert(replica);
+        let claim = self.claim(&mut inventory, &sandbox.key, replica);
         Some((function, sandbox, claim))
     }
 }
@@ -72,7 +71,6 @@ impl DockerEngine {
         self.callers
             .set_occupant(sandbox.address, None, sandbox.container.clone());
         let cleaned = self.clean(&sandbox).await;
-        self.sandboxes.changed.notify_one();
         if let Err(error) = cleaned {
             info!(%replica, %error, "removing a sandbox that cannot be recycled");
             self.remove(&connection.docker, &sandbox.container).await?;
@@ -80,6 +78,7 @@ impl DockerEngine {
         }
         let used = Some((function.namespace().to_owned(), Instant::now()));
         let mut inventory = self.sandboxes.lock();
+        inventory.cleaning.remove(&replica);
         inventory.vacant.push(Vacant { sandbox, used });
         inventory.changed_at = Some(Instant::now());
         Ok(true)
