@@ -12,7 +12,7 @@ use std::{
 use api::{FunctionName, ReplicaId};
 use parking_lot::Mutex;
 
-use super::usage::{self, Cgroups};
+use super::{cgroups::Cgroups, usage};
 use crate::engine::{ObservedReplica, State};
 
 /// Maps IP addresses to containers, based on Docker's latest container list.
@@ -29,7 +29,7 @@ struct CallerTable {
     /// The recycled sandboxes. These entries take precedence, because Docker's container list may still show the
     /// function that used a sandbox before.
     recycled: HashMap<IpAddr, Recycled>,
-    /// Whether any control groups were found. Rootless Docker puts them elsewhere.
+    /// Whether any control groups were found. A node in a container may not see them.
     found_cgroups: bool,
 }
 

@@ -53,10 +53,11 @@ impl DockerEngine {
                 error,
             )
         })?;
-        self.freezer.clear_cache();
         if replica.is_none() {
+            self.cgroups.locate(docker, &containers).await;
             self.listing.set(version, &containers);
         }
+        self.freezer.clear_cache();
         self.sandboxes.add_labels(&mut containers);
         if let Some(replica) = replica.map(|replica| replica.to_string()) {
             containers.retain(|container| label(container, labels::REPLICA) == Some(&replica));

@@ -8,7 +8,7 @@ use std::{collections::HashMap, fs, io, path::PathBuf};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 
-use super::usage::Cgroups;
+use super::cgroups::Cgroups;
 
 /// The values of the cgroup freezer file for a running container and for a frozen container.
 type StateValues = [&'static str; 2];
@@ -69,7 +69,7 @@ impl Freezer {
     /// Freezes the container `id`, or resumes it.
     ///
     /// # Errors
-    /// Fails if the control group is not writable, or is elsewhere because Docker is rootless or runs in a container.
+    /// Fails if the control group is not writable, or cannot be found.
     pub(super) async fn set(&self, id: &str, freeze: bool) -> io::Result<()> {
         let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The write can block, because the kernel changes one control group at a time and may be busy starting a

@@ -15,6 +15,7 @@
 //! | `health_check` | an image's `HEALTHCHECK` |
 //! | `logs`, `log_shares` | container output and its rate limit |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
+//! | `cgroups` | the location of containers' control groups |
 //! | `apps` | the containers of apps |
 //! | `self_test` | the self-test's containers |
 //! | `probe` | whether this machine's Docker suits a node |
@@ -22,6 +23,7 @@
 
 pub(crate) mod apps;
 mod callers;
+mod cgroups;
 mod client;
 mod containers;
 mod create;
@@ -77,6 +79,7 @@ use super::{
 };
 use crate::images::Sources;
 use callers::Callers;
+use cgroups::Cgroups;
 pub use client::connect;
 use client::{is_unreachable, unreachable};
 use create::Capabilities;
@@ -94,7 +97,6 @@ pub use probe::{Flaw, NoDocker, Probed, probe};
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
 use turns::StartQueue;
-use usage::Cgroups;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;

@@ -2,7 +2,7 @@
 
 use std::{fs, io};
 
-use super::usage::Cgroups;
+use super::cgroups::Cgroups;
 
 /// Lowers or restores a container's CPU weight. Thirty low-priority containers weigh about as much as one normal
 /// container.

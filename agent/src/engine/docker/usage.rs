@@ -1,45 +1,11 @@
 //! Reads a container's resource usage from the control group that is named after its id.
-//!
-//! Containers with control groups in other locations (the daemon's `cgroup-parent`, rootless Docker) are not measured.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::Path, time::Duration};
 
 use api::Memory;
 
+use super::cgroups::Cgroups;
 use crate::engine::Measured;
-
-/// The location of the containers' control groups.
-#[derive(Clone, Debug)]
-pub(super) struct Cgroups {
-    /// The root of the hierarchy.
-    pub(super) root: PathBuf,
-    /// The group that the node's containers share, if they have one.
-    pub(super) parent: Option<String>,
-}
-
-impl Cgroups {
-    /// Returns Docker's default location below `root`.
-    pub(super) fn new(root: &Path) -> Self {
-        Self {
-            root: root.to_owned(),
-            parent: None,
-        }
-    }
-
-    /// Returns the possible names of the container's control group, with and without systemd. `id` may be a run id with
-    /// a tag.
-    pub(super) fn names(&self, id: &str) -> impl Iterator<Item = String> {
-        let id = id.split(' ').next().unwrap_or(id);
-        let shared = self.parent.as_deref().map(|parent| (parent, parent));
-        let parents = shared.into_iter().chain([("system.slice", "docker")]);
-        parents
-            .flat_map(move |(slice, folder)| [format!("{slice}/docker-{id}.scope"), format!("{folder}/{id}")])
-    }
-}
 
 /// Whether the container `id` has a control group in `cgroups`.
 pub(super) fn has_group(cgroups: &Cgroups, id: &str) -> bool {
@@ -64,7 +30,8 @@ pub(super) fn of(cgroups: &Cgroups, id: &str) -> Option<Measured> {
     let root = &cgroups.root;
     cgroups
         .names(id)
-        .find_map(|group| read_v2(&root.join(&group)).or_else(|| read_v1(root, &group)))
+        .find_map(|group| read_v2(&root.join(&group)))
+        .or_else(|| read_v1(cgroups, id))
 }
 
 /// Reads cgroup v2, which has a single hierarchy.
@@ -77,10 +44,17 @@ fn read_v2(group: &Path) -> Option<Measured> {
     })
 }
 
-/// Reads cgroup v1, which has one hierarchy per resource.
-fn read_v1(cgroups: &Path, group: &str) -> Option<Measured> {
-    let nanoseconds = read_number(&cgroups.join("cpuacct").join(group).join("cpuacct.usage"))?;
-    let group = cgroups.join("memory").join(group);
+/// Reads cgroup v1, which has one hierarchy per resource. A container's group may have a different path in each.
+fn read_v1(cgroups: &Cgroups, id: &str) -> Option<Measured> {
+    let find = |tree: &str| {
+        cgroups
+            .names(id)
+            .map(|group| cgroups.root.join(tree).join(group))
+            .find(|group| group.exists())
+    };
+    let cpu = find("cpuacct")?;
+    let nanoseconds = read_number(&cpu.join("cpuacct.usage"))?;
+    let group = find("memory").unwrap_or(cpu);
     let (used, stats) = (group.join("memory.usage_in_bytes"), group.join("memory.stat"));
     Some(Measured {
         cpu_time: Duration::from_nanos(nanoseconds),

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use agent::engine::{Engine, State, Step};
-use api::Memory;
+use agent::engine::{Engine, State, Step, cpu_group::CpuGroup};
+use api::{Cpu, Memory};
 use bollard::query_parameters::StopContainerOptionsBuilder;
 
 use super::{
@@ -94,6 +94,32 @@ fn usage_is_measured_even_while_a_container_is_frozen() {
         world.run(Step::Freeze { replica: R1 }).await;
         let third = measure();
         assert!(third.cpu_time >= second.cpu_time && third.memory > Memory::ZERO);
+    });
+}
+
+#[test]
+fn container_under_an_unknown_cgroup_parent_is_measured_and_frozen() {
+    with_docker(async |world| {
+        let group = CpuGroup::of(world.config.node);
+        group.create(Cpu::from_millis(1000)).unwrap();
+        world.restart_agent().await;
+        world
+            .run(start(R1, desired("env", "bramble/env:latest", "")))
+            .await;
+        let address = world.ready(R1).await;
+        // An agent ignores a group without a cap, so it now knows as little as with Docker's `cgroup-parent` setting.
+        std::fs::write(group.folder().join("cpu.max"), "max")
+            .or_else(|_| std::fs::write(group.folder().join("cpu.cfs_quota_us"), "-1"))
+            .unwrap();
+        world.restart_agent().await;
+
+        let runs = [(R1, world.list().await[&R1].run.clone())].into();
+        assert!(world.engine.measure(&runs)[&R1].memory > Memory::ZERO);
+        world.run(Step::Freeze { replica: R1 }).await;
+        assert_eq!(world.state(R1).await, State::Frozen { address });
+        assert_eq!(world.inspect(R1).await.state.unwrap().paused, Some(false));
+        world.run(stop(R1)).await;
+        group.remove();
     });
 }
 
