@@ -1,6 +1,6 @@
 //! The types that nodes use to request and return a replica's log lines.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +38,20 @@ pub struct LogsRequest {
     /// Whether to follow the log.
     #[serde(default)]
     pub follow: bool,
+    /// Tells the function from earlier ones with the same name. Controllers before 0.9 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<FunctionIdentity>,
+}
+
+/// The controller's view of a function, for a node that may have missed the removal of a namesake.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FunctionIdentity {
+    /// When the function was first deployed.
+    pub created: Timestamp,
+    /// The function's replicas on the node. A node that cannot confirm `created` returns only their lines.
+    pub replicas: BTreeSet<ReplicaId>,
+    /// Whether the user may also read the lines that the function wrote while it was a task.
+    pub may_read_tasks: bool,
 }
 
 impl Versioned for LogsRequest {
@@ -52,10 +66,23 @@ pub struct LogLine {
     pub name: String,
     /// The function's namespace.
     pub namespace: String,
-    /// The replica that wrote the line.
+    /// The replica that wrote the line. Empty for a notice from Bramble that concerns no particular replica.
     pub instance: String,
     /// The time in RFC 3339 format, by the clock of the replica's node.
     pub timestamp: String,
     /// The text, without the line ending.
     pub text: String,
+}
+
+impl LogsRequest {
+    /// Returns a line of the requested function's log.
+    pub fn line(&self, replica: Option<ReplicaId>, timestamp: String, text: String) -> LogLine {
+        LogLine {
+            name: self.function.name().to_owned(),
+            namespace: self.function.namespace().to_owned(),
+            instance: replica.map(|replica| replica.to_string()).unwrap_or_default(),
+            timestamp,
+            text,
+        }
+    }
 }

@@ -503,8 +503,15 @@ fn messages_about_functions_match_their_golden_files() {
         tail: Some(100),
         since: Some(Timestamp::from_millis(1_795_228_830_000)),
         follow: true,
+        identity: None,
     };
     matches_golden("logs-request", &logs);
+    let identity = Some(api::functions::logs::FunctionIdentity {
+        created: Timestamp::from_millis(1_795_228_800_000),
+        replicas: [ReplicaId(12)].into(),
+        may_read_tasks: true,
+    });
+    matches_golden("logs-request-identity", &LogsRequest { identity, ..logs });
     matches_golden("secrets-request", &SecretsRequest { function: name() });
     let secret = DecryptedSecret {
         version: 7,

@@ -127,6 +127,7 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
         tail: if history { tail } else { Some(0) },
         since,
         follow,
+        identity: None,
     })
 }
 
