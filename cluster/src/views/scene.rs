@@ -249,10 +249,10 @@ fn busywork<'a>(state: &'a State, memory: &LeaderMemory) -> Option<(&'a Function
     (function.spec.image == BUSYWORK.1 && is_called).then_some((name, function))
 }
 
-/// Returns the functions of the class `code` if it is open, and those that belong to no pupil. Other classes' functions
-/// are not iterated over.
+/// Returns the functions of the class `code` if it is open, and those that belong to no pupil, apart from the teacher's
+/// originals of tasks. Other classes' functions are not iterated over.
 fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a FunctionName, &'a Function> {
-    let mut functions = BTreeMap::new();
+    let mut functions: BTreeMap<_, &Function> = BTreeMap::new();
     for (name, namespace) in state.namespaces() {
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
@@ -264,6 +264,7 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
             functions.extend(in_namespace.map(|(name, function)| (name, function.as_ref())));
         }
     }
+    functions.retain(|_, function| !state.is_task(&function.spec));
     functions
 }
 

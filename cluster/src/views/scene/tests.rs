@@ -97,3 +97,14 @@ fn only_the_demo_function_is_shown_while_it_receives_traffic() {
     assert_eq!(functions(&state, &class(), "env").len(), 3);
     assert_eq!(functions(&state, &class(), BUSYWORK.0), ["busywork.openfaas-fn"]);
 }
+
+#[test]
+fn originals_of_tasks_are_not_shown() {
+    let world = with_a_class()
+        .deployed(r#"echo,"annotations": {"bramble.task": "true"}"#)
+        .settled();
+    assert_eq!(
+        functions(&world.state, &class(), "env"),
+        ["env.ada", "env.openfaas-fn"]
+    );
+}
