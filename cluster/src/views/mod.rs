@@ -3,8 +3,11 @@
 
 mod about;
 mod deployment;
+mod engine;
 mod health_check;
+mod memory_use;
 pub mod problems;
+mod residence;
 pub mod restricted;
 mod scene;
 mod source;
@@ -41,6 +44,7 @@ use crate::{
 
 pub use about::about;
 pub use deployment::deployment_notes;
+pub use memory_use::memory_holders;
 pub use scene::{Audience, Scene};
 pub use source::{earlier_files, source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
@@ -94,6 +98,8 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             node_id: replica.node,
             phase: replica.phase,
             reason: reason(state, replica, report),
+            residence: residence::of(state, memory, id, replica),
+            obstacle: residence::obstacle(state, memory, id, replica),
             restarts: replica.restarts,
             version: replica.version,
             address: report
@@ -263,8 +269,9 @@ pub fn problem(
 }
 
 /// The ids of the messages that reveal nothing about a function's code or output.
-const PUBLIC_MESSAGE_IDS: [&str; 4] = [
+const PUBLIC_MESSAGE_IDS: [&str; 5] = [
     "status.blocked",
+    "status.docker-down",
     "status.ready",
     "status.unplaceable",
     "status.no-nodes",
@@ -326,6 +333,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
             count = wanted
         ));
     }
+    sentences.extend(engine::status(state, memory, name));
     for (_, replica) in state
         .replicas_of(name)
         .filter(|(_, replica)| replica.phase == Phase::Failing)
@@ -433,11 +441,12 @@ fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
 
 /// Returns all nodes, sorted by name.
 pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
-    let requested = capacity::requested(state);
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
         let facts = &node.facts;
         let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
         let problems = problems::node_warnings(memory, *id, node);
+        let account = memory_use::account(state, memory, *id);
+        let is_reported = residence::report(state, memory, *id).is_some();
         v1::Node {
             name: facts.name.clone(),
             id: *id,
@@ -461,9 +470,10 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             cordoned: node.cordoned,
             power: node.power.map(|order| order.action),
             memory_bytes: facts.memory.bytes(),
-            memory_requested_bytes: requested.get(id).map_or(0, |sum| sum.memory.bytes()),
+            memory_requested_bytes: memory_use::requested(account).bytes(),
             memory_for_replicas_bytes: capacity::for_replicas(facts).memory.bytes(),
             memory_available_bytes: vitals.map(|vitals| vitals.memory_available.bytes()),
+            memory_use: is_reported.then(|| memory_use::divide(facts.memory, account)),
             cores: facts.cpu.millis() / 1000,
             load: vitals.map(|vitals| vitals.load),
             temperature_c: vitals.and_then(|vitals| vitals.temperature_c),

@@ -6,10 +6,11 @@ use api::{
     Cpu, FunctionName, Memory, Message,
     functions::openfaas::{FunctionStatus, FunctionUsage},
     leader::sync::Phase,
+    memory::Obstacle,
     v1,
 };
 
-use super::{count, last_error, refusals, sentences, status};
+use super::{count, engine, last_error, refusals, residence, sentences, status};
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
@@ -108,6 +109,8 @@ pub(super) fn phase(
     let has = |phase: Phase| replicas.iter().any(|replica| replica.phase == phase);
     if wanted == 0 {
         v1::FunctionPhase::ScaledToZero
+    } else if awaits_docker(state, memory, name) {
+        v1::FunctionPhase::Waiting
     } else if ready >= wanted {
         v1::FunctionPhase::Ready
     } else if ready > 0 {
@@ -122,4 +125,17 @@ pub(super) fn phase(
     } else {
         v1::FunctionPhase::Starting
     }
+}
+
+/// Whether the function has replicas, but none can serve until Docker responds. Unloaded ones still count as ready.
+fn awaits_docker(state: &State, memory: &LeaderMemory, name: &FunctionName) -> bool {
+    let mut replicas = state
+        .replicas_of(name)
+        .filter(|(_, replica)| !replica.is_draining())
+        .peekable();
+    replicas.peek().is_some()
+        && replicas.all(|(id, replica)| {
+            engine::is_down(state, memory, replica.node)
+                && residence::obstacle(state, memory, id, replica) == Some(Obstacle::Engine)
+        })
 }

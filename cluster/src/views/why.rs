@@ -1,12 +1,13 @@
 //! Explains a function's status to users, with causes and fixes.
 
-use api::{FunctionName, Message, leader::sync::Phase, message};
+use api::{FunctionName, Message, ReplicaId, leader::sync::Phase, memory::Residence, message};
 
-use super::{health_check, reason, sentences};
+use super::{engine, health_check, reason, residence, sentences};
 use crate::{
     functions::{Function, secrets::SecretName},
     leader::memory::LeaderMemory,
     nodes::NodePhase,
+    placement::Replica,
     state::{State, command::Actor},
 };
 
@@ -24,42 +25,7 @@ pub(super) fn diagnosis(
     why.extend(health_check::advice(state, memory, function));
     for (id, replica) in state.replicas_of(name) {
         let node = state.node_name(replica.node);
-        let cause = reason(state, replica, memory.report(replica.node, id));
-        match replica.phase {
-            Phase::Starting if cause.is_empty() => why.push(message!(
-                "status.replica-starting",
-                "Replica {id} is starting on {node}.",
-                id,
-                node
-            )),
-            Phase::Starting => why.push(message!(
-                "status.replica-starting-because",
-                "Replica {id} is starting on {node}: {reason}.",
-                id,
-                node,
-                reason = cause
-            )),
-            Phase::Draining => why.push(message!(
-                "status.replica-draining",
-                "Replica {id} on {node} is finishing its calls and will then stop.",
-                id,
-                node
-            )),
-            Phase::Frozen => why.push(message!(
-                "status.replica-asleep",
-                "Replica {id} is asleep on {node}. The next call wakes it.",
-                id,
-                node
-            )),
-            Phase::Stopped => why.push(message!(
-                "status.replica-stopped",
-                "Replica {id} is stopped on {node}.",
-                id,
-                node
-            )),
-            // Failing replicas are covered by the sentences above.
-            Phase::Ready | Phase::Failing => {}
-        }
+        why.extend(replica_status(state, memory, id, replica));
         if replica.restarts > 0 {
             why.push(message!(
                 "status.replica-restarted",
@@ -109,6 +75,54 @@ pub(super) fn diagnosis(
         why.push(message!("status.calls-failed", "{failed} of the last {all} calls failed with a status of 500 or above. Check the logs for the cause.", failed, all));
     }
     why
+}
+
+/// Describes one replica, unless nothing is known beyond the function's status.
+fn replica_status(state: &State, memory: &LeaderMemory, id: ReplicaId, replica: &Replica) -> Option<Message> {
+    if let Some(obstacle) = residence::obstacle(state, memory, id, replica) {
+        return Some(residence::explain(state, memory, id, replica, obstacle));
+    }
+    let node = state.node_name(replica.node);
+    let cause = reason(state, replica, memory.report(replica.node, id));
+    let reported = residence::of(state, memory, id, replica);
+    Some(match replica.phase {
+        Phase::Starting if cause.is_empty() => {
+            message!(
+                "status.replica-starting",
+                "Replica {id} is starting on {node}.",
+                id,
+                node
+            )
+        }
+        Phase::Starting => message!(
+            "status.replica-starting-because",
+            "Replica {id} is starting on {node}: {reason}.",
+            id,
+            node,
+            reason = cause
+        ),
+        Phase::Draining if engine::is_down(state, memory, replica.node) => message!(
+            "status.replica-draining-without-docker",
+            "Replica {id} on {node} will stop once Docker responds there.",
+            id,
+            node
+        ),
+        Phase::Draining => message!(
+            "status.replica-draining",
+            "Replica {id} on {node} is finishing its calls and will then stop.",
+            id,
+            node
+        ),
+        Phase::Stopped => message!(
+            "status.replica-stopped",
+            "Replica {id} is stopped on {node}.",
+            id,
+            node
+        ),
+        Phase::Frozen => residence::describe(id, &node, reported.unwrap_or(Residence::Frozen)),
+        Phase::Ready => residence::describe(id, &node, reported?),
+        Phase::Failing => return None,
+    })
 }
 
 /// Returns the event that explains the current number of replicas, unless a user chose that number.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use api::{NodeId, message, v1};
 use axum::{
-    Json,
+    Extension, Json,
     extract::{Path, State},
 };
 use cluster::{access::permissions::Permission::ViewNodes, views};
 
 use super::Nodes;
 use crate::{
-    http::{ApiError, Route, Tag, V1Error, get},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get},
     leader::Bramble,
 };
 
@@ -33,14 +33,21 @@ async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Node>> {
 
 async fn show(
     State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<Json<v1::NodeInWords>, V1Error> {
     let state = bramble.displayed_state();
-    let nodes = views::nodes(&state, &bramble.memory());
+    let memory = bramble.memory();
+    let nodes = views::nodes(&state, &memory);
     let node = nodes.into_iter().find(|node| node.name == name);
     let node = node.ok_or_else(|| unknown_node(&name))?;
     let about = views::about(&node);
-    Ok(Json(v1::NodeInWords { node, about }))
+    let memory_holders = views::memory_holders(&state, &memory, node.id, &user);
+    Ok(Json(v1::NodeInWords {
+        node,
+        about,
+        memory_holders,
+    }))
 }
 
 async fn history(

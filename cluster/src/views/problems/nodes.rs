@@ -1,4 +1,4 @@
-//! Finds lost nodes, hardware problems and the lack of a spare controller.
+//! Finds lost nodes, problems with hardware or Docker, and the lack of a spare controller.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -15,6 +15,7 @@ use crate::{
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase, autopilot::Progress},
     problems::{Onset, Problem, Survey},
+    views::engine::{self, DOCKER_DOWN},
 };
 
 const NO_SPARE: &str = "no-spare-controller";
@@ -40,6 +41,11 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
         }
         for warning in node_warnings(memory, *id, node) {
             let delay = match warning.severity {
+                // A restart has fixed Docker only once it responds.
+                Severity::Notice if warning.code == DOCKER_DOWN => {
+                    survey.unknown.insert(format!("{DOCKER_DOWN}:{id}"));
+                    continue;
+                }
                 Severity::Notice => continue,
                 Severity::Warning => WARNING_DELAY,
                 Severity::Serious => SERIOUS_DELAY,
@@ -148,6 +154,10 @@ fn from_warning(id: NodeId, affected: &Node, warning: Warning) -> Problem {
             "memory",
             message!("problems.memory", "{node} is short of memory", node),
         ),
+        DOCKER_DOWN => (
+            DOCKER_DOWN,
+            message!("problems.docker-down", "Docker is not responding on {node}", node),
+        ),
         code => (
             code,
             message!(
@@ -221,6 +231,13 @@ pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &
         return Vec::new();
     };
     let mut warnings = vitals.problems.clone();
+    if let Some(warning) = engine::warning(memory, id, node) {
+        let place = warnings
+            .iter()
+            .take_while(|other| other.severity > warning.severity)
+            .count();
+        warnings.insert(place, warning);
+    }
     // A stopped controller already has a warning that names the cause.
     if memory.stuck.contains(&id) && warnings.iter().all(|warning| warning.code != CONTROLLER_STOPPED) {
         warnings.insert(0, Progress::warning());

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use api::{
     leader::sync::SyncRequest,
+    memory::{EngineHealth, MemoryReport},
     nodes::{
         power::PowerAction,
         sensors::{Severity, Warning},
@@ -103,6 +104,43 @@ fn hardware_problem_stays_open_until_the_node_reports_recovery() {
     let mut successor = Fixture::new(fixture.world);
     assert_eq!(successor.after(600), "heat");
     assert_eq!(successor.receive_report(2, |_| ()).after(20), "");
+}
+
+#[test]
+fn docker_is_a_problem_from_the_end_of_the_boot_until_it_responds() {
+    let mut fixture = Fixture::new(bramble().nodes(1));
+    for (engine, uptime_s, expected) in [
+        (EngineHealth::Down, 60, ""),
+        (EngineHealth::Late, 900, ""),
+        (EngineHealth::Down, 900, "docker-down"),
+        (EngineHealth::Down, 60, "docker-down"),
+        (EngineHealth::Working, 90, ""),
+    ] {
+        fixture.receive_report(1, |report| {
+            report.vitals.uptime_s = uptime_s;
+            report.memory = Some(MemoryReport {
+                engine,
+                ..MemoryReport::default()
+            });
+        });
+        assert_eq!(fixture.after(20), expected, "{engine:?} at {uptime_s} s");
+    }
+}
+
+#[test]
+fn docker_of_an_older_node_is_judged_by_its_warnings() {
+    for (warning, expected) in [
+        ("Docker is not responding at /run/docker.sock", "docker-down"),
+        ("the engine did not list the replicas within 30 s", "docker-down"),
+        ("limits.cpu has no effect", ""),
+    ] {
+        let mut fixture = Fixture::new(bramble().nodes(1));
+        fixture.receive_report(1, |report| {
+            report.memory = None;
+            report.vitals.warnings = [Message::from(warning)].into();
+        });
+        assert_eq!(fixture.after(20), expected);
+    }
 }
 
 #[test]

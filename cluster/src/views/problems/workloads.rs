@@ -15,7 +15,7 @@ use crate::{
     functions::Function,
     nodes::NodePhase,
     problems::{Onset, Problem, Survey},
-    views::summary,
+    views::{engine, summary},
 };
 
 /// How long to wait before recording a failure, so that restarts and retries can fix it.
@@ -36,16 +36,33 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
 fn check_apps(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
     for (name, app) in state.apps().iter().filter(|(_, app)| !app.stopped) {
         let id = format!("app-stopped:{name}");
-        let (phase, text) = apps::view::phase(memory.nodes(state), name, app);
+        let (phase, mut text) = apps::view::phase(memory.nodes(state), name, app);
+        let home = state.node(app.home.node);
+        let docker = home.and_then(|node| engine::warning(memory, app.home.node, node));
+        if docker
+            .as_ref()
+            .is_some_and(|warning| warning.severity == Severity::Notice)
+        {
+            survey.unknown.insert(id);
+            continue;
+        }
         let onset = match phase {
             AppPhase::Running => continue,
-            AppPhase::Offline if state.node(app.home.node).is_some() => Onset::ListOnly,
+            _ if docker.is_some() => Onset::ListOnly,
+            AppPhase::Offline if home.is_some() => Onset::ListOnly,
             AppPhase::Offline | AppPhase::Failing | AppPhase::Stopped => Onset::After(RECOVERY_TIME),
             AppPhase::Starting | AppPhase::Stopping | AppPhase::Moving | AppPhase::Restoring => {
                 Onset::ExpectedFor(START_TIME)
             }
         };
-        let fix = if phase == AppPhase::Offline {
+        let fix = if let Some(warning) = docker {
+            text = message!(
+                "problems.app-without-docker",
+                "Docker is not responding on its Pi, {node}.",
+                node = state.node_name(app.home.node)
+            );
+            warning.cure
+        } else if phase == AppPhase::Offline {
             message!(
                 "problems.app-offline-fix",
                 "Bring its Pi back, or recover the app from a standby copy or a backup."

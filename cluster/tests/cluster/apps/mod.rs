@@ -6,6 +6,7 @@ mod harness;
 mod model;
 mod names;
 mod updates;
+mod views;
 
 use std::time::Duration;
 

@@ -1,0 +1,78 @@
+//! Tells users when Docker is hung or not running on a node.
+
+use std::collections::BTreeSet;
+
+use api::{
+    FunctionName, Message, NodeId,
+    memory::EngineHealth,
+    message,
+    nodes::{
+        facts::EngineKind,
+        sensors::{Severity, Warning},
+    },
+};
+
+use crate::{
+    leader::memory::LeaderMemory,
+    nodes::{Node, NodePhase},
+    state::State,
+};
+
+/// The code of the warning, and the kind of the problem.
+pub(super) const DOCKER_DOWN: &str = "docker-down";
+
+/// The uptime, in seconds, by which Docker has started even on a slow card. The node does not wait for it.
+const DOCKER_START_S: u64 = 180;
+
+/// Whether the node `id` is up, but its Docker is not responding.
+pub(super) fn is_down(state: &State, memory: &LeaderMemory, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| is_down_on(memory, id, node))
+}
+
+fn is_down_on(memory: &LeaderMemory, id: NodeId, node: &Node) -> bool {
+    node.phase == NodePhase::Up
+        && node.facts.engine == EngineKind::Docker
+        && memory.reports.engine(id) == EngineHealth::Down
+}
+
+/// Returns the node's warning about Docker. It is only a notice while the node is booting.
+pub(super) fn warning(memory: &LeaderMemory, id: NodeId, node: &Node) -> Option<Warning> {
+    if !is_down_on(memory, id, node) {
+        return None;
+    }
+    if (1..DOCKER_START_S).contains(&memory.reports.vitals(id)?.uptime_s) {
+        let sentence = message!(
+            "nodes.docker-starting",
+            "This Pi has just started, and is waiting for Docker."
+        );
+        let fix = message!("nodes.docker-starting-fix", "This can take a few minutes.");
+        return Some(Warning::new(DOCKER_DOWN, Severity::Notice, sentence, fix));
+    }
+    let sentence = message!(
+        "nodes.docker-down",
+        "Docker is hung or not running, so this Pi cannot start functions or apps."
+    );
+    let fix = message!(
+        "nodes.docker-down-fix",
+        "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again."
+    );
+    Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
+}
+
+/// Names the nodes on which the function `name` has a replica but no working Docker.
+pub(super) fn status(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<Message> {
+    let affected: BTreeSet<_> = state
+        .replicas_of(name)
+        .filter(|(_, replica)| !replica.is_draining() && is_down(state, memory, replica.node))
+        .map(|(_, replica)| state.node_name(replica.node))
+        .collect();
+    if affected.is_empty() {
+        return None;
+    }
+    let names = Vec::from_iter(affected).join(", ");
+    Some(message!(
+        "status.docker-down",
+        "Docker is not responding on {names}, so replicas cannot start there.",
+        names
+    ))
+}

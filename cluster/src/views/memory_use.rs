@@ -1,0 +1,82 @@
+//! Shows the uses of a node's memory, and the apps and functions that hold it.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use api::{
+    Memory, NodeId,
+    memory::{MemoryAccount, Residence},
+    v1::{MemoryHolder, MemoryPart, MemoryUse},
+};
+
+use super::residence;
+use crate::{
+    access::visibility::{Audience, may_view_function},
+    leader::memory::LeaderMemory,
+    placement::capacity,
+    state::State,
+};
+
+/// Returns the account of `node`. A lost node's last report is ignored, so only its reservations count.
+pub(super) fn account(state: &State, memory: &LeaderMemory, node: NodeId) -> MemoryAccount {
+    let mut account = capacity::account(state, &memory.reports, node);
+    if residence::report(state, memory, node).is_none() {
+        account.busy = Memory::ZERO;
+        account.idle = Memory::ZERO;
+    }
+    account
+}
+
+/// Returns the requests of the apps, the reservations and the loaded replicas.
+pub(super) fn requested(account: MemoryAccount) -> Memory {
+    [account.apps, account.reserved, account.busy, account.idle]
+        .into_iter()
+        .sum()
+}
+
+/// Divides a node's `total` memory by use.
+pub(super) fn divide(total: Memory, account: MemoryAccount) -> MemoryUse {
+    MemoryUse {
+        system_bytes: total.saturating_sub(account.capacity).bytes(),
+        apps_bytes: account.apps.bytes(),
+        reserved_bytes: account.reserved.bytes(),
+        busy_bytes: account.busy.bytes(),
+        idle_bytes: account.idle.bytes(),
+        sandboxes_bytes: account.sandboxes.bytes(),
+        free_bytes: account.free().saturating_sub(account.sandboxes).bytes(),
+    }
+}
+
+/// Returns the apps and functions that hold memory on `node` and that `user` may view, largest first.
+pub fn memory_holders(state: &State, memory: &LeaderMemory, node: NodeId, user: &str) -> Vec<MemoryHolder> {
+    if residence::report(state, memory, node).is_none() {
+        return Vec::new();
+    }
+    let mut sums: BTreeMap<(MemoryPart, String), u64> = BTreeMap::new();
+    if Audience::Admins.includes(state, user) {
+        for (name, app) in state.apps().iter().filter(|(_, app)| !app.stopped) {
+            if app.home.node == node || app.moving().is_some_and(|transfer| transfer.to.node == node) {
+                sums.insert((MemoryPart::Apps, name.to_owned()), app.outline.memory.bytes());
+            }
+        }
+    }
+    for (id, replica) in state.replicas_on(node) {
+        let part = match residence::of(state, memory, id, replica) {
+            Some(held) if replica.is_draining() && held.holds_memory() => MemoryPart::Busy,
+            _ if !replica.is_draining() && !state.is_cached(replica) => MemoryPart::Reserved,
+            Some(Residence::Idle | Residence::Frozen) => MemoryPart::Idle,
+            Some(Residence::Loading | Residence::Busy | Residence::Unloading) => MemoryPart::Busy,
+            Some(Residence::Unloaded | Residence::Waiting) | None => continue,
+        };
+        // A removed function may have been private.
+        if state.function(&replica.function).is_some() && may_view_function(state, user, &replica.function) {
+            let sum = sums.entry((part, replica.function.to_string())).or_default();
+            *sum = sum.saturating_add(residence::request(state, replica).bytes());
+        }
+    }
+    let mut holders: Vec<_> = sums
+        .into_iter()
+        .map(|((part, name), bytes)| MemoryHolder { name, part, bytes })
+        .collect();
+    holders.sort_by_key(|holder| Reverse(holder.bytes));
+    holders
+}
