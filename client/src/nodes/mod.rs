@@ -4,6 +4,7 @@ mod admit_all;
 pub(super) mod lights;
 pub(super) mod list;
 pub(super) mod manage;
+mod memory;
 pub(super) mod power;
 pub(super) mod recover;
 
@@ -242,12 +243,20 @@ async fn show(args: ShowArgs, out: &Out) -> Result<(), Failure> {
     if args.json {
         return out.json(&api.get_response(&path).await?.body);
     }
-    let NodeInWords { node, about } = api.get(&path).await?;
+    let NodeInWords {
+        node,
+        about,
+        memory_holders,
+    } = api.get(&path).await?;
     let width = about.iter().map(|fact| fact.title.len()).max().unwrap_or(0);
     out.line(out.paint(&super::output::table::plain(&node.name), Tone::Bold))?;
     for Fact { title, words, .. } in &about {
         let label = out.paint(&format!("{title:<width$}"), Tone::Bold);
         out.line(format!("{label}  {}", super::output::table::plain(words)))?;
+    }
+    if let Some(memory_use) = &node.memory_use {
+        out.line("")?;
+        out.table(&memory::table(memory_use, &memory_holders))?;
     }
     for warning in &node.warnings {
         out.line(out.paint(&super::output::table::plain(warning), Tone::Fair))?;

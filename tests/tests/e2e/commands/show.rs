@@ -46,6 +46,7 @@ fn show_command_prints_all_hardware_details_of_a_node() {
         "version 1.4, revision b03114",
         "BCM2711, ",
         "2 GiB installed, ",
+        "Idle functions",
         "OK",
         "full speed; throttled at some point since boot",
         "SanDisk SC32G, 29 GiB, manufactured 09/2023, serial number 0x12345678",
