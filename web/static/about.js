@@ -29,10 +29,12 @@ export function about() {
   const summary = h("summary", null, t("pi.about"));
   const history = h("div", { class: "graphs", hidden: true });
   let drawing;
+  const memory = h("div", { class: "memory-use", hidden: true });
+  let memoryView;
   const results = h("div");
   const start = h("button", { type: "button", onclick: selfTest }, t("doctor.start"));
   const tester = h("div", { class: "self-test", "data-needs": "change_nodes" }, start, results);
-  const element = h("details", { class: "about" }, summary, facts, tester, history, problem);
+  const element = h("details", { class: "about" }, summary, memory, facts, tester, history, problem);
   const show = list(facts, ({ title }) => title, fact);
 
   async function selfTest() {
@@ -50,8 +52,11 @@ export function about() {
     // The first page does without the graphs' code.
     drawing ??= import("./graphs.js").then(({ forNode, graphs }) => graphs(history, forNode(node)));
     drawing.then((draw) => draw(path));
+    memoryView ??= import("./overview/memory.js").then(({ memoryUse }) => memoryUse(memory));
     try {
-      const { about: known, light } = await get(path);
+      const details = await get(path);
+      const { about: known, light } = details;
+      memoryView.then((showMemory) => showMemory(details));
       show(light ? [...known, { title: t("pi.light"), words: meaning(light) }] : known);
       say(problem, "");
     } catch (refusal) {

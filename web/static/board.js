@@ -82,7 +82,7 @@ export function board({ node }) {
   const size = h("p", { class: "faint" });
   const needed = h("p", { class: "keep-on" }, h("b", null, t("pi.keep_on")), " ", t("pi.is_needed"));
   const memory = bar(t("pi.ram"));
-  const promised = bar(t("pi.reserved"));
+  const promised = bar(t("pi.allocated"));
   promised.element.classList.add("reserved");
   const load = bar(t("pi.load"));
   const heat = h("span", { class: "heat" });

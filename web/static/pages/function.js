@@ -81,11 +81,13 @@ const showWhere = list($("where"), ({ node }) => node, ({ node }) => {
 
 const showPlacements = list($("placements"), ({ replica }) => replica, ({ replica }) => {
   const [node, words, restarts, address, reason] = [h("a"), h("span"), h("span", { class: "faint" }), h("code", { class: "faint" }), h("span", { class: "note" })];
+  const loaded = h("span", { class: "residence" });
   return {
-    element: h("li", null, h("b", null, replica), node, words, restarts, address, reason),
+    element: h("li", null, h("b", null, replica), node, words, loaded, restarts, address, reason),
     update(now) {
       set(say(node, now.node), "href", pageOfPi(now.node));
       set(say(words, status(now.phase)[0]), "class", `status ${status(now.phase)[1]}`);
+      say(loaded, now.residence && (["busy", "idle", "frozen"].includes(now.residence) ? t("memory.loaded") : t("memory.not_loaded")));
       say(restarts, now.restarts ? t("function.restarts", { count: now.restarts }) : "");
       say(address, now.address);
       say(reason, now.reason ?? "");
@@ -138,8 +140,10 @@ function showDetails(fn) {
   const why = fn.why ?? fn.sentences;
   const advice = why.find((_, at) => fn.why_i18n?.[at]?.id.startsWith("status.health-check-"));
   say($("health-check-advice"), advice?.replaceAll("`", "") ?? "").hidden = !advice;
-  $("why").replaceChildren(...why.map((sentence) => h("li", null, withCode(sentence))));
-  if (fn.error_response) $("why").append(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
+  const items = why.map((sentence) => h("li", null, withCode(sentence)));
+  if (fn.error_response) items.push(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
+  // Replacing unchanged text would lose the selection, and a screen reader's place.
+  if ($("why").textContent !== items.map((item) => item.textContent).join("")) $("why").replaceChildren(...items);
   const byCode = Object.entries(fn.invocations_by_code ?? {});
   const calls = (from, to) => byCode.reduce((sum, [code, times]) => sum + (code >= from && code < to ? times : 0), 0);
   const [succeeded, refused, failed] = [calls(0, 400), calls(400, 500), calls(500, 1000)];
@@ -198,6 +202,9 @@ function follow(now) {
   if (now && !$("graphs").hidden) drawGraphs(path);
   if (now && JSON.stringify(now) !== JSON.stringify(before)) details();
 }
+
+// Loading and unloading do not change the summary.
+setInterval(() => summary && !document.hidden && !$("replicas").hidden && details(), 3 * DETAILS_EVERY_MS);
 
 on("lessons", (lessons) => {
   isClosed = lessons.some(({ closed, pupils }) => closed && namespace in pupils);

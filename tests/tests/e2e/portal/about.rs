@@ -52,6 +52,12 @@ fn overview_shows_live_details_of_a_pi() {
     wait_for_detail("Power supply", "currently too weak");
     write_machine_files(&node, &[(ALARM, "0\n")]);
     wait_for_detail("Power supply", "OK; too weak ");
+    visit.deploy("env", "env");
+    browser.wait(
+        "the function's reservation to be listed",
+        "document.querySelector('.memory-use tr:has([data-part=reserved]) a')?.textContent === 'env'",
+    );
+    assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
     let fits = browser.value("document.documentElement.scrollWidth <= window.innerWidth");
     assert_eq!(fits, json!(true), "the page fits a phone's width");
     visit.assert_no_errors("board details", &[]);
