@@ -15,5 +15,6 @@ mod hosts;
 mod images;
 mod journeys;
 mod main_job;
+mod memory;
 mod portal;
 mod secrets;

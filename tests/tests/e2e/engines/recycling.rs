@@ -159,8 +159,8 @@ fn recycled_sandbox_has_no_trace_of_its_previous_function() {
         assert!(!lab.inherits_sandbox("lab", code), "{code}");
     }
 
-    // `untidy` pipelines two requests. The first wakes `inspector`, which evicts `untidy`. The node therefore reads the
-    // second request only after `inspector` has taken over the sandbox's IP address.
+    // `untidy` pipelines two requests. The first wakes `inspector`, which unloads `untidy`. The node therefore reads
+    // the second request only after `inspector` has taken over the sandbox's IP address.
     let late = r#"
 connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r\n"
@@ -200,7 +200,7 @@ fn recycled_sandboxes_run_each_functions_current_code() {
         let response = lab.client.try_send("GET", "/system/functions", "")?;
         (lab.demo.pid(&node) != agent && response.status == 200).then_some(())
     });
-    // Starting `d` evicts function `b`, which then needs its edited code in order to start again.
+    // Starting `d` unloads function `b`, which then needs its edited code in order to start again.
     lab.deploy(python("d", "lab", "print('d')"));
     assert_eq!(lab.call("d.lab", ""), "d\n");
     call_all(["a", "edited", "c"], 9);

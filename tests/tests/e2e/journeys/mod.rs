@@ -13,6 +13,7 @@ mod openfaas;
 mod protection;
 mod second_week;
 mod shop;
+mod sleep;
 mod target;
 mod teacher;
 mod tour;
@@ -39,6 +40,7 @@ fn homelab_teacher_and_openfaas_journeys_succeed_on_one_bramble() {
     done("the teacher's journey");
     openfaas::journey(&target);
     events::audit_deployments(&target);
+    sleep::read_the_log_of_a_sleeping_function(&target);
     done("the OpenFaaS user's journey");
     tour::every_page_as_every_role(&target, &room.pupil);
     done("the tour of the portal");

@@ -1,0 +1,9 @@
+//! Tests how functions share the memory of 1 GB Pis, on real containers.
+//!
+//! `BRAMBLE_HOST_PROGRAM` selects another `bramble` program, such as an earlier release.
+
+mod elsewhere;
+mod lab;
+mod nested;
+mod relay;
+mod sharing;
