@@ -6,6 +6,7 @@
 pub mod callee;
 pub mod deadline;
 pub mod publish;
+pub mod recursion;
 
 use api::{Message, message};
 

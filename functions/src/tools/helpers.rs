@@ -158,6 +158,7 @@ fn forwarded_headers() -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, variable) in [
         ("x-bramble-depth", "Http_X_Bramble_Depth"),
+        ("x-bramble-chain", "Http_X_Bramble_Chain"),
         ("x-bramble-deadline", "Http_X_Bramble_Deadline"),
         ("traceparent", "Http_Traceparent"),
         ("tracestate", "Http_Tracestate"),

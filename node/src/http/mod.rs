@@ -16,4 +16,5 @@ pub(crate) mod metrics;
 pub(crate) mod no_controller;
 pub(crate) mod node_port;
 pub(crate) mod proxy;
+mod recursion;
 pub(crate) mod router;

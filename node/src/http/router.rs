@@ -25,6 +25,7 @@ use crate::{
         kv::{KeyValueRequests, below, is_for_store},
         map,
         proxy::{self, ProxyContext},
+        recursion::Trees,
     },
     names::{ADDRESS_PATH, VisitorAddress, apps::NameTarget},
 };
@@ -58,6 +59,7 @@ pub(crate) struct RequestRouter {
     invocations: Threads,
     visitor_address: Arc<VisitorAddress>,
     apps: Option<Arc<AppRequests>>,
+    trees: Trees,
 }
 
 /// The kind of listener that receives a request.
@@ -93,6 +95,7 @@ impl RequestRouter {
             invocations,
             visitor_address: Arc::new(visitor_address),
             apps: None,
+            trees: Trees::default(),
         }
     }
 
@@ -253,7 +256,8 @@ impl RequestRouter {
                 return *refusal;
             }
             drop(routes);
-            return self.invoke(Request::from_parts(parts, body), client).await;
+            let invoke = |request| self.invoke(request, client);
+            return self.trees.call(Request::from_parts(parts, body), invoke).await;
         }
         let mut request = request.map(|body| DrainedBody::from(body).with_guard(in_progress));
         if self.listener_kind == ListenerKind::Public {

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use dns::{QueryError, ResolveError, Resolver};
+use rustix::io::Errno;
 
 /// How long to wait for a name server.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,6 +38,15 @@ pub(super) fn describe_error(error: &ResolveError) -> String {
             error: QueryError::Refused(code),
             ..
         } => format!("the name server {server} refused the query ({code:?})"),
+        ResolveError::QueryFailed {
+            error: QueryError::Unreachable(error),
+            ..
+        } if Errno::from_io_error(error) == Some(Errno::MFILE) => {
+            format!("{error}; make fewer requests at once, and check for a function that calls itself")
+        }
+        ResolveError::QueryFailed { server, name, .. } if name.split('.').next() == Some("gateway") => {
+            format!("the name server {server} is not responding; this Pi may be overloaded")
+        }
         ResolveError::QueryFailed { server, .. } => {
             format!("the name server {server} is not responding; check the Internet connection")
         }

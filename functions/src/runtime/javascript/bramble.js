@@ -8,7 +8,7 @@ const { begin, holds, located } = require("./node/pending.js");
 const TOO_DEEP = "functions have called or triggered each other";
 
 /** The headers of the current call that each request passes on. */
-const PASSED_ON = ["x-bramble-depth", "traceparent", "tracestate"];
+const PASSED_ON = ["x-bramble-depth", "x-bramble-chain", "traceparent", "tracestate"];
 
 /** Matches the ids of errors that the bramble has caused, and not the program. */
 const OUTAGES = /\.no-leader|outcome-unknown|kv\.unconfirmed|gateway\.overloaded-/;

@@ -12,7 +12,7 @@ __all__ = ["Error", "call", "kv", "publish"]
 TOO_DEEP = "functions have called or triggered each other"
 
 # The headers of the current call that each request passes on.
-PASSED_ON = ("X-Bramble-Depth", "X-Bramble-Deadline", "Traceparent", "Tracestate")
+PASSED_ON = ("X-Bramble-Depth", "X-Bramble-Chain", "X-Bramble-Deadline", "Traceparent", "Tracestate")
 
 # Parts of the ids of errors that the bramble has caused, and not the program.
 OUTAGES = (".no-leader", "outcome-unknown", "kv.unconfirmed", "gateway.overloaded-")

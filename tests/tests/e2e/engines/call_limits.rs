@@ -124,6 +124,27 @@ fn recursive_calls_stop_when_the_outermost_call_times_out() {
         client.get("/function/tree/warm").text() == "warm"
     });
     assert_eq!(client.get("/function/tree").status, 504);
+    wait_for_calls_to_end(&demo, &client, 600);
+}
+
+#[test]
+fn endless_recursion_is_cancelled_and_finite_recursion_finishes() {
+    let (demo, client) = start();
+    let code = "const { call } = require('bramble');\nmodule.exports = async ({ path }) => {\n\
+        if (path === '/') return Promise.all([1, 2, 3, 4].map(() => call('tree')));\n\
+        if (path === '/catch') return call('tree').catch(() => call('tree/10'));\n\
+        const n = Number(path.slice(1));\n\
+        const parts = n < 2 ? [n] : await Promise.all([1, 2].map((less) => call(`tree/${n - less}`)));\n\
+        return String(parts.reduce((sum, part) => sum + Number(part), 0));\n};";
+    deploy(&demo, "tree", "javascript", "120s", code);
+    let error = client.get("/function/tree").text();
+    assert!(error.contains("calls itself"), "{error}");
+    // On an overloaded machine, no branch gets ahead, and the tree grows to the limit of 1,000 concurrent calls.
+    wait_for_calls_to_end(&demo, &client, 3000);
+    assert_eq!(client.get("/function/tree/catch").text(), "55");
+}
+
+fn wait_for_calls_to_end(demo: &Demo, client: &Client, max_calls: u64) {
     let path = format!("/api/v1/nodes/{}/metrics", demo.leader());
     demo.wait("all calls to end", || {
         let metrics = client.get(&path).text();
@@ -134,7 +155,7 @@ fn recursive_calls_stop_when_the_outermost_call_times_out() {
                 .sum()
         };
         let started = sum("gateway_function_invocation_started");
-        assert!(started < 600, "{started} calls");
+        assert!(started < max_calls, "{started} calls");
         started > 0 && started == sum("gateway_function_invocation_total")
     });
 }
