@@ -27,7 +27,12 @@ pub(super) fn serve(builtin: &'static Builtin) -> Result<u8, Failure> {
 
 async fn respond(builtin: &'static Builtin, request: Request<Incoming>) -> Response<Full<Bytes>> {
     if listen::is_health_check(&request) {
-        return Response::new(Full::new(Bytes::from_static(b"OK")));
+        let mut response = Response::new(Full::new(Bytes::from_static(b"OK")));
+        // A call ends with its connection, so the gateway never has an abandoned one to wait for.
+        response
+            .headers_mut()
+            .insert("x-bramble-running", HeaderValue::from_static("0"));
+        return response;
     }
     let started = Instant::now();
     let request_line = format!("{} {}", request.method(), request.uri().path());

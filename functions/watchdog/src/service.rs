@@ -25,6 +25,10 @@ const ALLOW: Name = Name::new("allow");
 const CALL_ID: Name = Name::new("x-call-id");
 /// The header that marks a request as a job item. Job items are not logged, to avoid writes to the SD card.
 const JOB: Name = Name::new("x-bramble-job");
+/// The health check's header with the number of running handlers. It tells the gateway when an abandoned call has ended.
+const RUNNING: Name = Name::new("x-bramble-running");
+/// The health check's header with `exec_timeout`, in milliseconds.
+const TIME_LIMIT: Name = Name::new("x-bramble-time-limit");
 
 /// The listener that a request came through.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +45,7 @@ pub(crate) struct Service {
     metrics: Rc<Metrics>,
     console: Option<Console>,
     write_timeout: Duration,
+    exec_timeout: Option<Duration>,
     ready_path: Option<PathAndQuery>,
     log_call_id: bool,
 }
@@ -54,6 +59,7 @@ impl Service {
             limiter: Limiter::new(config.max_inflight),
             metrics: Rc::default(),
             write_timeout: config.write_timeout,
+            exec_timeout: config.exec_timeout,
             ready_path: config.ready_path.clone(),
             log_call_id: config.log_call_id,
         }
@@ -114,11 +120,24 @@ impl Service {
     }
 
     fn health(&self, method: &Method) -> Response<Content> {
-        match (method, self.lock.is_healthy()) {
+        let mut response = match (method, self.lock.is_healthy()) {
             (&Method::GET, true) => Response::new(StatusCode::OK, Content::text("OK".to_owned())),
             (&Method::GET, false) => status(StatusCode::SERVICE_UNAVAILABLE),
             _ => status(StatusCode::METHOD_NOT_ALLOWED),
+        };
+        let running = match &self.runner {
+            Runner::Source(source) => Some(source.running()),
+            // The function's own server may continue after its connection has closed.
+            Runner::Http(_) => None,
+            _ => Some(self.limiter.in_flight()),
+        };
+        if let Some(running) = running {
+            response.headers.append(RUNNING, running.to_string());
         }
+        if let Some(limit) = self.exec_timeout {
+            response.headers.append(TIME_LIMIT, limit.as_millis().to_string());
+        }
+        response
     }
 
     /// Returns either the status for `/_/ready`, or the path at which the function must be asked whether it is ready.

@@ -113,6 +113,11 @@ impl Source {
         }
     }
 
+    /// Returns the number of handlers and console runs in progress, including those whose clients have left.
+    pub(crate) fn running(&self) -> usize {
+        Rc::strong_count(&self.running) - 1
+    }
+
     /// Switches to the newest code version before a console run. Returns `None` if the requested version has not
     /// arrived yet. Otherwise returns a guard that prevents the run's temporary files and source code from being
     /// deleted.
