@@ -43,7 +43,7 @@ impl Stamp {
         match end.saturating_sub(now) {
             0 => Err(message!(
                 "helpers.out-of-time",
-                "the call that started this work has run out of time; check for an endless loop, or raise exec_timeout for the first function"
+                "the call that started this work has run out of time; if it needs longer, raise exec_timeout for the first function"
             )),
             left => Ok(left),
         }

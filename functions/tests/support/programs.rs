@@ -175,7 +175,7 @@ impl Programs {
 /// A running server, which is killed on drop.
 pub struct Running {
     child: Child,
-    port: u16,
+    pub port: u16,
 }
 
 /// A parsed HTTP response.

@@ -47,6 +47,7 @@ mod server;
 mod service;
 mod upload;
 mod upstream;
+mod usage;
 mod variables;
 
 use std::env;

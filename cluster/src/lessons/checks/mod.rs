@@ -53,6 +53,18 @@ pub struct Observation {
     pub code: u16,
     /// Whether the program was stopped at the time limit.
     pub is_overdue: bool,
+    /// Set if the program was kept waiting until it was stopped.
+    pub delay: Option<Delay>,
+}
+
+/// The reason why a program was kept waiting, as measured by its watchdog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Delay {
+    /// Other programs had the processor.
+    Processor,
+    /// A function or a server had not responded.
+    Response,
 }
 
 #[derive(Deserialize)]
@@ -60,6 +72,7 @@ pub struct Observation {
 enum Event {
     Failure(FailureEvent),
     Checked { proof: String },
+    Delayed { cause: Delay },
 }
 
 impl Observation {
@@ -69,11 +82,12 @@ impl Observation {
         self.output.extend(bytes.iter().take(room));
     }
 
-    /// Records a failure or proof event from the runtime. Other console events, such as pictures, are ignored.
+    /// Records a failure, proof or delay event. Other console events, such as pictures, are ignored.
     pub fn add_event(&mut self, json: &[u8]) {
         match serde_json::from_slice(json) {
             Ok(Event::Failure(failure)) => self.failure = Some(failure),
             Ok(Event::Checked { proof }) => self.proof = Some(proof),
+            Ok(Event::Delayed { cause }) => self.delay = Some(cause),
             Err(_) => {}
         }
     }
@@ -95,6 +109,16 @@ impl Observation {
             message!(
                 "checks.too-much-output",
                 "the program printed too much and was stopped; look for a loop that never ends"
+            )
+        } else if self.is_overdue && self.delay == Some(Delay::Processor) {
+            message!(
+                "checks.starved",
+                "the program took too long, because the processor was busy with other programs; try again later"
+            )
+        } else if self.is_overdue && self.delay == Some(Delay::Response) {
+            message!(
+                "checks.no-response",
+                "the program took too long, because it was waiting for another function or a server; try again later"
             )
         } else if self.is_overdue {
             message!(

@@ -88,3 +88,18 @@ fn oversized_output_is_truncated_and_fails_the_check() {
     assert_eq!(observation.output.len(), MAX_OUTPUT_BYTES + 1);
     assert!(!result_of(&expecting("42"), &observation).passed);
 }
+
+#[test]
+fn overdue_program_that_was_kept_waiting_is_not_blamed_for_a_loop() {
+    for (event, expected) in [
+        (r#"{"type":"delayed","cause":"processor"}"#, "processor"),
+        (r#"{"type":"delayed","cause":"response"}"#, "another function"),
+        ("", "loop"),
+    ] {
+        let mut observation = printing("42");
+        observation.is_overdue = true;
+        observation.add_event(event.as_bytes());
+        let error = result_of(&expecting("42"), &observation).error.unwrap().error;
+        assert!(error.contains(expected), "{event}");
+    }
+}

@@ -17,6 +17,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 use super::folder::{self, WorkingFolder};
 use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use super::program::{self, Streams};
+use crate::usage::{self, Sample, Spent};
 
 /// The output rate limits, in bytes per second. A program that writes faster is slowed down, and no output is lost.
 const TERMINAL_RATE: f64 = 128e3;
@@ -104,6 +105,7 @@ impl Supervisor {
             size => (Streams::terminal(&mut command, size)?, TERMINAL_RATE),
         };
         set_child_subreaper(Some(getpid()))?;
+        let check_start = check.is_some().then(Sample::take);
         let pid = Pid::from_child(&command.spawn()?);
         // Dropping the command closes the supervisor's duplicates of the program's stdin, stdout and stderr.
         drop(command);
@@ -114,7 +116,15 @@ impl Supervisor {
         }
         let (sender, input) = mpsc::channel();
         self.spawn(move |this| this.write_input(&input, streams.input))?;
-        self.spawn(move |this| this.receive(pid, &sender, streams.terminal.as_ref()))?;
+        self.spawn(move |this| {
+            this.receive(&sender, streams.terminal.as_ref());
+            if let Some(start) = check_start
+                && !this.exits_within(Duration::ZERO)
+            {
+                this.report_delay(&start);
+            }
+            this.stop(pid);
+        })?;
         let listening = UnixStream::from(listener.as_fd().try_clone_to_owned()?);
         readers.push(self.spawn(move |this| this.accept(&listener))?);
 
@@ -205,8 +215,8 @@ impl Supervisor {
         }
     }
 
-    /// Handles frames from the node until the node sends a stop command or disconnects, and then stops the program.
-    fn receive(&self, pid: Pid, input: &mpsc::Sender<Option<Vec<u8>>>, terminal: Option<&File>) {
+    /// Handles frames from the node until the node sends a stop command or disconnects.
+    fn receive(&self, input: &mpsc::Sender<Option<Vec<u8>>>, terminal: Option<&File>) {
         while let Ok((kind, mut payload)) = self.link.receive() {
             match kind {
                 INPUT => _ = input.send(Some(payload)),
@@ -225,6 +235,20 @@ impl Supervisor {
                 _ => {}
             }
         }
+    }
+
+    /// Sends an event if a checked program that is about to be stopped was kept waiting.
+    fn report_delay(&self, start: &Sample) {
+        let cause = match Sample::take().since(start) {
+            Spent::Starved => "processor",
+            Spent::Waiting if usage::has_connection() => "response",
+            _ => return,
+        };
+        let event = format!(r#"{{"type":"delayed","cause":"{cause}"}}"#);
+        _ = self.link.send(EVENT, event.as_bytes());
+    }
+
+    fn stop(&self, pid: Pid) {
         if !self.exits_within(Duration::ZERO) {
             program::signal(pid, Signal::INT);
         }

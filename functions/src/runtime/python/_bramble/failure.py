@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 MAX_VALUE = 200
 MAX_HEADER = 2048
+# The explanations of a timeout that no loop has caused.
+WITHOUT_LOOP = {"timeout": "timeout-waiting", "timeout-script": "timeout-script-waiting"}
 
 
 def quoted(text: str) -> str:
@@ -123,13 +125,32 @@ def original(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 
 
-def with_stack(status: int, reason: Mistake, places: "list[Place]", log: "Log") -> tuple[str, bytes]:
-    """Logs the lines that were running, given innermost first, and returns the response."""
+def is_in_while(file: str, line: int) -> bool:
+    """Returns whether a line belongs to a `while` loop, judging by its indentation."""
+    try:
+        with open(file, "rb") as source:
+            lines = source.readlines()[:line]
+    except OSError:
+        return False
+    level = sys.maxsize
+    for text in reversed(lines):
+        code = text.lstrip()
+        if code and not code.startswith((b"#", b")")) and len(text) - len(code) < level:
+            if code.startswith((b"while ", b"while(")):
+                return True
+            level = len(text) - len(code)
+    return False
+
+
+def with_stack(status: int, reason: Mistake, cause: str, places: "list[Place]", log: "Log") -> tuple[str, bytes]:
+    """Logs the lines that were running, given innermost first, and returns the response. `cause` is the head of `STOP`."""
+    if reason.key in WITHOUT_LOOP and cause and (cause == "delayed" or not any(is_in_while(*place) for place in set(places))):
+        reason = Mistake(WITHOUT_LOOP[reason.key], **reason.values)
     log.write(2, "".join(f'  File "{file}", line {line}\n' for file, line in reversed(places[:20])).encode(errors="replace"))
     return explained(status, places[0] if places else None, reason, log)
 
 
-def stopped(thread: int, limit: str, log: "Log") -> tuple[str, bytes]:
+def stopped(thread: int, limit: str, cause: str, log: "Log") -> tuple[str, bytes]:
     """Returns the response to a handler that is taking too long."""
     frames = sys._current_frames()
     places: list[Place] = []
@@ -140,10 +161,10 @@ def stopped(thread: int, limit: str, log: "Log") -> tuple[str, bytes]:
             frame = frame.f_back
         if places:
             break
-    return with_stack(504, Mistake("timeout", limit=limit), places, log)
+    return with_stack(504, Mistake("timeout", limit=limit), cause, places, log)
 
 
-def interrupted(status: int, reason: Mistake, trace: str, log: "Log") -> tuple[str, bytes]:
+def interrupted(status: int, reason: Mistake, cause: str, trace: str, log: "Log") -> tuple[str, bytes]:
     """Returns the response to a child process that was stopped or has crashed. `trace` is the output of `faulthandler`."""
     places: list[Place] = []
     for thread in trace.split("\n\n"):
@@ -153,4 +174,4 @@ def interrupted(status: int, reason: Mistake, trace: str, log: "Log") -> tuple[s
                 places.append((folder + file.encode().decode("unicode_escape"), int(line)))
         if places:
             break
-    return with_stack(status, reason, places, log)
+    return with_stack(status, reason, cause, places, log)

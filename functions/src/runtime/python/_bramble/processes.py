@@ -41,6 +41,8 @@ class Run:
         # Where the data from each open pipe is collected. Standard error goes straight to the log.
         self.pipes: dict[int, bytearray | None] = {}
         self.stopped: tuple[int, Mistake] | None = None
+        # The reason that the watchdog has given for a timeout.
+        self.cause = ""
         self.home = f"{writes.CALLS}/{posix.getpid()}-{number}"
         self.is_classic = self.has_processes = False
 
@@ -179,7 +181,7 @@ class Run:
             from _bramble.failure import interrupted
 
             self.log_output()
-            return interrupted(*self.stopped, self.trace.decode(errors="replace"), self.log)
+            return interrupted(*self.stopped, self.cause, self.trace.decode(errors="replace"), self.log)
         if not report.response:
             found = media.printed(self.output, report.questions) or report.rendered
             if found or self.output or not report.is_script:
@@ -302,6 +304,7 @@ def take_message(queued: list[Run], running: list[Run]) -> None:
         channel.send(channel.ANSWER, number)
     for run in [run for run in queued + running if kind == channel.STOP and run.number == number]:
         key = "timeout-queued" if not run.pid else "timeout" if run.is_classic else "timeout-script"
+        run.cause = head
         run.stop(504, Mistake(key, limit=body.decode()))
         if run in queued:
             queued.remove(run)

@@ -25,6 +25,8 @@ TEXTS = {
     "not-started": "the script cannot be started: {reason}. Try again, or raise the function's memory limit.",
     "timeout": "this was still running after {limit} and was stopped. Check for an infinite loop.",
     "timeout-script": "this was still running after {limit} and was stopped. If the program is meant to keep running, select Run in the editor or use `bramble run`. Otherwise, check for an infinite loop, or raise the time limit `exec_timeout`.",
+    "timeout-waiting": "this was still running after {limit} and was stopped. It spent much of that time waiting. If it needs longer, raise the time limit `exec_timeout`.",
+    "timeout-script-waiting": "this was still running after {limit} and was stopped. It spent much of that time waiting. If the program is meant to keep running, select Run in the editor or use `bramble run`. Otherwise, raise the time limit `exec_timeout`.",
     "timeout-queued": "this call was still waiting for earlier calls after {limit}. Try again, or add replicas.",
     "too-much-output": "the output is larger than {limit} MiB. Check for an infinite loop.",
     "picture-too-large": "the picture is larger than 1.5 MB, so the console cannot show or update it. Draw fewer lines, or use smaller images.",

@@ -42,7 +42,7 @@ def take_calls(stays: bool = False) -> None:
             kind, number, head, body = receive()
             waiting.discard(thread)
             if kind == STOP:
-                stop(number, body.decode())
+                stop(number, body.decode(), head)
             if kind == ASK:
                 send(FREE, 0)
             if kind in (STOP, ASK):
@@ -110,12 +110,12 @@ def load() -> "Any":
     return handle
 
 
-def stop(number: int, limit: str) -> None:
+def stop(number: int, limit: str, cause: str) -> None:
     """Responds to a call that takes too long. The watchdog stops this interpreter once its other calls have finished."""
     if found := working.pop(number, None):
         from _bramble.failure import stopped
 
         thread, log = found
-        response = stopped(thread, limit, log)
+        response = stopped(thread, limit, cause, log)
         log.end()
         send(ANSWER, number, *response)

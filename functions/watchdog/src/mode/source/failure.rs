@@ -27,6 +27,10 @@ pub(super) enum Failure {
     /// The response headers exceed their limit. The value is their size in bytes.
     HeadersTooLarge(usize),
     TimedOut(GoDuration, Option<Location>),
+    /// The call timed out while other programs had the processor.
+    Starved(GoDuration, Option<Location>),
+    /// The call was stopped at its caller's deadline, long before its own.
+    CutShort(GoDuration, Option<Location>),
     CallerTimedOut,
     /// The job's version of the code has not arrived yet, or too many other jobs are running.
     NotReadyForItem,
@@ -48,14 +52,17 @@ impl Failure {
             Self::RequestTooLarge => 413,
             Self::VersionGone => 410,
             Self::NotReadyForItem => 429,
-            Self::TimedOut(..) | Self::CallerTimedOut => 504,
+            Self::TimedOut(..) | Self::Starved(..) | Self::CutShort(..) | Self::CallerTimedOut => 504,
             _ => 500,
         }
     }
 
     fn location(&self) -> Option<&Location> {
         match self {
-            Self::TimedOut(_, place) | Self::Exited(_, place) => place.as_ref(),
+            Self::TimedOut(_, place)
+            | Self::Starved(_, place)
+            | Self::CutShort(_, place)
+            | Self::Exited(_, place) => place.as_ref(),
             _ => None,
         }
     }
@@ -101,6 +108,17 @@ impl Failure {
             Self::TimedOut(limit, Some(_)) => Message(
                 "watchdog.timeout-here",
                 "this was still running after {limit} and was stopped.",
+                vec![("limit", limit.to_string())],
+            ),
+            Self::Starved(limit, _) => Message(
+                "watchdog.timeout-starved",
+                "this was still running after {limit} and was stopped. It had to wait for the processor, which was \
+                 busy with other programs. Try again when the Pi is less busy.",
+                vec![("limit", limit.to_string())],
+            ),
+            Self::CutShort(limit, _) => Message(
+                "watchdog.timeout-inherited",
+                "this was still running after {limit} and was stopped, because its caller had run out of time.",
                 vec![("limit", limit.to_string())],
             ),
             Self::CallerTimedOut => Message(
@@ -215,6 +233,8 @@ mod tests {
             Failure::IncompleteRequest,
             Failure::RequestTooLarge,
             Failure::CallerTimedOut,
+            Failure::Starved(GoDuration(Duration::ZERO), None),
+            Failure::CutShort(GoDuration(Duration::ZERO), None),
             Failure::NotReadyForItem,
             Failure::ResponseTooLarge(1),
             Failure::HeadersTooLarge(1),

@@ -11,6 +11,8 @@
 //!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
 //! ```
 //!
+//! The head of `STOP` is `waiting` if the replica was mostly idle, and `delayed` if the program is not to blame.
+//!
 //! Data that is not a frame is treated as the interpreter's final output, because Python writes its traceback to the
 //! socket when it crashes.
 
@@ -20,6 +22,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::failure::Failure;
+use super::interpreter::Location;
 
 pub(super) const LOAD: u32 = 0;
 pub(super) const CALL: u32 = 1;
@@ -58,6 +61,14 @@ impl Frame {
     /// Whether the body is a Python crash report.
     pub(super) fn is_crash(&self) -> bool {
         self.kind == CRASH
+    }
+
+    /// Returns the file and line that an error response names.
+    pub(super) fn location(&self) -> Option<Location> {
+        let mut lines = str::from_utf8(&self.head).ok()?.lines();
+        let place = lines.find_map(|line| line.strip_prefix("x-function-error: "))?;
+        let (file, line) = place.rsplit_once(':')?;
+        Some((file.to_owned(), line.to_owned()))
     }
 
     /// Creates a response on behalf of an interpreter.

@@ -25,6 +25,7 @@ use crate::children::{Children, ExitStatus};
 use crate::config::{Fprocess, LogFormat};
 use crate::duration::GoDuration;
 use crate::mode::http::START_TIMEOUT;
+use crate::usage::{Sample, Spent};
 
 /// If a call is waiting and all interpreters have been unresponsive for this long, another interpreter is started.
 const HANG_TIMEOUT: Duration = Duration::from_millis(100);
@@ -34,6 +35,10 @@ const MAX_INTERPRETERS: usize = 4;
 
 /// How long an interpreter may take to report which line a timed-out call was running.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A call's use of the processor is measured only after this long, so that quick calls cost nothing. Calls also share
+/// any sample that is newer than this.
+const SAMPLE_AFTER: Duration = Duration::from_millis(400);
 
 /// The settings for starting an interpreter, shared by all pools.
 pub(super) struct Launcher {
@@ -54,6 +59,7 @@ pub(super) struct Pool {
     /// Each call that is waiting for an interpreter holds a clone, so the reference count shows whether any calls are
     /// waiting.
     waiters: Rc<()>,
+    last_sample: RefCell<Option<Rc<Sample>>>,
     /// A shared lock on the handler file, which signals to the node that this version is in use.
     _lock: Option<File>,
 }
@@ -68,6 +74,7 @@ impl Pool {
             interpreters: RefCell::default(),
             available: Rc::new(Semaphore::new(0)),
             waiters: Rc::default(),
+            last_sample: RefCell::default(),
             _lock: handlers.find(|handler| handler.try_lock_shared().is_ok()),
         })
     }
@@ -134,11 +141,30 @@ impl Pool {
         }
         let response = tokio::select! {
             response = &mut response => response,
-            limit = timer => return self.stop(&interpreter, call, response, GoDuration(limit)).await,
+            (allowed, spent) = self.measure(timer, limit) => {
+                let is_cut_short = allowed < limit / 2;
+                return self.stop(&interpreter, call, response, GoDuration(allowed), spent, is_cut_short).await;
+            }
         };
         self.shrink();
         let exit_status = || interpreter.exit_status().unwrap_or(ExitStatus::Exited(0));
         response.map_err(|_| Failure::Exited(exit_status(), interpreter.crash_location()))
+    }
+
+    /// Waits for a call's `timer`. Returns its result, and how the replica spent the time.
+    async fn measure(&self, timer: impl Future<Output = Duration>, limit: Duration) -> (Duration, Spent) {
+        let mut timer = pin!(timer);
+        if let Ok(allowed) = timeout(SAMPLE_AFTER.max(limit / 10), &mut timer).await {
+            return (allowed, Spent::default());
+        }
+        let first = self.sample();
+        (timer.await, self.sample().since(&first))
+    }
+
+    fn sample(&self) -> Rc<Sample> {
+        let mut last = self.last_sample.borrow_mut();
+        last.take_if(|sample| sample.age() > SAMPLE_AFTER);
+        last.get_or_insert_with(|| Rc::new(Sample::take())).clone()
     }
 
     /// Stops a call that has timed out, and reports the line that it was running. The interpreter gets no new calls and
@@ -149,17 +175,33 @@ impl Pool {
         call: u32,
         mut response: oneshot::Receiver<Frame>,
         limit: GoDuration,
+        spent: Spent,
+        is_cut_short: bool,
     ) -> Result<Frame, Failure> {
+        let is_delayed = is_cut_short || spent == Spent::Starved;
+        let cause = match spent {
+            _ if is_delayed => "delayed",
+            Spent::Waiting => "waiting",
+            _ => "",
+        };
         self.interpreters
             .borrow_mut()
             .retain(|other| !Rc::ptr_eq(other, interpreter));
         interpreter.send(Frame {
             kind: STOP,
             call,
+            head: cause.into(),
             body: limit.to_string().into(),
-            ..Frame::default()
         });
+        let failure = |location| match spent {
+            Spent::Starved => Failure::Starved(limit, location),
+            _ if is_cut_short => Failure::CutShort(limit, location),
+            _ => Failure::TimedOut(limit, location),
+        };
         if let Ok(Ok(response)) = timeout(STOP_TIMEOUT, &mut response).await {
+            if is_delayed && response.head.starts_with(b"504") {
+                return Ok(failure(response.location()).frame());
+            }
             return Ok(response);
         }
         if interpreter.calls_in_flight() == 1 {
@@ -167,7 +209,7 @@ impl Pool {
             interpreter.abort();
             _ = timeout(STOP_TIMEOUT, response).await;
         }
-        Err(Failure::TimedOut(limit, interpreter.crash_location()))
+        Err(failure(interpreter.crash_location()))
     }
 
     /// Waits for a free interpreter and reserves it.
