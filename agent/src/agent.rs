@@ -49,7 +49,7 @@ use crate::{
         handles::{OrderSink, Report, SharedReplicas},
         logs::Logs,
         reconciler::{self, Reconciler},
-        renewal, sleep, usage,
+        renewal, usage,
     },
     runs::{self, Runs},
     updates::{self, Updates},
@@ -466,20 +466,8 @@ impl Agent {
             };
             updates.follow(channels, self.bulk, gateway.clone(), stop.clone())
         });
-        let sleeper = sleep::run(
-            engine.clone(),
-            self.replicas.clone(),
-            report.clone(),
-            vitals.clone(),
-            gateway.clone(),
-            stop.clone(),
-        );
-        let renewer = renewal::run(
-            engine.clone(),
-            self.replicas.clone(),
-            report.clone(),
-            gateway.clone(),
-        );
+        let shortage = usage::watch_shortage(self.replicas.clone(), vitals.clone());
+        let renewer = renewal::run(engine.clone(), self.replicas.clone());
         let meter = usage::run(
             engine.clone(),
             self.replicas.clone(),
@@ -491,7 +479,6 @@ impl Agent {
             engine.clone(),
             self.replicas.clone(),
             self.reconciler_outputs,
-            self.list_requests,
             self.gateway,
             secrets,
             source_code,
@@ -522,11 +509,11 @@ impl Agent {
             .as_ref()
             .map(|store| cleaner::run(store, self.image_sources, stop.clone()));
         tokio::join!(
-            reconciler.run(stop.clone()),
+            Box::pin(reconciler.run(self.list_requests, stop.clone())),
             sync.run(self.heartbeat, stop.clone()),
             OptionFuture::from(cleaner),
             Box::pin(engine.keep_sandboxes(stop.clone())),
-            sleeper,
+            stop.run_until_cancelled(shortage),
             stop.run_until_cancelled(Box::pin(renewer)),
             meter,
             fetch_secrets,

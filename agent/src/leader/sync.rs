@@ -370,8 +370,8 @@ impl SyncLoop {
         }
         let on_stick = self.inputs.update_on_stick.borrow().clone();
         let (systems, programs): (Vec<_>, Vec<_>) = on_stick.into_iter().partition(|id| id.system.is_some());
-        let replicas = report.replicas.iter().flatten();
-        let calls = replicas.map(|(id, _)| (*id, self.gateway.local_calls(*id)));
+        let activities = self.gateway.activity().into_iter();
+        let calls = activities.map(|(id, activity)| (id, activity.started));
         let vitals = NodeVitals {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
             ..self.vitals(report.engine_facts.warnings)
@@ -384,7 +384,7 @@ impl SyncLoop {
             generation: self.outputs.orders.generation(),
             routes: self.routes,
             accepts_route_changes: true,
-            memory: None,
+            memory: Some(self.outputs.orders.memory_report(&self.gateway)),
             replicas: report.replicas,
             counters: if brief {
                 self.gateway.busy_counters()

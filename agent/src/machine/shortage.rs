@@ -6,7 +6,7 @@
 //!   └──────────── enough has been free for a while ───────────────────┘
 //! ```
 //!
-//! The logic is pure, with readings and time passed in. During a shortage, [`crate::replicas::sleep`] stops idle
+//! The logic is pure, with readings and time passed in. During a shortage, [`crate::memory`] unloads idle
 //! replicas. If it lasts, the leader places no new replicas on the node (`cluster::placement::schedule`).
 
 use std::time::Duration;

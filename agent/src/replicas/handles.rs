@@ -11,7 +11,9 @@ use std::{
 use api::{
     FunctionName, Generation, Memory, ReplicaId,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
+    memory::{EngineHealth, MemoryReport},
 };
+use gateway::Gateway;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{Notify, watch},
@@ -38,11 +40,14 @@ pub(crate) struct Report {
     /// `None` until the images have been listed.
     pub(crate) images: Option<Arc<ImageList>>,
     pub(crate) engine_facts: EngineFacts,
+    pub(crate) engine: EngineHealth,
+    /// The called replicas that cannot be loaded soon.
+    pub(crate) blocked: BTreeSet<ReplicaId>,
 }
 
 impl Report {
-    /// Returns whether this report has changes since `sent` that the leader must receive immediately. A replica falling
-    /// asleep or waking up is not urgent.
+    /// Returns whether this report has changes since `sent` that the leader must receive immediately. A change of
+    /// residence is not urgent.
     pub(crate) fn has_urgent_changes(&self, sent: &Self) -> bool {
         let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
             id == sent_id
@@ -52,11 +57,15 @@ impl Report {
             (Some(new), Some(old)) => new.len() == old.len() && new.iter().zip(old).all(is_same),
             (new, old) => new == old,
         };
-        !has_same_replicas || self.images != sent.images || self.engine_facts != sent.engine_facts
+        !has_same_replicas
+            || self.images != sent.images
+            || self.engine_facts != sent.engine_facts
+            || self.engine != sent.engine
+            || !self.blocked.is_subset(&sent.blocked)
     }
 }
 
-/// This node's replicas, shared between the reconciler, the sleep task and the usage meter.
+/// This node's replicas, shared between the reconciler and the tasks that inform it.
 #[derive(Clone, Debug)]
 pub(crate) struct SharedReplicas(Arc<Inner>);
 
@@ -65,6 +74,7 @@ struct Inner {
     started: Instant,
     replicas: Mutex<Replicas>,
     wake: Notify,
+    measure_now: Notify,
 }
 
 impl SharedReplicas {
@@ -74,6 +84,7 @@ impl SharedReplicas {
             started: Instant::now(),
             replicas: Mutex::new(Replicas::new(memory)),
             wake: Notify::new(),
+            measure_now: Notify::new(),
         }))
     }
 
@@ -92,9 +103,14 @@ impl SharedReplicas {
         self.0.replicas.lock()
     }
 
-    /// Makes the reconciler run a pass, because orders arrived or a replica went to sleep or woke up.
+    /// Makes the reconciler run a pass.
     pub(super) fn wake_reconciler(&self) {
         self.0.wake.notify_one();
+    }
+
+    /// Returns the signal that makes the usage meter measure early.
+    pub(super) fn measure_now(&self) -> &Notify {
+        &self.0.measure_now
     }
 
     /// Waits for [`Self::wake_reconciler`].
@@ -162,6 +178,13 @@ impl OrderSink {
     /// Returns the replicas that calls are waiting for, according to the leader's latest hints.
     pub(crate) fn urgent(&self) -> BTreeSet<ReplicaId> {
         self.replicas.lock().advice.urgent.clone()
+    }
+
+    /// Reports the node's memory with the current calls of `gateway`, most of which never wake the reconciler.
+    pub(crate) fn memory_report(&self, gateway: &Gateway) -> MemoryReport {
+        let mut replicas = self.replicas.lock();
+        replicas.set_activity(&gateway.activity(), self.replicas.now());
+        replicas.memory_report()
     }
 
     /// Stops all replicas and rejects any later orders.

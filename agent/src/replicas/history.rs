@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{Message, functions::spec::Probe, leader::sync::Phase, message};
 
-use super::{ProbeKind, RESTART_DELAYS};
+use super::ProbeKind;
 use crate::{
     engine::{ObservedReplica, State},
     replicas::{
@@ -32,10 +32,19 @@ const FINAL_AFTER: Duration = Duration::from_secs(10);
 /// them. After that many, the replica is suspected of causing the outages.
 const MAX_EXCUSED_OUTAGES: u32 = 3;
 
+/// The longest delay after a failure. A replica that always crashes is started once a minute.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// Returns the delay after this many consecutive failures. It starts at one second, and doubles each time.
+pub(super) fn backoff(failures: u32) -> Duration {
+    Duration::from_secs(1 << failures.saturating_sub(1).min(10)).min(MAX_BACKOFF)
+}
+
 /// The failure counters from before a recent failure. They are restored if an engine outage turns out to be the cause.
 #[derive(Clone, Debug)]
 struct Checkpoint {
     at: Now,
+    is_presumed_ready: bool,
     failures: u32,
     restarts: u32,
     failure_reason: Message,
@@ -61,8 +70,8 @@ pub(super) struct History {
     exit_counted: bool,
     /// Whether a start has succeeded since the engine last listed its replicas.
     just_started: bool,
-    /// Whether the replica was stopped while idle, is now restarting for a call, and has not responded yet.
-    is_waking: bool,
+    /// Whether the replica was unloaded or deferred, and has neither responded nor failed since.
+    is_presumed_ready: bool,
     failures: u32,
     restarts: u32,
     failure_reason: Message,
@@ -94,14 +103,42 @@ impl History {
         self.failures > 0
     }
 
-    /// Returns whether the replica is being restarted for a call, and has not responded yet.
-    pub(super) fn is_waking(&self) -> bool {
-        self.is_waking
+    /// Returns whether the replica is reported as ready although its calls must wait for it to load.
+    pub(super) fn is_presumed_ready(&self) -> bool {
+        self.is_presumed_ready
+    }
+
+    /// Returns whether the current run has yet to respond, and still has time to do so.
+    pub(super) fn is_starting(&self, now: Now) -> bool {
+        !self.is_ready() && !self.was_ready && now < self.run_since + READY_TIMEOUT
+    }
+
+    pub(super) fn presume_ready(&mut self) {
+        self.reset_probes();
+        self.is_presumed_ready = true;
+        self.exit_counted = true;
+        self.exit_excused = true;
+    }
+
+    /// Records that the replica is giving up its memory. If it is not ready, its run has failed.
+    pub(super) fn record_unload(&mut self, actual: &mut Actual, now: Now) {
+        if self.is_ready() {
+            self.reset_failures_if_stable(now);
+            self.run_since = now;
+            self.presume_ready();
+        } else {
+            self.record_failure(
+                reasons::not_ready(READY_TIMEOUT, &self.last_probe_error),
+                actual,
+                now,
+            );
+            self.exit_counted = true;
+        }
     }
 
     /// Records that the engine is unreachable, and discounts the failures that its shutdown may have caused.
     pub(super) fn engine_lost(&mut self, actual: &mut Actual) {
-        self.outages = if self.is_ready() {
+        self.outages = if self.is_ready() || self.is_presumed_ready && actual.busy.is_none() {
             0
         } else {
             self.outages.saturating_add(1)
@@ -117,6 +154,7 @@ impl History {
         if let Some(before) = self.checkpoint.take() {
             (self.failures, self.restarts, self.failure_reason) =
                 (before.failures, before.restarts, before.failure_reason);
+            self.is_presumed_ready |= before.is_presumed_ready && !self.is_ready();
             self.exit_excused = true;
             actual.retry_at = Now::ZERO;
         }
@@ -126,6 +164,7 @@ impl History {
     fn save_checkpoint(&mut self, now: Now) {
         self.checkpoint.get_or_insert_with(|| Checkpoint {
             at: now,
+            is_presumed_ready: self.is_presumed_ready,
             failures: self.failures,
             restarts: self.restarts,
             failure_reason: self.failure_reason.clone(),
@@ -194,13 +233,15 @@ impl History {
                 self.exit_excused = false;
             }
             State::Running { .. } if self.exit_counted => {
-                // The replica was restarted manually.
+                // The replica was restarted manually, or could not be unloaded.
                 self.exit_counted = false;
                 self.run_since = now;
             }
-            // An unloaded replica counts as ready, because only ready replicas are unloaded. This may have happened
-            // before the agent restarted.
-            State::Unloaded if !self.is_waking => _ = self.ready_since.get_or_insert(now),
+            // Only ready replicas are unloaded or frozen, perhaps by an earlier agent.
+            State::Unloaded if !busy && !self.has_failed() => self.presume_ready(),
+            State::Frozen { .. } if after_gap && actual.seen.is_none() && !self.is_presumed_ready => {
+                self.ready_since = Some(now)
+            }
             _ => {}
         }
     }
@@ -227,7 +268,6 @@ impl History {
 
     /// Records that the replica has stopped serving, for any reason.
     fn mark_down(&mut self, actual: &mut Actual) {
-        self.is_waking = false;
         self.reset_probes();
         actual.routable = false;
     }
@@ -235,23 +275,23 @@ impl History {
     fn record_failure(&mut self, reason: Message, actual: &mut Actual, now: Now) {
         self.save_checkpoint(now);
         self.failure_reason = reason;
+        self.is_presumed_ready = false;
         self.mark_down(actual);
         self.failures = self.failures.saturating_add(1);
-        let (initial, max) = RESTART_DELAYS;
-        let pause = initial.saturating_mul(1 << (self.failures - 1).min(10)).min(max);
-        actual.retry_at = now + pause;
+        actual.retry_at = now + backoff(self.failures);
     }
 
-    pub(super) fn record_start(&mut self, actual: &Actual, now: Now) {
-        match actual.seen.as_ref().map(|seen| &seen.state) {
+    pub(super) fn record_start(&mut self, actual: &mut Actual, now: Now) {
+        match actual.state() {
             Some(State::Exited(_)) if !self.exit_excused => self.restarts = self.restarts.saturating_add(1),
-            Some(State::Unloaded) => {
-                self.is_waking = true;
-                self.run_since = now;
-                self.reset_probes();
-            }
+            // A container keeps its run id when it is loaded again.
+            Some(State::Unloaded) => self.exit_counted = false,
             _ => {}
         }
+        actual.routable |= self.is_presumed_ready;
+        self.step_excused = false;
+        self.run_since = now;
+        self.reset_probes();
     }
 
     pub(super) fn record_probe(
@@ -271,7 +311,7 @@ impl History {
                     self.readiness_failures = 0;
                     self.successes = self.successes.saturating_add(1);
                     if self.ready_since.is_some() || self.successes >= readiness.successes {
-                        self.is_waking = false;
+                        self.is_presumed_ready = false;
                         self.outages = 0;
                         self.ready_since.get_or_insert(now);
                         self.reset_failures_if_stable(now);
@@ -323,10 +363,7 @@ impl History {
             return;
         };
         let is_starting = !self.passed_health_check && now.saturating_sub(self.run_since) < grace;
-        // A healthy replica can fail the check too: if it is frozen during the check, or if its watchdog is stopping
-        // and has removed the lock file.
-        let is_interrupted = actual.is_asleep || actual.busy.is_some();
-        if is_starting || is_interrupted || !(self.was_ready || self.is_ready()) {
+        if is_starting || actual.busy.is_some() || !(self.was_ready || self.is_ready()) {
             return;
         }
         self.health_check_failures = self.health_check_failures.saturating_add(1);
@@ -400,14 +437,12 @@ impl History {
 
     /// Returns the replica's phase, and the reason for it.
     pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, Message) {
-        let is_unloaded = actual
-            .seen
-            .as_ref()
-            .is_some_and(|seen| seen.state == State::Unloaded);
-        let is_waking = self.is_waking && now.saturating_sub(self.run_since) < READY_TIMEOUT;
-        if (self.ready_since.is_some() || is_waking) && !actual.must_restart {
-            // This includes sleeping replicas, which the next call wakes.
-            let text = if is_unloaded && !self.is_waking {
+        let is_loading = actual.address().is_some() && actual.busy.is_none()
+            || matches!(actual.busy, Some(Busy::Starting(_)));
+        let is_overdue = is_loading && !self.is_starting(now);
+        if (self.is_ready() || self.is_presumed_ready && !is_overdue) && !actual.must_restart {
+            // Replicas without a container get no reason, because hundreds of them would double the size of the report.
+            let text = if actual.state() == Some(&State::Unloaded) && actual.busy.is_none() {
                 message!("replicas.unloaded", "asleep, and stopped to free its memory")
             } else {
                 Message::default()

@@ -1,9 +1,8 @@
-//! Plans the steps that turn the existing replicas into the desired ones.
+//! The desired and the actual state of a replica, and the rules for stopping one that differs from its order.
 //!
-//! Planning is pure: it compares the complete sets, with time passed in. Stops come first, because they free memory.
-//! [`crate::engine`] executes the steps, and [`crate::replicas`] remembers their results.
+//! The rules are pure, with time passed in. [`crate::memory`] decides when the desired replicas run.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica};
 
@@ -44,8 +43,6 @@ pub struct Actual {
     pub routable: bool,
     /// The number of invocations in flight.
     pub in_flight: u32,
-    /// Whether the replica was frozen or stopped because it was idle, and should stay that way.
-    pub is_asleep: bool,
     /// Whether the replica must be restarted because it stopped responding.
     pub must_restart: bool,
 }
@@ -55,26 +52,68 @@ pub struct Actual {
 pub enum Busy {
     /// The replica is being started. The message describes the progress.
     Starting(Message),
-    /// The replica is being stopped, paused or resumed.
+    /// The replica is being stopped or resumed.
     Changing,
+    /// The replica is being frozen.
+    Freezing,
+    /// The replica is being stopped, although it is still desired.
+    Unloading,
     /// A step has finished, but the engine has not listed its replicas since.
     Settling,
 }
 
-/// Returns the steps from `actual` to `wanted` that are due at `now`. Stops come first, to free memory.
-pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, &Actual>, now: Now) -> Vec<Step> {
-    let stops = actual
-        .iter()
-        .filter_map(|(replica, actual)| stop(*replica, wanted.replicas.get(replica), actual, now));
-    let absent = Actual::default();
-    let starts = wanted.replicas.iter().filter_map(|(replica, desired)| {
-        let actual = actual.get(replica).copied().unwrap_or(&absent);
-        start(*replica, desired, wanted.generation, actual, now)
-    });
-    stops.chain(starts).collect()
+impl DesiredSet {
+    /// Returns the step that starts `replica`, if it is desired.
+    pub(super) fn start(&self, replica: ReplicaId) -> Option<Step> {
+        Some(Step::Start {
+            replica,
+            desired: Box::new(self.replicas.get(&replica)?.clone()),
+            generation: self.generation,
+        })
+    }
 }
 
-fn stop(replica: ReplicaId, desired: Option<&DesiredReplica>, actual: &Actual, now: Now) -> Option<Step> {
+impl Actual {
+    pub(super) fn state(&self) -> Option<&State> {
+        self.seen.as_ref().map(|seen| &seen.state)
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.state(), Some(State::Running { .. }))
+    }
+
+    pub(super) fn is_frozen(&self) -> bool {
+        matches!(self.state(), Some(State::Frozen { .. }))
+    }
+
+    /// Returns the address of the replica's process, if it has one.
+    pub(super) fn address(&self) -> Option<SocketAddr> {
+        match self.state()? {
+            State::Running { address } | State::Frozen { address } => Some(*address),
+            State::Created | State::Unloaded | State::Exited(_) => None,
+        }
+    }
+
+    pub(super) fn set_frozen(&mut self, is_frozen: bool) {
+        if let Some(address) = self.address()
+            && let Some(seen) = &mut self.seen
+        {
+            seen.state = if is_frozen {
+                State::Frozen { address }
+            } else {
+                State::Running { address }
+            };
+        }
+    }
+}
+
+/// Returns the step that stops `replica`, if one is due.
+pub(super) fn stop(
+    replica: ReplicaId,
+    desired: Option<&DesiredReplica>,
+    actual: &Actual,
+    now: Now,
+) -> Option<Step> {
     let stop_within = |grace| Some(Step::Stop { replica, grace });
     match (&actual.busy, &actual.seen) {
         // Cancels a start that is no longer wanted, even while its image is being pulled.
@@ -86,7 +125,7 @@ fn stop(replica: ReplicaId, desired: Option<&DesiredReplica>, actual: &Actual, n
     let seen = actual.seen.as_ref()?;
     match desired {
         Some(desired) if !seen.matches(desired) => stop_within(seen.grace),
-        Some(_) if actual.must_restart && is_running(actual) => {
+        Some(_) if actual.must_restart && actual.is_running() => {
             stop_within(UNRESPONSIVE_GRACE.min(seen.grace))
         }
         Some(_) => None,
@@ -109,54 +148,5 @@ pub(crate) fn drained_at(actual: &Actual, grace: Duration, now: Now) -> Now {
         since + ROUTES_SETTLE
     } else {
         since + grace.max(ROUTES_SETTLE)
-    }
-}
-
-fn is_running(actual: &Actual) -> bool {
-    matches!(
-        actual.seen,
-        Some(ObservedReplica {
-            state: State::Running { .. },
-            ..
-        })
-    )
-}
-
-fn start(
-    replica: ReplicaId,
-    desired: &DesiredReplica,
-    generation: Generation,
-    actual: &Actual,
-    now: Now,
-) -> Option<Step> {
-    if actual.busy.is_some() {
-        return None;
-    }
-    let start = || Step::Start {
-        replica,
-        desired: Box::new(desired.clone()),
-        generation,
-    };
-    match &actual.seen {
-        Some(seen) if !seen.matches(desired) => None,
-        Some(ObservedReplica {
-            state: State::Running { .. },
-            ..
-        }) => None,
-        Some(ObservedReplica {
-            state: State::Frozen { .. },
-            ..
-        }) => (!actual.is_asleep).then_some(Step::Thaw { replica }),
-        // While an idle replica is being stopped to free memory, it briefly appears as `Created`, because it has lost
-        // its address.
-        Some(ObservedReplica {
-            state: State::Created | State::Unloaded,
-            ..
-        }) if actual.is_asleep => None,
-        Some(ObservedReplica {
-            state: State::Created | State::Exited(_) | State::Unloaded,
-            ..
-        })
-        | None => (now >= actual.retry_at).then(start),
     }
 }

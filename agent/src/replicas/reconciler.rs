@@ -1,7 +1,7 @@
 //! Executes the plan of [`crate::replicas`] on a real engine.
 //!
-//! One task lists the replicas, plans, spawns steps and probes, and collects their results. It runs the same pass
-//! whenever it is woken by orders, engine events, results or a timer.
+//! One task plans, spawns steps and probes, and collects their results. It runs the same pass whenever it is woken by
+//! orders, calls, listings, results or a timer. It is the only source of steps, and never waits for the engine.
 
 use std::{
     collections::BTreeMap,
@@ -10,46 +10,38 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ReplicaId, ToMessage, functions::spec::Probe, leader::sync::DesiredReplica, message};
+use api::{Message, ReplicaId, ToMessage, functions::spec::Probe, memory::tuning::BUSY_CHECK, message};
+use futures_util::future::join_all;
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::{mpsc, watch},
     task::AbortHandle,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::{
-    engine::{Engine, EngineError, EngineFacts, Progress, Supply},
+    engine::{Engine, EngineError, EngineFacts, Progress},
     files::{secrets::Secrets, sources::SourceCode},
-    images::listing::{ImageList, ListRequest},
+    images::listing::ListRequest,
     publish::publish,
     replicas::{
-        ProbeKind,
+        ProbeKind, Replicas,
         handles::{Report, SharedReplicas},
-        plan::Step,
+        monitor::Monitor,
+        plan::{Now, Step},
         probe::send_probe,
-        prober, rotation,
+        prober,
     },
 };
 
-/// How often the engine's replicas are listed when no events arrive. This catches missed events and manually removed
-/// containers, and costs one `list` call each time.
-const LIST_INTERVAL: Duration = Duration::from_secs(15);
+/// While the end of any call can cause a pass, the reconciler rests this many times as long as the last pass took. The
+/// node has CPU priority over functions, so continuous passes would slow them down.
+const REST_FACTOR: u32 = 4;
 
-/// The interval between checks of a draining replica's remaining invocations.
-const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The shortest and longest interval between searches for an idle replica to stop, while another replica is waiting for
-/// memory or a sandbox.
-const QUEUE_INTERVAL: (Duration, Duration) = (Duration::from_millis(15), Duration::from_millis(250));
-
-/// The time limit for listing the replicas. If it expires, the engine is considered unreachable.
-const LIST_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
-const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+/// The longest rest, because a call to a frozen replica may have to wait for it.
+const MAX_REST: Duration = Duration::from_millis(15);
 
 /// The capacity of the channel that carries task events to the reconciler.
 const EVENT_CAPACITY: usize = 256;
@@ -92,56 +84,19 @@ pub(crate) struct Outputs {
 pub(crate) struct Reconciler<E> {
     engine: Arc<E>,
     replicas: SharedReplicas,
-    outputs: Outputs,
-    list_requests: mpsc::UnboundedReceiver<ListRequest>,
+    monitor: Arc<Monitor<E>>,
+    outputs: Arc<Outputs>,
     gateway: Gateway,
     secrets: Secrets,
     source_code: SourceCode,
-    engine_facts: Option<EngineFacts>,
-    /// The last logged engine error. Repeats are not logged, to limit writes to the SD card.
-    logged_error: Option<Message>,
-    reconnect_delay: Duration,
     event_sender: mpsc::Sender<TaskEvent>,
     events: mpsc::Receiver<TaskEvent>,
     tasks: BTreeMap<ReplicaId, (u64, AbortHandle)>,
     next_task: u64,
     probers: BTreeMap<ReplicaId, (ProberConfig, AbortHandle)>,
     addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
-    /// Whether the images must be listed again, because some may have been added or removed.
-    images_stale: bool,
-    /// Requests that are waiting for the next list of images.
-    pending_lists: Vec<ListRequest>,
-}
-
-/// Gives the `rotation` module access to the gateway and the engine during one reconciler pass.
-struct Host<'a, E> {
-    gateway: &'a Gateway,
-    engine: &'a E,
-    holds: &'a mut Vec<Hold>,
-}
-
-impl<E: Engine> rotation::Host for Host<'_, E> {
-    fn calls(&self, replica: ReplicaId) -> (u64, bool) {
-        (
-            self.gateway.local_calls(replica),
-            self.gateway.local_in_flight(replica) > 0,
-        )
-    }
-
-    fn hold(&mut self, replica: ReplicaId) -> bool {
-        let hold = self.gateway.hold(replica);
-        // If the replica is frozen, waking it ends the sleep task that is holding back its calls.
-        self.gateway.wake(replica);
-        hold.map(|hold| self.holds.push(hold)).is_some()
-    }
-
-    fn supply(&self, desired: &DesiredReplica) -> Supply {
-        self.engine.supply(desired)
-    }
-
-    fn can_recycle(&self, run: &str) -> bool {
-        self.engine.can_recycle(run)
-    }
+    holds: BTreeMap<ReplicaId, Hold>,
+    watches_activity: bool,
 }
 
 impl<E: Engine> Reconciler<E> {
@@ -149,158 +104,106 @@ impl<E: Engine> Reconciler<E> {
         engine: Arc<E>,
         replicas: SharedReplicas,
         outputs: Outputs,
-        list_requests: mpsc::UnboundedReceiver<ListRequest>,
         gateway: Gateway,
         secrets: Secrets,
         source_code: SourceCode,
     ) -> Self {
         let (event_sender, events) = mpsc::channel(EVENT_CAPACITY);
         Self {
+            monitor: Arc::new(Monitor::new(engine.clone(), replicas.clone())),
             engine,
             replicas,
-            outputs,
-            list_requests,
+            outputs: Arc::new(outputs),
             gateway,
             secrets,
             source_code,
-            engine_facts: None,
-            logged_error: None,
-            reconnect_delay: RECONNECT_DELAYS.0,
             event_sender,
             events,
             tasks: BTreeMap::new(),
             next_task: 0,
             probers: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            images_stale: true,
-            pending_lists: Vec::new(),
+            holds: BTreeMap::new(),
+            watches_activity: false,
         }
     }
 
     /// Runs until `stop` is cancelled. Replicas keep running afterwards.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
-        let mut needs_listing = true;
-        let mut listed_at = Instant::now();
+    pub(crate) async fn run(
+        mut self,
+        list_requests: mpsc::UnboundedReceiver<ListRequest>,
+        stop: CancellationToken,
+    ) {
+        let monitor = self.monitor.clone();
+        let outputs = self.outputs.clone();
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => {}
+            () = monitor.watch_health() => {}
+            () = monitor.watch_replicas(&outputs.bridge) => {}
+            () = monitor.watch_images(list_requests, &outputs.report) => {}
+            () = self.run_passes() => {}
+        }
+        self.tasks.values().for_each(|(_, task)| task.abort());
+        self.probers.values().for_each(|(_, task)| task.abort());
+        let progress: Progress = Arc::new(|_| {});
+        let progress = &progress;
+        let engine = &*self.engine;
+        thaw_all(&self.replicas, |replica| async move {
+            if let Err(error) = engine.run(&Step::Thaw { replica }, progress).await {
+                warn!(%replica, error = %error.message(), "failed to resume a replica");
+            }
+        })
+        .await;
+    }
+
+    async fn run_passes(&mut self) {
         loop {
-            if needs_listing || self.engine_facts.is_none() || listed_at.elapsed() >= LIST_INTERVAL {
-                needs_listing = !self.refresh_listing().await;
-                listed_at = Instant::now();
-            }
             let started = Instant::now();
-            self.reconcile();
-            let took = started.elapsed();
-            self.refresh_images().await;
-            let wait = if needs_listing {
-                self.reconnect_delay
-            } else {
-                self.next_pass(took)
+            let due = self.reconcile();
+            let rested_at = Instant::now() + (started.elapsed() * REST_FACTOR).min(MAX_REST);
+            let called = async {
+                self.gateway.needs_start().await;
+                if self.watches_activity && Instant::now() < rested_at {
+                    sleep_until(rested_at).await;
+                }
             };
-            tokio::select! {
-                () = stop.cancelled() => break,
-                () = self.replicas.woken() => {}
-                Some(request) = self.list_requests.recv() => self.pending_lists.push(request),
-                () = self.gateway.needs_start() => {}
-                () = self.engine.changed() => needs_listing = true,
-                () = self.engine.images_changed() => self.images_stale = true,
-                Some(event) = self.events.recv() => needs_listing |= self.handle(event),
-                () = sleep(wait) => {}
-            }
-            while let Ok(event) = self.events.try_recv() {
-                needs_listing |= self.handle(event);
-            }
-        }
-        let tasks = self.tasks.into_values().map(|(_, task)| task);
-        tasks
-            .chain(self.probers.into_values().map(|(_, task)| task))
-            .for_each(|task| task.abort());
-    }
-
-    /// Lists the replicas, first connecting to the engine if an attempt is due. Returns whether it succeeded.
-    async fn refresh_listing(&mut self) -> bool {
-        match self.try_refresh_listing().await {
-            Ok(()) => {
-                self.reconnect_delay = RECONNECT_DELAYS.0;
-                self.logged_error = None;
-                true
-            }
-            Err(error) => {
-                let text = error.message();
-                if self.logged_error.as_ref() != Some(&text) {
-                    warn!(error = %text, "the engine is not responding");
-                    self.logged_error = Some(text.clone());
-                }
-                self.replicas.lock().mark_engine_lost();
-                self.engine_facts = None;
-                self.outputs
-                    .report
-                    .send_modify(|report| report.engine_facts.warnings = [text].into());
-                self.reconnect_delay = (self.reconnect_delay * 2).min(RECONNECT_DELAYS.1);
-                false
+            let wait = due.map_or(Duration::MAX, |due| due.saturating_sub(self.replicas.now()));
+            let mut next = tokio::select! {
+                () = self.replicas.woken() => None,
+                () = called => None,
+                () = sleep(wait) => None,
+                event = self.events.recv() => event,
+            };
+            while let Some(event) = next.take().or_else(|| self.events.try_recv().ok()) {
+                self.handle(event);
             }
         }
     }
 
-    async fn try_refresh_listing(&mut self) -> Result<(), EngineError> {
-        if self.engine_facts.is_none() {
-            let engine_facts = self.engine.open().await?;
-            info!(?engine_facts, "the engine is ready");
-            publish(&self.outputs.bridge, engine_facts.gateway);
-            self.engine_facts = Some(engine_facts);
-            self.images_stale = true;
-        }
-        let seen = timeout(LIST_TIMEOUT, self.engine.list())
-            .await
-            .unwrap_or_else(|_| {
-                Err(EngineError::Refused(message!(
-                    "engine.list-timed-out",
-                    "the engine did not list the replicas within {seconds} s",
-                    seconds = LIST_TIMEOUT.as_secs()
-                )))
-            })?;
-        let now = self.replicas.now();
-        self.replicas.lock().observe(seen, now);
-        Ok(())
-    }
-
-    /// Starts the steps that are due, and probes the running replicas.
-    fn reconcile(&mut self) {
+    /// Starts the steps that are due, and probes the running replicas. Returns when the next pass is due.
+    fn reconcile(&mut self) -> Option<Now> {
         let shared = self.replicas.clone();
-        let now = shared.now();
         let mut replicas = shared.lock();
-        replicas.update_asleep(
-            |replica| self.gateway.is_held(replica),
-            |replica| self.gateway.local_in_flight(replica) > 0,
-        );
-        // A call may arrive just before its replica stops. Such a call is either counted as in flight, or held back
-        // until the gateway has stopped routing to that replica.
-        let mut holds = Vec::new();
-        if replicas.is_draining() {
-            let mut counts = BTreeMap::new();
-            for replica in replicas.running().into_keys() {
-                let mut in_flight = self.gateway.local_in_flight(replica);
-                if replicas.is_unwanted(replica) {
-                    let hold = self.gateway.hold(replica);
-                    in_flight = hold.as_ref().map_or(in_flight.max(1), |_| 0);
-                    holds.extend(hold);
-                }
-                counts.insert(replica, in_flight);
+        let now = shared.now();
+        if self.addresses.is_empty() {
+            // The gateway must know an adopted replica before it can hold back its calls.
+            self.publish_addresses(&replicas);
+        }
+        replicas.set_activity(&self.gateway.activity(), now);
+        replicas.set_sandboxes(self.engine.sandboxes());
+        let steps = replicas.steps_with(now, |replica| {
+            if !self.holds.contains_key(&replica) {
+                self.holds
+                    .extend(self.gateway.hold(replica).map(|hold| (replica, hold)));
             }
-            replicas.set_in_flight(&counts);
-        }
-        let mut host = Host {
-            gateway: &self.gateway,
-            engine: &*self.engine,
-            holds: &mut holds,
-        };
-        let mut steps = replicas.rotate(&mut host, now);
-        steps.extend(replicas.steps(now));
-        // Replicas that take turns in memory start and stop often, so logging their steps would wear out the SD card.
-        for step in steps
-            .iter()
-            .filter(|step| !replicas.is_taking_turns(step.replica()))
-        {
-            info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
-        }
+            self.holds.contains_key(&replica)
+        });
+        // The gateway must forget a replica's address before its calls are released or its sandbox is reused.
+        self.publish_addresses(&replicas);
+        self.holds.retain(|replica, _| replicas.is_held(*replica));
+        self.gateway.set_obstacles(replicas.obstacles());
+        self.request_updates(&replicas);
         if let Some(policy) = replicas.start_policy() {
             self.engine.set_start_policy(policy);
         }
@@ -312,15 +215,39 @@ impl<E: Engine> Reconciler<E> {
                 (replica, (address, run, readiness, liveness))
             })
             .collect();
-        drop(replicas);
-        // Publish before running the steps, because the gateway must forget a replica's address before the replica's
-        // sandbox is reused. Calls may also be waiting for the updated addresses.
-        self.publish();
-        drop(holds);
         for step in steps {
+            // Loads and unloads are so frequent that logging them would wear out the SD card.
+            let tracked = &replicas.tracked[&step.replica()];
+            let is_routine = tracked.history.is_presumed_ready() && tracked.actual.unwanted_since.is_none();
+            if matches!(step, Step::Start { .. } | Step::Stop { .. }) && !is_routine {
+                info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
+            }
             self.spawn_step(step);
         }
         self.update_probers(configs);
+        let report = self.report(&replicas, now);
+        let due = replicas.due(now);
+        drop(replicas);
+        publish(&self.outputs.report, report);
+        due
+    }
+
+    /// Asks for the events and measurements that the next decisions depend on.
+    fn request_updates(&mut self, replicas: &Replicas) {
+        if self.watches_activity != replicas.watches_activity() {
+            self.watches_activity = !self.watches_activity;
+            self.gateway.watch_activity(self.watches_activity);
+            if self.watches_activity {
+                // A call may have ended since this pass began.
+                self.replicas.wake_reconciler();
+            }
+        }
+        if replicas.ping_interval() == BUSY_CHECK {
+            self.monitor.ping_now.notify_one();
+        }
+        if replicas.needs_measurement() {
+            self.replicas.measure_now().notify_one();
+        }
     }
 
     fn spawn_step(&mut self, step: Step) {
@@ -375,8 +302,7 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    /// Processes a task's event. Returns whether the engine's replicas must be listed again.
-    fn handle(&mut self, event: TaskEvent) -> bool {
+    fn handle(&mut self, event: TaskEvent) {
         let now = self.replicas.now();
         let mut replicas = self.replicas.lock();
         let is_current = |task: u64, replica| {
@@ -389,113 +315,83 @@ impl<E: Engine> Reconciler<E> {
                 if is_current(task, replica) {
                     replicas.progress(replica, text);
                 }
-                false
             }
             TaskEvent::StepFinished { task, step, result } => {
                 if !is_current(task, step.replica()) {
-                    return false;
+                    return;
                 }
+                if matches!(result, Err(EngineError::Unreachable { .. })) {
+                    replicas.mark_engine_lost();
+                }
+                let has_failed = result.is_err();
                 let result = result.map_err(|error| {
                     let text = error.message();
                     warn!(replica = %step.replica(), step = step.name(), error = %text, "a step failed");
                     text
                 });
                 replicas.finish_step(&step, result, now);
+                if has_failed || replicas.needs_listing(step.replica()) {
+                    self.monitor.list_now.notify_one();
+                }
                 drop(replicas);
                 self.tasks.remove(&step.replica());
                 // Do not list the images after starting a source code function, because that would delay its first
                 // call. If such a start creates a runtime image, the engine reports that separately.
-                self.images_stale |= matches!(&step, Step::Start { desired, .. } if desired.source.is_none());
-                true
+                if matches!(&step, Step::Start { desired, .. } if desired.source.is_none()) {
+                    self.monitor.list_images_now.notify_one();
+                }
             }
             TaskEvent::ProbeFinished {
                 replica,
                 run,
                 kind,
                 result,
-            } => {
-                // A replica that was frozen during the probe could not respond.
-                if result.is_ok() || !self.gateway.is_held(replica) {
-                    replicas.record_probe(replica, &run, kind, result, now);
-                }
-                false
-            }
+            } => replicas.record_probe(replica, &run, kind, result, now),
         }
     }
 
-    async fn refresh_images(&mut self) {
-        let mut requests = std::mem::take(&mut self.pending_lists);
-        requests.extend(std::iter::from_fn(|| self.list_requests.try_recv().ok()));
-        self.images_stale |= !requests.is_empty();
-        if self.engine_facts.is_none() || !self.images_stale {
-            return;
-        }
-        // An error can be ignored here, because the next attempt to list the replicas reports the cause.
-        if let Ok(held) = self.engine.images().await {
-            self.images_stale = false;
-            let images = Arc::new(ImageList::new(held));
-            for request in requests {
-                // The receiver is gone if the request timed out.
-                _ = request.send(Arc::clone(&images));
-            }
-            let images = Some(images);
-            self.outputs.report.send_if_modified(|report| {
-                let changed = report.images != images;
-                report.images = images;
-                changed
-            });
-        }
-    }
-
-    /// Sends changed replica addresses to the gateway, and a changed report to the sync loop.
-    fn publish(&mut self) {
-        let replicas = self.replicas.lock();
-        let (addresses, report) = (replicas.addresses(), replicas.report(self.replicas.now()));
-        let (has_listing, needs_closed_networks) = (replicas.has_listing(), replicas.wants_closed_networks());
-        drop(replicas);
-        let mut engine_facts = self.engine_facts.clone();
-        if let Some(facts) = engine_facts
-            .as_mut()
-            .filter(|facts| facts.is_open && needs_closed_networks)
-        {
-            facts.warnings.insert(message!(
-                "engine.network-unrestricted",
-                "Functions can reach the whole network, even if their access is restricted: \
-                 restrictions need Docker"
-            ));
-        }
+    fn publish_addresses(&mut self, replicas: &Replicas) {
+        let addresses = replicas.addresses();
         // Keep the gateway's addresses while the engine is unreachable, because the replicas may still be running.
-        if has_listing && addresses != self.addresses {
+        if replicas.has_listing() && addresses != self.addresses {
             self.gateway.set_local(&addresses);
             self.addresses = addresses;
         }
-        self.outputs.report.send_if_modified(|current| {
-            let new = Report {
-                replicas: report,
-                images: current.images.clone(),
-                engine_facts: engine_facts.unwrap_or_else(|| current.engine_facts.clone()),
-            };
-            let changed = *current != new;
-            *current = new;
-            changed
-        });
     }
 
-    fn next_pass(&self, last_took: Duration) -> Duration {
-        let replicas = self.replicas.lock();
-        let now = self.replicas.now();
-        let due = replicas
-            .due(now)
-            .map_or(LIST_INTERVAL, |due| due.saturating_sub(now));
-        let max_wait = if replicas.has_queue() {
-            // Wait longer after a slow pass. The node process has CPU priority over functions, so on a slow Pi,
-            // frequent passes would delay starting replicas.
-            (last_took * 20).clamp(QUEUE_INTERVAL.0, QUEUE_INTERVAL.1)
-        } else if replicas.is_draining() {
-            DRAIN_INTERVAL
-        } else {
-            LIST_INTERVAL
+    fn report(&self, replicas: &Replicas, now: Now) -> Report {
+        let last = self.outputs.report.borrow();
+        let engine_facts = match self.monitor.status() {
+            Some(Ok(mut facts)) => {
+                if facts.is_open && replicas.wants_closed_networks() {
+                    facts.warnings.insert(message!(
+                        "engine.network-unrestricted",
+                        "Functions can reach the whole network, even if their access is restricted: \
+                         restrictions need Docker"
+                    ));
+                }
+                facts
+            }
+            Some(Err(reason)) => EngineFacts {
+                warnings: [reason].into(),
+                ..last.engine_facts.clone()
+            },
+            None => EngineFacts::default(),
         };
-        due.clamp(Duration::from_millis(1), max_wait)
+        Report {
+            replicas: replicas.report(now),
+            images: last.images.clone(),
+            engine_facts,
+            engine: replicas.engine,
+            blocked: replicas.plan.blocked.keys().copied().collect(),
+        }
     }
+}
+
+/// Resumes the frozen replicas, because without an agent they could neither respond to calls nor exit at shutdown.
+///
+/// They are resumed concurrently, so that one request that hangs on Docker does not keep the others frozen.
+pub(super) async fn thaw_all<F: Future>(shared: &SharedReplicas, thaw: impl Fn(ReplicaId) -> F) {
+    let frozen = shared.lock().frozen();
+    join_all(frozen.into_iter().map(thaw)).await;
 }

@@ -46,6 +46,7 @@ impl SharedReplicas {
             if let Some(known) = self.lock().tracked.get_mut(&replica) {
                 count(known, delta);
             }
+            self.wake_reconciler();
         };
         apply(1);
         Undo(move || apply(-1))

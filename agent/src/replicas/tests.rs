@@ -1,15 +1,17 @@
 //! Tests planning and replica history together, with a simulated engine and clock.
 
-mod admission;
+mod cache;
+mod freezing;
 mod health_check;
 mod outages;
 mod probes;
-mod rotation;
+mod reservations;
 mod unloading;
 
 use super::*;
 use crate::engine::{ExitInfo, fake::FakeEngine};
 use api::{FunctionSpec, functions::openfaas::FunctionDeployment};
+use gateway::Activity;
 
 const R1: ReplicaId = ReplicaId(1);
 const R2: ReplicaId = ReplicaId(2);
@@ -41,6 +43,10 @@ fn env() -> DesiredReplica {
     function(r#","envVars":{"write_timeout":"10s","healthcheck_interval":"10s"}"#)
 }
 
+fn sleeper() -> DesiredReplica {
+    function(r#","labels":{"com.openfaas.scale.zero":"true"}"#)
+}
+
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
@@ -59,8 +65,12 @@ impl World {
 
     /// Creates a world in which R1 is running and ready.
     fn with_r1_ready() -> Self {
+        Self::with_ready(env())
+    }
+
+    fn with_ready(desired: DesiredReplica) -> Self {
         let mut world = Self::new();
-        world.order(&[(R1, env())]);
+        world.order(&[(R1, desired)]);
         world.reconcile();
         world.probe_result(R1, Ok(()));
         assert_eq!(world.phase(R1), Phase::Ready);
@@ -103,9 +113,25 @@ impl World {
             .record_probe(replica, &run, ProbeKind::Both, response, self.now);
     }
 
-    /// Sets whether calls are waiting for replicas.
+    /// Sets whether R1 has a call in flight.
     fn set_called(&mut self, is_called: bool) {
-        self.replicas.update_asleep(|_| false, |_| is_called);
+        let activity = Activity {
+            in_flight: is_called.into(),
+            ..Activity::default()
+        };
+        self.replicas.set_activity(&[(R1, activity)].into(), self.now);
+    }
+
+    /// Lets an app reserve all memory, or none.
+    fn set_crowded(&mut self, is_crowded: bool) {
+        self.replicas.advise(Advice {
+            app_memory: if is_crowded { MEMORY } else { Memory::ZERO },
+            ..Advice::default()
+        });
+    }
+
+    fn residence(&self) -> Residence {
+        self.replicas.tracked[&R1].residence()
     }
 
     fn wait(&mut self, time: Duration) {
@@ -234,7 +260,7 @@ fn an_unwanted_replica_keeps_serving_until_the_routes_have_changed() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     assert_eq!(world.phase(R1), Phase::Draining);
-    assert!(world.replicas.is_draining());
+    world.wait(secs(1));
     assert!(world.reconcile().is_empty());
     assert_eq!(world.replicas.addresses().len(), 1);
     let due = world.replicas.due(world.now).unwrap();
@@ -270,7 +296,7 @@ fn draining_waits_for_console_runs() {
 fn draining_waits_a_limited_time_for_invocations_in_flight() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.replicas.set_in_flight(&BTreeMap::from([(R1, 3)]));
+    world.set_called(true);
     world.wait(secs(19));
     assert!(world.reconcile().is_empty());
     world.wait(secs(1));
@@ -278,10 +304,10 @@ fn draining_waits_a_limited_time_for_invocations_in_flight() {
 
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.replicas.set_in_flight(&BTreeMap::from([(R1, 3)]));
+    world.set_called(true);
     world.wait(secs(5));
     assert!(world.reconcile().is_empty());
-    world.replicas.set_in_flight(&BTreeMap::new());
+    world.set_called(false);
     assert_eq!(world.reconcile().len(), 1);
 }
 
@@ -517,21 +543,6 @@ fn a_manually_paused_replica_is_resumed() {
     assert_eq!(world.phase(R1), Phase::Ready);
     assert!(matches!(&world.reconcile()[..], [Step::Thaw { .. }]));
     assert_eq!(world.phase(R1), Phase::Ready);
-}
-
-#[test]
-fn resumed_replica_is_probed_immediately_and_not_resumed_twice() {
-    let mut world = World::with_r1_ready();
-    world.engine.run(&Step::Freeze { replica: R1 });
-    world.replicas.update_asleep(|_| true, |_| false);
-    assert!(world.reconcile().is_empty());
-    assert!(world.replicas.running().is_empty());
-
-    world.engine.run(&Step::Thaw { replica: R1 });
-    world.replicas.mark_resumed(R1);
-    world.replicas.update_asleep(|_| false, |_| false);
-    assert!(world.replicas.steps(world.now).is_empty());
-    assert!(world.replicas.running().contains_key(&R1));
 }
 
 #[test]

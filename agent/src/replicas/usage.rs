@@ -9,13 +9,14 @@ use std::{
 };
 
 use api::{
-    Cpu, ReplicaId,
+    Cpu, NodeVitals, ReplicaId,
     leader::sync::{Phase, ReplicaUsage},
+    memory::tuning::BUSY_CHECK,
 };
 use tokio::{
     sync::watch,
     task::spawn_blocking,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -44,10 +45,43 @@ pub(crate) async fn run(
     let measure = async {
         loop {
             usage.send_replace(meter.measure(Arc::clone(&engine), &replicas, &report).await);
-            sleep(INTERVAL).await;
+            sleep(BUSY_CHECK).await;
+            _ = timeout(INTERVAL - BUSY_CHECK, replicas.measure_now().notified()).await;
         }
     };
     stop.run_until_cancelled(measure).await;
+}
+
+/// Tells the planner when a shortage of memory begins or ends. Returns when the health monitor stops.
+pub(crate) async fn watch_shortage(replicas: SharedReplicas, mut vitals: watch::Receiver<NodeVitals>) {
+    vitals.mark_changed();
+    while vitals.changed().await.is_ok() {
+        let is_short = !vitals.borrow().shortage.is_none();
+        if replicas.lock().set_short_of_memory(is_short) {
+            replicas.wake_reconciler();
+        }
+    }
+}
+
+/// Gives the planner the measurements of those `runs` that have not ended in the meantime.
+fn inform_planner(
+    shared: &SharedReplicas,
+    runs: &BTreeMap<ReplicaId, String>,
+    measured: &BTreeMap<ReplicaId, Measured>,
+) {
+    let mut replicas = shared.lock();
+    let current = replicas.runs();
+    let valid = measured
+        .iter()
+        .filter(|(replica, _)| current.get(replica) == runs.get(replica));
+    replicas.set_measured(
+        &valid
+            .map(|(replica, measured)| (*replica, measured.memory))
+            .collect(),
+    );
+    if replicas.needs_measurement() {
+        shared.wake_reconciler();
+    }
 }
 
 /// Recent samples of each ready replica's CPU time. The oldest sample may be older than [`WINDOW`].
@@ -67,10 +101,12 @@ impl Meter {
         let measured = if runs.is_empty() {
             BTreeMap::new()
         } else {
+            let runs = runs.clone();
             spawn_blocking(move || engine.measure(&runs))
                 .await
                 .unwrap_or_default()
         };
+        inform_planner(replicas, &runs, &measured);
         let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
             let entry = report.replicas.as_ref().and_then(|all| all.get(&replica));

@@ -159,12 +159,13 @@ impl Node {
                     .record_probe(replica, &run, ProbeKind::Both, Ok(()), time);
             }
         }
+        let steps = agent.replicas.steps(time);
         if let Some(policy) = agent.replicas.start_policy() {
             // The engine removes surplus sandboxes at once, and creates missing ones one by one.
             let wanted = policy.pools.iter().map(|pool| u64::from(pool.size)).sum();
-            self.sandboxes = (self.sandboxes + 1).min(wanted);
+            self.sandboxes = (self.sandboxes + u64::from(policy.refill)).min(wanted);
         }
-        agent.replicas.steps(time)
+        steps
     }
 
     /// Completes a container engine operation, which can take effect even if the agent that started it has exited.
@@ -213,7 +214,7 @@ impl Node {
             systems_on_stick: Vec::new(),
             urgent: None,
             accepts_route_changes: true,
-            memory: None,
+            memory: Some(agent.replicas.memory_report()),
             brief: false,
             totals: agent.leader_totals.clone(),
         };

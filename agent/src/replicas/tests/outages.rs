@@ -1,5 +1,7 @@
 //! Tests that functions are not blamed for an engine outage.
 
+use api::memory::Obstacle;
+
 use super::{unloading::with_r1_stopped, *};
 
 const NO_RESPONSE: Result<(), &str> = Err("nothing listens on its port");
@@ -12,11 +14,11 @@ impl World {
     }
 
     /// Starts the step that is due.
-    fn start_step(&mut self) -> Step {
+    pub(super) fn start_step(&mut self) -> Step {
         self.replicas.steps(self.now).remove(0)
     }
 
-    fn fail(&mut self, step: &Step) {
+    pub(super) fn fail(&mut self, step: &Step) {
         let error = Err("Docker does not answer".into());
         self.replicas.finish_step(step, error, self.now);
     }
@@ -204,4 +206,35 @@ fn a_stop_by_the_agent_is_not_reported_as_a_crash() {
     world.observe();
     assert!(world.report(R1).reason.contains("health checks in a row"));
     assert_eq!(world.replicas.due(world.now), Some(world.now + secs(1)));
+}
+
+#[test]
+fn listing_that_began_before_a_step_finished_does_not_settle_it() {
+    let mut world = World::new();
+    world.order(&[(R1, env())]);
+    let start = world.start_step();
+    world.replicas.begin_listing();
+    world.engine.run(&start);
+    world.replicas.finish_step(&start, Ok(()), world.now);
+    world.replicas.observe(BTreeMap::new(), world.now);
+    assert_eq!(world.replicas.steps(world.now), []);
+    assert_eq!(world.phase(R1), Phase::Starting);
+}
+
+#[test]
+fn unanswered_ping_blocks_the_called_replicas() {
+    let mut world = with_r1_stopped();
+    world.set_called(true);
+    world.start_step();
+    world.replicas.record_ping(Some(world.now));
+    for (seconds, health) in [(1, EngineHealth::Late), (9, EngineHealth::Down)] {
+        world.wait(secs(seconds));
+        world.replicas.steps(world.now);
+        let report = world.replicas.memory_report();
+        assert_eq!(report.engine, health);
+        assert_eq!(report.blocked, [(R1, Obstacle::Engine)].into());
+    }
+    world.replicas.record_ping(None);
+    world.replicas.steps(world.now);
+    assert_eq!(world.replicas.memory_report().engine, EngineHealth::Working);
 }

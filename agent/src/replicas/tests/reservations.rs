@@ -4,7 +4,6 @@
 use api::functions::sandboxes::{Pool, SandboxKind};
 
 use super::*;
-use crate::replicas::admission::reason;
 
 /// Sets the desired replicas. Each entry of `requests` is a replica number and its memory request in MiB.
 fn order(world: &mut World, requests: &[(u64, u32)]) {
@@ -41,7 +40,7 @@ fn new_replica_waits_for_a_stopping_replica_to_free_memory() {
         let report = world.report(R2);
         assert_eq!(
             (report.phase, report.reason.as_str()),
-            (Phase::Starting, reason().as_str())
+            (Phase::Starting, "waiting for other replicas to free their memory")
         );
 
         world.wait(secs(2));
@@ -80,13 +79,14 @@ fn new_replica_does_not_wait_for_memory_unless_another_is_stopping() {
 }
 
 #[test]
-fn a_sleeping_replica_keeps_its_memory_reservation() {
+fn a_crashed_replica_keeps_its_memory_reservation() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 200)]);
     world.reconcile();
-    world.engine.run(&Step::Unload { replica: R2 });
+    world.kill(R2, 1);
+    world.observe();
     order(&mut world, &[(2, 200), (3, 200)]);
-    world.set_called(true);
+    world.wait(secs(1));
     assert_eq!(started(&world.reconcile()), [2]);
 }
 
@@ -101,7 +101,8 @@ fn sandbox_pools_shrink_when_their_memory_is_needed() {
         pools: pools.into(),
         ..Advice::default()
     });
-    let sizes = |world: &World| -> Vec<u8> {
+    let sizes = |world: &mut World| -> Vec<u8> {
+        world.reconcile();
         world
             .replicas
             .start_policy()
@@ -111,9 +112,13 @@ fn sandbox_pools_shrink_when_their_memory_is_needed() {
             .map(|pool| pool.size)
             .collect()
     };
-    assert_eq!(sizes(&world), [8, 2]);
+    assert_eq!(sizes(&mut world), [8, 2]);
     order(&mut world, &[(2, 200)]);
-    assert_eq!(sizes(&world), [3, 0], "the stopping replica still has its memory");
+    assert_eq!(
+        sizes(&mut world),
+        [3, 0],
+        "the stopping replica still has its memory"
+    );
     world.replicas.set_short_of_memory(true);
-    assert_eq!(sizes(&world), [0, 0]);
+    assert_eq!(sizes(&mut world), [0, 0]);
 }

@@ -1,7 +1,7 @@
 //! Tests that functions take turns when they do not all fit in memory.
 
 use super::*;
-use crate::{engine::Supply, replicas::rotation::Host};
+use crate::engine::sandbox_kind;
 
 const TICK: Duration = Duration::from_millis(50);
 
@@ -10,35 +10,31 @@ const TICK: Duration = Duration::from_millis(50);
 struct FakeHost {
     calls: BTreeMap<ReplicaId, u64>,
     called: BTreeSet<ReplicaId>,
-    recycled: BTreeMap<String, usize>,
+    finished: BTreeMap<ReplicaId, Now>,
+    stock: SandboxStock,
 }
 
-impl Host for FakeHost {
-    fn calls(&self, replica: ReplicaId) -> (u64, bool) {
-        (
-            self.calls.get(&replica).copied().unwrap_or(0),
-            self.called.contains(&replica),
-        )
-    }
-
-    fn hold(&mut self, replica: ReplicaId) -> bool {
-        assert!(!self.called.contains(&replica), "{replica} has a call");
-        true
-    }
-
-    fn supply(&self, desired: &DesiredReplica) -> Supply {
-        Supply {
-            recycled: self
-                .recycled
-                .get(desired.spec.name.namespace())
-                .copied()
-                .unwrap_or(0),
-            ..Supply::default()
-        }
-    }
-
-    fn can_recycle(&self, _: &str) -> bool {
-        true
+impl FakeHost {
+    fn steps(&self, world: &mut World) -> Vec<Step> {
+        let activities = self
+            .calls
+            .iter()
+            .map(|(replica, started)| {
+                let activity = Activity {
+                    started: *started,
+                    in_flight: self.called.contains(replica).into(),
+                    idle_for: self.finished.get(replica).map(|at| world.now - *at),
+                    ..Activity::default()
+                };
+                (*replica, activity)
+            })
+            .collect();
+        world.replicas.set_activity(&activities, world.now);
+        world.replicas.set_sandboxes(self.stock.clone());
+        world.replicas.steps_with(world.now, |replica| {
+            assert!(!self.called.contains(&replica), "{replica} has a call");
+            true
+        })
     }
 }
 
@@ -83,32 +79,34 @@ impl Node {
     fn run(&mut self, ticks: u32) {
         let Self { world, host, .. } = self;
         for _ in 0..ticks {
-            world
-                .replicas
-                .update_asleep(|_| false, |replica| host.called.contains(&replica));
-            let mut steps = world.replicas.rotate(host, world.now);
-            steps.extend(world.replicas.steps(world.now));
+            let steps = host.steps(world);
             for replica in world.replicas.running().into_keys() {
                 world.probe_result(replica, Ok(()));
-                host.called.remove(&replica);
+                if host.called.remove(&replica) {
+                    host.finished.insert(replica, world.now);
+                }
             }
             // Run the start steps first, because a real engine may be slow to stop a replica.
             for step in steps.iter().rev() {
-                let namespace = world
-                    .replicas
-                    .desired(step.replica())
-                    .unwrap()
-                    .spec
-                    .name
-                    .namespace();
-                let recycled = host.recycled.entry(namespace.into()).or_default();
+                let desired = world.replicas.desired(step.replica()).unwrap();
+                let sandbox = (
+                    sandbox_kind(desired).unwrap(),
+                    Some(desired.spec.name.namespace().to_owned()),
+                );
                 match step {
-                    Step::Stop { .. } => {
-                        assert_eq!(world.replicas.addresses()[&step.replica()], None);
-                        *recycled += 1;
+                    Step::Stop { replica, .. } => {
+                        assert_eq!(world.replicas.addresses()[replica], None);
+                        host.stock.occupied.remove(replica);
+                        host.stock.vacant.push(sandbox);
                     }
-                    _ if *recycled > 0 => *recycled -= 1,
-                    _ => self.containers_created += 1,
+                    Step::Start { replica, .. } => {
+                        host.stock.occupied.insert(*replica, true);
+                        match host.stock.vacant.iter().position(|vacant| *vacant == sandbox) {
+                            Some(index) => _ = host.stock.vacant.remove(index),
+                            None => self.containers_created += 1,
+                        }
+                    }
+                    _ => {}
                 }
                 world.engine.run(step);
                 world.replicas.finish_step(step, Ok(()), world.now);
@@ -145,29 +143,19 @@ fn call_takes_the_least_recently_used_sandbox_of_its_namespace() {
 
 #[test]
 fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
-    let mut node = Node::new([400, 400, 100, 100, 100].map(|mib| ('a', mib)));
-    node.call(2);
-    node.run(40);
-    assert_eq!(node.loaded(), [1, 2]);
-    // The sandbox becomes vacant between the two calls, before its previous replica is reported as stopped.
-    for (number, vacant) in [(3, 0), (4, 1)] {
+    let mut node = Node::new([('a', 500); 3]);
+    for number in [2, 1] {
         node.call(number);
-        let Node { world, host, .. } = &mut node;
-        host.recycled.insert("a".into(), vacant);
-        world
-            .replicas
-            .update_asleep(|_| false, |replica| host.called.contains(&replica));
-        let mut steps = world.replicas.rotate(host, world.now);
-        steps.extend(world.replicas.steps(world.now));
-        assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
+        node.run(1);
     }
+    assert_eq!(node.loaded(), [2]);
 }
 
 #[test]
 fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
     let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
     node.world.wait(secs(60));
-    for number in [1, 2] {
+    for number in [1, 2, 1, 2] {
         node.call(number);
         node.run(5);
     }
@@ -175,7 +163,7 @@ fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
 }
 
 #[test]
-fn a_replica_with_a_console_run_is_never_displaced() {
+fn a_replica_with_a_console_run_is_never_unloaded() {
     let mut node = Node::new([('a', 500); 2]);
     node.call(1);
     for (claims, loaded) in [(1, 0), (0, 1)] {
@@ -192,7 +180,7 @@ fn a_replica_with_a_console_run_is_never_displaced() {
 }
 
 #[test]
-fn displaced_replicas_do_not_all_start_when_sleep_is_switched_off() {
+fn unloaded_replicas_do_not_all_start_when_sleep_is_switched_off() {
     let mut node = Node::new([('a', 400); 5]);
     let mut orders = Vec::from_iter(node.world.replicas.wanted.clone().unwrap().replicas);
     for (_, desired) in &mut orders {

@@ -1,0 +1,246 @@
+//! Describes the tracked replicas to the planner in [`crate::memory`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{
+    Memory, ReplicaId,
+    functions::sandboxes::{Pool, SandboxKind},
+    leader::sync::DesiredReplica,
+    memory::{MemoryAccount, MemoryReport, Residence, tuning::SETTLE},
+};
+use gateway::Activity;
+
+use super::{Replicas, plan::Now, tracked::TrackedReplica};
+use crate::{
+    engine::{SandboxStock, sandbox_kind},
+    memory::{Class, Entry, Need, Snapshot},
+};
+
+/// Scheduling hints that the leader sends with a node's orders.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Advice {
+    /// The replicas that calls are waiting for.
+    pub urgent: BTreeSet<ReplicaId>,
+    /// The sandboxes to keep ready if memory allows.
+    pub pools: Vec<Pool>,
+    /// The memory that apps have reserved on this node.
+    pub app_memory: Memory,
+    /// Whether functions are waiting for jobs.
+    pub has_jobs: bool,
+}
+
+/// The facts that follow from a replica's latest order. They are too slow to derive in every pass.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Profile {
+    pub(super) class: Class,
+    /// The time limit of a call, if it is known.
+    pub(super) time_limit: Option<Duration>,
+    namespace: String,
+    request: Memory,
+    kind: Option<SandboxKind>,
+    is_image: bool,
+    /// If this node also has an older version of the function, the part of the cache that it needs.
+    predecessor: Option<Memory>,
+}
+
+impl Profile {
+    /// `oldest` is the oldest version of the same function in the orders.
+    pub(super) fn new(desired: &DesiredReplica, oldest: &DesiredReplica) -> Self {
+        let class = |order: &DesiredReplica| match order.spec.idle_limit(None) {
+            Some(_) => Class::Cached,
+            None => Class::Reserved,
+        };
+        Self {
+            class: class(desired),
+            time_limit: desired.spec.exec_timeout(),
+            namespace: desired.spec.name.namespace().to_owned(),
+            request: desired.spec.memory_request(),
+            kind: sandbox_kind(desired),
+            is_image: desired.source.is_none(),
+            predecessor: (oldest.version < desired.version).then(|| match class(oldest) {
+                Class::Cached => oldest.spec.memory_request(),
+                _ => Memory::ZERO,
+            }),
+        }
+    }
+}
+
+/// The past, current and expected calls of one replica.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Demand {
+    pub(super) activity: Activity,
+    /// Whether the replica is in [`Advice::urgent`], which may be out of date.
+    pub(super) is_urgent: bool,
+    /// Whether the call that this replica was started for is still on its way.
+    pub(super) expects_call: bool,
+    /// The number of calls that ended before the replica was loaded.
+    earlier_calls: u64,
+    used_at: Option<Now>,
+}
+
+impl Demand {
+    fn calls(&self) -> u64 {
+        self.activity.started.saturating_sub(self.earlier_calls)
+    }
+}
+
+impl TrackedReplica {
+    pub(super) fn update_demand(&mut self, now: Now) {
+        let is_loaded = self.residence().holds_memory();
+        let demand = &mut self.demand;
+        if !is_loaded {
+            demand.earlier_calls = demand
+                .activity
+                .started
+                .saturating_sub(demand.activity.in_flight.into());
+        }
+        demand.expects_call = match self.history.ready_since() {
+            // The leader withdraws its hint before the call arrives.
+            Some(since) => {
+                (demand.is_urgent || demand.expects_call) && demand.calls() == 0 && now < since + SETTLE
+            }
+            None if self.history.is_presumed_ready() => false,
+            None => demand.is_urgent && (self.actual.address().is_none() || self.history.is_starting(now)),
+        };
+    }
+
+    pub(super) fn need(&self) -> Need {
+        let is_unproven = !self.history.is_ready() && !self.history.is_presumed_ready();
+        if self.actual.in_flight > 0 || self.runs.claims > 0 || self.demand.expects_call {
+            Need::Call
+        } else if is_unproven && (self.profile.is_image || self.must_prove_itself()) {
+            Need::Trial
+        } else {
+            Need::Nothing
+        }
+    }
+
+    /// Whether reporting the replica as ready without running it could hide a failure, or end a version that works.
+    fn must_prove_itself(&self) -> bool {
+        self.history.has_failed() || self.profile.predecessor.is_some()
+    }
+
+    fn entry(&self, replica: ReplicaId, cache: Memory, now: Now) -> Entry<'_> {
+        let profile = &self.profile;
+        let is_presumed_ready = self.history.is_presumed_ready();
+        let request = match (self.class, profile.predecessor, &self.actual.seen) {
+            // The leader overcommits a node that has no room for both versions during an update.
+            (Class::Cached, Some(older), _) if !is_presumed_ready => {
+                profile.request.min(cache.saturating_sub(older))
+            }
+            (class, _, Some(seen)) if class == Class::Leaving || profile.request == Memory::ZERO => {
+                seen.memory
+            }
+            _ => profile.request,
+        };
+        Entry {
+            replica,
+            namespace: &profile.namespace,
+            class: self.class,
+            residence: self.residence(),
+            since: self.since(),
+            need: self.need(),
+            is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
+            request,
+            measured: self.measured,
+            kind: profile.kind.as_ref(),
+            loaded_at: self.loaded_at,
+            used_at: if self.residence() == Residence::Busy {
+                Some(now)
+            } else {
+                self.demand.used_at
+            },
+            calls: self.demand.calls(),
+            depth: self.demand.activity.depth,
+            is_calling: self.demand.activity.is_calling,
+        }
+    }
+}
+
+impl Replicas {
+    /// Records the leader's scheduling hints, and returns whether they have changed.
+    pub fn advise(&mut self, advice: Advice) -> bool {
+        std::mem::replace(&mut self.advice, advice) != self.advice
+    }
+
+    /// Records whether the node is short of memory, and returns whether that has changed.
+    pub fn set_short_of_memory(&mut self, is_short: bool) -> bool {
+        std::mem::replace(&mut self.is_short_of_memory, is_short) != is_short
+    }
+
+    /// Records the gateway's view of each replica's calls. Replicas that are not listed have none.
+    pub fn set_activity(&mut self, activities: &BTreeMap<ReplicaId, Activity>, now: Now) {
+        for (replica, tracked) in &mut self.tracked {
+            let activity = activities.get(replica).copied().unwrap_or_default();
+            tracked.demand.activity = activity;
+            tracked.actual.in_flight = activity.in_flight;
+            if let Some(idle_for) = activity.idle_for {
+                tracked.demand.used_at = Some(now.saturating_sub(idle_for));
+            }
+            tracked.advance(now);
+        }
+    }
+
+    /// Records the engine's sandboxes.
+    pub fn set_sandboxes(&mut self, sandboxes: SandboxStock) {
+        self.sandboxes = sandboxes;
+    }
+
+    /// Records the memory that each replica's current run uses. Zero means that the kernel does not account for it.
+    pub fn set_measured(&mut self, measured: &BTreeMap<ReplicaId, Memory>) {
+        for (replica, tracked) in &mut self.tracked {
+            // A program that is still starting has not reached its size.
+            let is_valid = |memory: &Memory| *memory > Memory::ZERO && tracked.history.is_ready();
+            tracked.measured = measured.get(replica).copied().filter(is_valid);
+        }
+    }
+
+    /// Returns the leader's report on this node's memory and engine.
+    pub fn memory_report(&self) -> MemoryReport {
+        let residences = self
+            .tracked
+            .iter()
+            .map(|(replica, tracked)| (*replica, tracked.residence()));
+        MemoryReport {
+            // The account does not depend on the time.
+            account: self.snapshot(Now::ZERO).account(),
+            engine: self.engine,
+            residences: residences
+                .filter(|(_, residence)| *residence != Residence::Unloaded)
+                .collect(),
+            blocked: self.plan.blocked.clone(),
+        }
+    }
+
+    pub(super) fn snapshot(&self, now: Now) -> Snapshot<'_> {
+        let reserved = self
+            .tracked
+            .values()
+            .filter(|tracked| tracked.class == Class::Reserved);
+        let reservations = MemoryAccount {
+            capacity: self.capacity,
+            apps: self.advice.app_memory,
+            reserved: reserved.map(|tracked| tracked.profile.request).sum(),
+            ..MemoryAccount::default()
+        };
+        let cache = reservations.cache();
+        Snapshot {
+            now,
+            capacity: self.capacity,
+            apps: self.advice.app_memory,
+            is_short: self.is_short_of_memory,
+            has_jobs: self.advice.has_jobs,
+            engine: self.engine,
+            pools: &self.advice.pools,
+            sandboxes: &self.sandboxes,
+            entries: self
+                .tracked
+                .iter()
+                .map(|(replica, tracked)| tracked.entry(*replica, cache, now))
+                .collect(),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The agent's record of one replica, and the effect of steps and listings on it.
+
+use std::net::SocketAddr;
+
+use api::{
+    Memory, Message,
+    memory::{Residence, tuning::FREEZE_RETRY},
+};
+
+use super::{
+    entries::{Demand, Profile},
+    history::{History, backoff},
+    plan::{Actual, Busy, Now, Step},
+    residence::Stay,
+    runs::RunCounts,
+};
+use crate::{
+    engine::{ObservedReplica, State},
+    memory::Class,
+};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct TrackedReplica {
+    pub(super) actual: Actual,
+    pub(super) history: History,
+    pub(super) runs: RunCounts,
+    pub(super) stay: Stay,
+    pub(super) class: Class,
+    pub(super) profile: Profile,
+    pub(super) demand: Demand,
+    pub(super) loaded_at: Option<Now>,
+    pub(super) measured: Option<Memory>,
+    /// Whether the gateway is holding back the replica's calls.
+    pub(super) is_held: bool,
+    /// Whether the current step is stopping the replica with no work in it, so that its sandbox may be recycled.
+    pub(super) is_retired: bool,
+    pub(super) has_outdated_runtime: bool,
+    /// When the current run was found, if it began before the agent did.
+    adopted_at: Option<Now>,
+    unload_retry_at: Now,
+    pub(super) freeze_retry_at: Now,
+    /// The number of consecutive failures to resume or unload the replica. They are not the function's fault.
+    setbacks: u32,
+}
+
+impl TrackedReplica {
+    /// Records the replica's entry in a listing. `after_gap` is true for the first one since the agent or engine started.
+    pub(super) fn observe(&mut self, observed: Option<ObservedReplica>, after_gap: bool, now: Now) {
+        // An exit is expected during an unload.
+        if self.actual.busy == Some(Busy::Unloading) {
+            return;
+        }
+        self.actual.busy.take_if(|busy| *busy == Busy::Settling);
+        self.is_retired &= self.actual.busy.is_some();
+        if after_gap && let Some(seen) = &observed {
+            match seen.state {
+                State::Running { .. } if !self.residence().holds_memory() => self.adopted_at = Some(now),
+                State::Frozen { .. } => self.actual.retry_at = Now::ZERO,
+                _ => {}
+            }
+        }
+        self.history
+            .observe(&mut self.actual, observed.as_ref(), after_gap, now);
+        self.actual.seen = observed;
+        // Replicas that were running before this agent started may be in any gateway's routes.
+        self.actual.routable |= after_gap && self.actual.address().is_some();
+    }
+
+    /// Records that `step` has begun, and returns it.
+    pub(super) fn begin(&mut self, step: Step, now: Now) -> Step {
+        self.actual.busy = Some(match step {
+            Step::Start { .. } => {
+                self.history.record_start(&mut self.actual, now);
+                self.loaded_at = Some(now);
+                self.measured = None;
+                self.adopted_at = None;
+                self.has_outdated_runtime = false;
+                Busy::Starting(Message::default())
+            }
+            Step::Freeze { .. } => Busy::Freezing,
+            _ => Busy::Changing,
+        });
+        self.enter_step(&step, now);
+        step
+    }
+
+    /// Records that `step` has begun to unload this idle replica, and returns it.
+    pub(super) fn begin_unload(&mut self, step: Step, now: Now) -> Step {
+        self.history.record_unload(&mut self.actual, now);
+        self.actual.busy = Some(Busy::Unloading);
+        self.is_retired = true;
+        self.enter_step(&step, now);
+        step
+    }
+
+    /// Records the result of `step`. If that leaves no doubt about the replica's state, nothing waits for a listing.
+    pub(super) fn finish(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
+        let was_unloading = self.actual.busy.take() == Some(Busy::Unloading);
+        match (step, result) {
+            (Step::Freeze { .. }, Ok(())) => self.actual.set_frozen(true),
+            (Step::Freeze { .. }, Err(_)) => self.freeze_retry_at = now + FREEZE_RETRY,
+            (Step::Thaw { .. }, Ok(())) => {
+                self.actual.set_frozen(false);
+                self.setbacks = 0;
+            }
+            (Step::Thaw { .. }, Err(_)) => self.actual.retry_at = self.record_setback(now),
+            (Step::Stop { .. }, Ok(())) if was_unloading && self.class != Class::Leaving => {
+                self.actual.seen = None;
+                self.is_retired = false;
+                self.setbacks = 0;
+            }
+            (_, Err(_)) if was_unloading => {
+                self.actual.busy = Some(Busy::Settling);
+                self.unload_retry_at = self.record_setback(now);
+            }
+            (_, result) => {
+                self.actual.busy = Some(Busy::Settling);
+                self.setbacks = 0;
+                self.history.finish_step(&mut self.actual, step, result, now);
+            }
+        }
+        self.advance(now);
+    }
+
+    /// Returns the time of the next attempt.
+    fn record_setback(&mut self, now: Now) -> Now {
+        self.setbacks = self.setbacks.saturating_add(1);
+        now + backoff(self.setbacks)
+    }
+
+    /// Returns the time until which the replica counts as busy without a known call. It may have failed to unload, or
+    /// still be running a handler that began before the agent did.
+    pub(super) fn busy_until(&self) -> Now {
+        let handlers_end = self
+            .adopted_at
+            .zip(self.actual.seen.as_ref())
+            .map(|(at, seen)| at + self.profile.time_limit.unwrap_or(seen.grace).min(seen.grace));
+        self.unload_retry_at.max(handlers_end.unwrap_or_default())
+    }
+
+    /// Whether calls are waiting for the replica to load. If it is unwanted, they leave once the routes name another.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.history.is_presumed_ready() && self.actual.in_flight > 0
+    }
+
+    /// Whether the gateway should accept calls for the replica.
+    pub(super) fn takes_calls(&self) -> bool {
+        let is_stopping = self.actual.unwanted_since.is_some() && self.residence() == Residence::Unloading;
+        let will_load = self.actual.unwanted_since.is_none() && self.history.is_presumed_ready();
+        self.is_awaited() || will_load || !is_stopping && self.address().is_some()
+    }
+
+    /// Whether the replica should respond to probes.
+    pub(super) fn is_probed(&self) -> bool {
+        self.actual.is_running() && !matches!(self.residence(), Residence::Frozen | Residence::Unloading)
+    }
+
+    /// Returns the address for calls. A replica that was unloaded has none until it responds again.
+    pub(super) fn address(&self) -> Option<SocketAddr> {
+        if self.is_retired || self.history.is_presumed_ready() {
+            return None;
+        }
+        self.actual.address()
+    }
+}
