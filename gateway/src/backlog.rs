@@ -1,6 +1,7 @@
 //! Throttles function starts, and refuses a call early if it is unlikely to be served in time.
 //!
-//! Namespaces take turns to start functions, so each has its own [`Backlog`] and its own measured start rate.
+//! Namespaces take turns to start functions, so each has its own [`Backlog`] and its own measured start rate. Nested
+//! calls never join one.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -8,31 +9,15 @@ use std::{
     time::Duration,
 };
 
-use api::FunctionName;
+use api::{
+    FunctionName,
+    memory::tuning::{BACKLOG_FLOOR, BACKLOG_WINDOW, CONCURRENT_LOADS, PLACEMENT_BURST, PLACEMENTS_IN_FLOOD},
+};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep},
 };
-
-/// The number of functions that can wait to start before any call is refused. This allows for a whole class of pupils,
-/// and for slow image pulls.
-const FLOOR: usize = 32;
-
-/// Each namespace's minimum share of [`FLOOR`], which is divided among the namespaces that have waiting functions.
-const MIN_SHARE: usize = 4;
-
-/// The period over which the start rate is measured. A backlog must last this long before it refuses calls, so bursts
-/// and elections cause no refusals.
-const WINDOW: Duration = Duration::from_secs(15);
-
-/// The node counts as overloaded when more than this many functions are waiting to start. Until then, every waiting
-/// function is reported to the leader immediately.
-const OVERLOAD_THRESHOLD: usize = 64;
-
-/// The number of functions that the leader is asked to start at once during overload. The number is divided among the
-/// namespaces, and each gets at least one start, so no namespace waits behind another's backlog.
-const MAX_CONCURRENT_STARTS: usize = 8;
 
 /// A namespace's permits for requesting replicas from the leader.
 #[derive(Debug)]
@@ -40,7 +25,7 @@ struct StartPermits(Arc<Semaphore>);
 
 impl Default for StartPermits {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(OVERLOAD_THRESHOLD)))
+        Self(Arc::new(Semaphore::new(PLACEMENT_BURST)))
     }
 }
 
@@ -64,7 +49,7 @@ struct Backlog {
     starts: VecDeque<Instant>,
     /// When the number of waiting functions reached `floor`. Reset once the number drops to half of `floor`.
     congested_since: Option<Instant>,
-    /// The number of functions that can wait before any call is refused. It is this namespace's share of [`FLOOR`],
+    /// The number of functions that can wait before any call is refused. It is this namespace's share of [`BACKLOG_FLOOR`],
     /// recomputed for each call.
     floor: usize,
 }
@@ -72,14 +57,14 @@ struct Backlog {
 impl Backlog {
     /// Adds a call that can wait for `limit`, or returns `false` if it should be refused.
     fn join(&mut self, function: &str, limit: Duration, namespaces: usize, now: Instant) -> bool {
-        self.floor = (FLOOR / namespaces.max(1)).max(MIN_SHARE);
+        self.floor = (BACKLOG_FLOOR / namespaces.max(1)).max(CONCURRENT_LOADS);
         self.starts
-            .drain(..self.starts.partition_point(|at| now - *at > WINDOW));
+            .drain(..self.starts.partition_point(|at| now - *at > BACKLOG_WINDOW));
         if self.waiting.len() >= self.floor && !self.waiting.contains_key(function) {
-            let is_measured = now - *self.congested_since.get_or_insert(now) >= WINDOW;
+            let is_measured = now - *self.congested_since.get_or_insert(now) >= BACKLOG_WINDOW;
             // Count on only three quarters of the call's time limit, because the start rate varies.
             let expected_starts =
-                self.starts.len() as u128 * (limit * 3 / 4).as_millis() / WINDOW.as_millis();
+                self.starts.len() as u128 * (limit * 3 / 4).as_millis() / BACKLOG_WINDOW.as_millis();
             if is_measured && self.waiting.len() as u128 >= expected_starts {
                 return false;
             }
@@ -157,14 +142,14 @@ impl Waiter<'_> {
         let (semaphore, concurrency) = {
             let backlogs = self.backlogs.lock();
             let waiting: usize = backlogs.values().map(|backlog| backlog.waiting.len()).sum();
-            let concurrency = if waiting > OVERLOAD_THRESHOLD {
-                MAX_CONCURRENT_STARTS.div_ceil(backlogs.len())
+            let concurrency = if waiting > PLACEMENT_BURST {
+                PLACEMENTS_IN_FLOOD.div_ceil(backlogs.len())
             } else {
-                OVERLOAD_THRESHOLD
+                PLACEMENT_BURST
             };
             (backlogs[self.function.namespace()].permits.0.clone(), concurrency)
         };
-        let permits = u32::try_from(OVERLOAD_THRESHOLD / concurrency).expect("the constant is small");
+        let permits = u32::try_from(PLACEMENT_BURST / concurrency).expect("the constant is small");
         semaphore
             .acquire_many_owned(permits)
             .await
@@ -184,9 +169,10 @@ impl Waiter<'_> {
             best_quarter =
                 best_quarter.max(backlog.started - std::mem::replace(&mut before, backlog.started));
             // A short stall, such as an election or an image pull, does not reflect the start rate.
-            let is_measured = best_quarter > 0 || self.limit / 4 * quarters > WINDOW;
+            let is_measured = best_quarter > 0 || self.limit / 4 * quarters > BACKLOG_WINDOW;
             let ahead = backlog.ahead_of(self.function.name());
-            if is_measured && ahead >= FLOOR && ahead as u64 > best_quarter * u64::from(4 - quarters) {
+            if is_measured && ahead >= BACKLOG_FLOOR && ahead as u64 > best_quarter * u64::from(4 - quarters)
+            {
                 return true;
             }
         }
@@ -261,7 +247,10 @@ mod tests {
             for function in ["a", "b", "c", "d", "e"] {
                 assert!(backlog.join(function, LIMIT, namespaces, now));
             }
-            assert_eq!(backlog.join("f", LIMIT, namespaces, now + WINDOW), is_admitted);
+            assert_eq!(
+                backlog.join("f", LIMIT, namespaces, now + BACKLOG_WINDOW),
+                is_admitted
+            );
         }
     }
 
@@ -297,7 +286,7 @@ mod tests {
             .iter()
             .map(|function| backlogs.join(function, LIMIT))
             .collect();
-        sleep(WINDOW).await;
+        sleep(BACKLOG_WINDOW).await;
         let admits = |function| backlogs.join(&name(function), LIMIT).is_some();
         assert_eq!(["new.ada", "f0.ada", "new.ben"].map(admits), [false, true, true]);
         drop(waiters);

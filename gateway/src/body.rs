@@ -11,10 +11,7 @@ use http_body_util::{BodyExt as _, combinators::UnsyncBoxBody};
 use hyper::body::Incoming;
 use transport::BoxError;
 
-use crate::{
-    counters::{Call, LocalCall},
-    pool::PooledBody,
-};
+use crate::{activity::LocalCall, counters::Call, pool::PooledBody};
 
 /// A response body: a short message, or a replica's streamed data. The call is in flight as long as the body exists.
 /// Dropping the body finishes the call and discards any unread data.
@@ -78,8 +75,11 @@ impl Body {
         self.call = Some(call);
     }
 
-    /// Finishes the call at the local replica when this body is dropped.
-    pub(crate) fn attach_local_call(&mut self, call: LocalCall) {
+    /// Finishes the call at the local replica when this body is dropped, or abandons it if the body is incomplete.
+    pub(crate) fn attach_local_call(&mut self, mut call: LocalCall) {
+        if self.is_end_stream() {
+            call.finish();
+        }
         self.local_call = Some(call);
     }
 }
@@ -120,7 +120,7 @@ impl HttpBody for Body {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        match &mut self.kind {
+        let frame = match &mut self.kind {
             Kind::Empty => Poll::Ready(None),
             Kind::Full(bytes) => {
                 let bytes = std::mem::take(bytes);
@@ -131,7 +131,14 @@ impl HttpBody for Body {
             Kind::Incoming(body) => Pin::new(&mut **body).poll_frame(context).map_err(Into::into),
             Kind::Hop(body) => Pin::new(&mut **body).poll_frame(context),
             Kind::Other(body) => Pin::new(body).poll_frame(context),
+        };
+        if self.local_call.is_some()
+            && (matches!(frame, Poll::Ready(None | Some(Err(_)))) || self.is_end_stream())
+            && let Some(call) = &mut self.local_call
+        {
+            call.finish();
         }
+        frame
     }
 
     fn is_end_stream(&self) -> bool {

@@ -7,11 +7,8 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
-        atomic::{
-            AtomicBool, AtomicU32, AtomicU64,
-            Ordering::{Relaxed, SeqCst},
-        },
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
@@ -23,6 +20,8 @@ use parking_lot::RwLock;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
+    NestedCall,
+    activity::{Signals, Work},
     holding::Gate,
     last_error::LastError,
     limiter::{Limiter, Turn},
@@ -181,26 +180,33 @@ fn duration_histogram<'a>(statuses: impl Iterator<Item = &'a StatusCounts>) -> V
 pub(crate) struct ReplicaLoad {
     /// The number of calls in flight from this gateway.
     own_in_flight: AtomicU32,
-    /// The number of calls in flight from any gateway. Always 0 for a remote replica.
-    local_in_flight: AtomicU32,
-    /// The number of calls to this replica that have started on this node.
-    started: AtomicU64,
+    /// The calls from all gateways. A remote replica has none.
+    pub(crate) work: Work,
+    /// The replica's function, once the replica has appeared in a route.
+    pub(crate) function: OnceLock<FunctionName>,
     /// Holds calls while the replica sleeps. Always open for remote replicas.
     pub(crate) gate: Gate,
-    /// Notified when the replica's local address changes.
-    pub(crate) address_changed: Arc<Notify>,
+    /// Notified when the replica's local address, gate or obstacle changes.
+    pub(crate) changed: Arc<Notify>,
     /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
     /// The maximum number of concurrent calls; 0 means no limit.
     limit: AtomicU32,
     /// The queue in which calls on this node wait while the replica is at its concurrency limit.
-    limiter: Arc<Limiter>,
+    pub(crate) limiter: Arc<Limiter>,
 }
 
 /// How long to avoid a replica after it was busy or refused a connection. This gives the leader time to react.
 const AVOID_MS: u64 = 5_000;
 
 impl ReplicaLoad {
+    pub(crate) fn new(signals: &Arc<Signals>) -> Arc<Self> {
+        Arc::new(Self {
+            work: Work::new(signals.clone()),
+            ..Self::default()
+        })
+    }
+
     /// Sets the maximum number of concurrent calls.
     pub(crate) fn set_limit(&self, limit: u32) {
         self.limit.store(limit, Relaxed);
@@ -232,9 +238,7 @@ impl ReplicaLoad {
 
     /// Returns the calls in flight that this gateway knows about.
     pub(crate) fn known_in_flight(&self) -> u32 {
-        self.own_in_flight
-            .load(Relaxed)
-            .max(self.local_in_flight.load(Relaxed))
+        self.own_in_flight.load(Relaxed).max(self.local_in_flight())
     }
 
     /// Returns the number of calls in flight from this gateway.
@@ -244,42 +248,7 @@ impl ReplicaLoad {
 
     /// Returns the number of calls in flight from any gateway, if the replica is local.
     pub(crate) fn local_in_flight(&self) -> u32 {
-        self.local_in_flight.load(SeqCst)
-    }
-
-    /// Returns the number of calls that have started on this node.
-    pub(crate) fn started(&self) -> u64 {
-        self.started.load(Relaxed)
-    }
-}
-
-/// One call that runs on this node.
-#[derive(Debug)]
-pub(crate) struct LocalCall {
-    load: Arc<ReplicaLoad>,
-    turn: Option<Turn>,
-}
-
-impl LocalCall {
-    pub(crate) fn start(load: Arc<ReplicaLoad>) -> Self {
-        load.started.fetch_add(1, Relaxed);
-        load.local_in_flight.fetch_add(1, SeqCst);
-        Self { load, turn: None }
-    }
-
-    /// Waits until the replica's concurrency limit lets this call run. Returns `false` if that takes longer than
-    /// `max_wait`.
-    pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
-        if self.turn.is_none() {
-            self.turn = timeout(max_wait, self.load.limiter.clone().turn()).await.ok();
-        }
-        self.turn.is_some()
-    }
-}
-
-impl Drop for LocalCall {
-    fn drop(&mut self) {
-        self.load.local_in_flight.fetch_sub(1, Relaxed);
+        self.work.in_flight()
     }
 }
 
@@ -308,9 +277,10 @@ pub(crate) struct Call {
     counts: Arc<FunctionCounts>,
     replica: Option<Arc<ReplicaLoad>>,
     turn: Option<Turn>,
+    pub(crate) nested: Option<Arc<NestedCall>>,
     waiting: bool,
     status: u16,
-    started: Instant,
+    pub(crate) started: Instant,
 }
 
 impl Call {
@@ -321,6 +291,7 @@ impl Call {
             counts,
             replica: None,
             turn: None,
+            nested: None,
             waiting: false,
             status: CLIENT_DISCONNECTED,
             started: Instant::now(),

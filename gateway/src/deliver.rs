@@ -1,19 +1,23 @@
 //! Sends a request to a replica on this node, whether it came from a client or from another gateway.
 
-use std::{fmt::Display, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
+use api::{FunctionName, memory::tuning::PATIENCE};
 use http::StatusCode;
 use http1::client::take_transfer_encoding;
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::{
     Body,
-    counters::LocalCall,
+    activity::LocalCall,
+    delay::DELAY,
     gateway::Inner,
     headers::{self, I18N, REFUSED, TIMELINE},
+    journey::Journey,
+    loading::NotLoaded,
     local::{HEAD_LIMIT, Local, LocalError},
     path,
     request::{AttemptError, Outgoing},
@@ -33,30 +37,33 @@ const LONG_QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Inner {
-    /// Sends the request to the local replica `target`, waking it if necessary. The response carries this node's name.
+    /// Sends the request to the local replica `target`, once that is loaded. The response carries this node's name.
+    ///
+    /// The function's path starts at `rest_at` in the request target. `function` is `None` for a hop, whose target
+    /// names it.
     pub(crate) async fn deliver(
         &self,
         target: &Target,
-        mut local: Option<&Arc<Local>>,
-        function: &(dyn Display + Sync),
-        path: &str,
-        outgoing: &Outgoing,
+        function: Option<&FunctionName>,
+        rest_at: usize,
+        outgoing: &mut Outgoing,
     ) -> Result<BoxedResponse, AttemptError> {
-        let mut local_call = LocalCall::start(target.load.clone());
-        let result = loop {
-            let awake;
-            let local = match local.take().filter(|_| !target.load.gate.is_closed()) {
-                Some(local) => local,
-                None => {
-                    outgoing.enter(Step::Wake);
-                    awake =
-                        match Box::pin(self.wake_with_timeout(target, function, outgoing.source.is_short()))
-                            .await
-                        {
-                            Ok(found) => found.ok_or(AttemptError::Refused)?,
-                            Err(refusal) => return Ok(refusal),
-                        };
-                    &awake
+        let mut local_call = LocalCall::start(target.load.clone(), outgoing.depth());
+        let mut known = target.loaded();
+        let delays = &target.load.work.delays;
+        Journey::erase(&mut outgoing.headers);
+        let (result, sent, earlier_ms) = loop {
+            let loaded;
+            let local = match known.take() {
+                Some(local) if !target.load.gate.is_closed() => local,
+                _ => {
+                    loaded = match Box::pin(self.wake(target, function, outgoing)).await {
+                        Ok(local) => local,
+                        Err(NotLoaded::Gone) => return Err(AttemptError::Refused),
+                        Err(NotLoaded::Moved) => return Err(AttemptError::Moved),
+                        Err(NotLoaded::Failed(response)) => return Ok(response),
+                    };
+                    &loaded
                 }
             };
             if target.load.limit().is_some() {
@@ -72,15 +79,23 @@ impl Inner {
                 }
             }
             outgoing.enter(Step::Function);
+            let sent = local_call.run();
+            let earlier_ms = delays.total_ms();
+            let path = &outgoing.target.as_str()[rest_at..];
             let result = if outgoing.upgrade.is_some() {
                 Box::pin(upgrade(local, outgoing, path)).await
             } else {
                 local.send(outgoing, path).await
             };
             if !matches!(result, Err(LocalError::Retired)) {
-                break result;
+                break (result, sent, earlier_ms);
             }
+            local_call.wait_again();
         };
+        // Only a handler that is still writing its response can be abandoned from here on.
+        if !result.as_ref().is_ok_and(|response| response.status.is_success()) {
+            local_call.finish();
+        }
         let result = result.inspect_err(|error| {
             debug!(
                 error = error as &dyn std::error::Error,
@@ -101,9 +116,35 @@ impl Inner {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
         }
-        response.body.attach_local_call(local_call);
         self.rewrite_response_headers(&mut response);
+        if let Some(delay) = delays.since(earlier_ms) {
+            delay.explain_timeout(&mut response, sent.elapsed().unwrap_or_default());
+            if outgoing.depth() > 0 {
+                delay.add_to(&mut response.headers);
+            }
+        }
+        report_delay(outgoing, &mut response);
+        response.body.attach_local_call(local_call);
         Ok(response)
+    }
+
+    /// Waits for `target` to load, and deducts the wait from the time that the call has left.
+    async fn wake(
+        &self,
+        target: &Target,
+        function: Option<&FunctionName>,
+        outgoing: &mut Outgoing,
+    ) -> Result<Arc<Local>, NotLoaded> {
+        outgoing.enter(Step::Wake);
+        let function = function
+            .cloned()
+            .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
+        let function = function.ok_or(NotLoaded::Gone)?;
+        let started = Instant::now();
+        let journey: &mut Box<Journey> = outgoing.journey.get_or_insert_default();
+        let result = self.queue_for_load(target, &function, journey).await;
+        headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
+        result
     }
 
     /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.
@@ -115,8 +156,18 @@ impl Inner {
         if let Some(protocol) = protocol {
             headers::set_upgrade(headers, &protocol);
         }
-        headers.remove(&[REFUSED, I18N, TIMELINE]);
+        headers.remove(&[REFUSED, I18N, TIMELINE, DELAY]);
         self.add_node_header(headers);
+    }
+}
+
+/// Tells the client's gateway about the call's wait on this node, if that matters to its caller or to later calls.
+pub(crate) fn report_delay(outgoing: &mut Outgoing, response: &mut BoxedResponse) {
+    if let Some(journey) = &mut outgoing.journey
+        && let Some(delay) = journey.delay.take()
+        && (journey.depth > 0 || !journey.tried.is_empty() || delay.waited >= PATIENCE)
+    {
+        delay.add_to(&mut response.headers);
     }
 }
 

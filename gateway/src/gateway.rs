@@ -10,6 +10,7 @@ use std::{
 use api::{
     NodeId, ReplicaId,
     leader::sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
+    memory::Obstacle,
 };
 use arc_swap::ArcSwap;
 use http::HeaderValue;
@@ -23,6 +24,7 @@ use tracing::warn;
 use transport::Client;
 
 use crate::{
+    activity::Signals,
     arrival::LatestRevision,
     backlog::Backlogs,
     counters::{FunctionCounts, ReplicaLoad},
@@ -81,9 +83,10 @@ pub(crate) struct Inner {
     /// Notified when a call starts waiting for a replica.
     pub(crate) wake: Notify,
     /// How many times a call has woken a local replica.
-    pub(crate) wakes: Arc<AtomicU64>,
-    /// Notified when a call is waiting for a stopped local replica.
-    pub(crate) start: Notify,
+    pub(crate) wakes: AtomicU64,
+    pub(crate) signals: Arc<Signals>,
+    /// The reason why each called local replica is not running yet.
+    pub(crate) obstacles: Mutex<BTreeMap<ReplicaId, Obstacle>>,
     /// The functions whose calls wait for a first replica.
     pub(crate) starting: Backlogs,
     /// The functions whose calls wait for a sleeping replica of this node.
@@ -105,19 +108,22 @@ impl Gateway {
     /// # Panics
     /// If the configured name or version is not a valid header value.
     pub fn new(config: GatewayConfig, client: Client) -> Self {
-        Self(Arc::new(Inner {
+        let builder = TableBuilder::default();
+        let signals = builder.signals.clone();
+        let inner = Arc::new(Inner {
             node_name: ArcSwap::from_pointee(header(config.name.clone())),
             served_by: header(format!("bramble/{}", config.version)),
             user_agent: header(format!("bramble-gateway/{}", config.version)),
             config,
             client,
             table: ArcSwap::default(),
-            table_builder: Mutex::default(),
+            table_builder: Mutex::new(builder),
             changed: watch::Sender::new(()),
             latest_revision: LatestRevision::default(),
             wake: Notify::new(),
-            wakes: Arc::default(),
-            start: Notify::new(),
+            wakes: AtomicU64::new(0),
+            signals,
+            obstacles: Mutex::default(),
             starting: Backlogs::default(),
             waking: Backlogs::default(),
             job_callers: JobCallers::default(),
@@ -125,7 +131,9 @@ impl Gateway {
             traces: OpenTraces::default(),
             lookups: Semaphore::new(MAX_LOOKUPS),
             started: Instant::now(),
-        }))
+        });
+        _ = inner.signals.gateway.set(Arc::downgrade(&inner));
+        Self(inner)
     }
 
     /// This node's name.

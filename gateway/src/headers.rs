@@ -2,6 +2,7 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
+    str::FromStr,
     time::Duration,
 };
 
@@ -110,13 +111,20 @@ pub(crate) fn lacks_version(response: &BoxedResponse) -> bool {
     response.status == StatusCode::GONE && response.headers.get(INTERNAL) == Some(LIMITER)
 }
 
+/// Returns the value of a header that holds a number.
+pub(crate) fn number<T: FromStr>(headers: &Headers, name: Name) -> Option<T> {
+    str::from_utf8(headers.get(name)?).ok()?.parse().ok()
+}
+
+/// Returns the time that a nested call has left.
+pub(crate) fn time_left(headers: &Headers) -> Option<Duration> {
+    number(headers, TIME_LEFT).map(Duration::from_millis)
+}
+
 /// Deducts `waited` from the time that a nested call has left.
 pub(crate) fn deduct_time_left(headers: &mut Headers, waited: Duration) {
-    let left = headers
-        .get(TIME_LEFT)
-        .and_then(|left| str::from_utf8(left).ok()?.parse::<u128>().ok());
-    if let Some(left) = left {
-        headers.insert(TIME_LEFT, left.saturating_sub(waited.as_millis()).to_string());
+    if let Some(left) = time_left(headers) {
+        headers.insert(TIME_LEFT, left.saturating_sub(waited).as_millis().to_string());
     }
 }
 
@@ -169,8 +177,8 @@ pub struct Caller {
     /// Whether the client used the port for public functions. Such clients get no timelines, because a timeline would
     /// reveal private functions.
     pub(crate) is_outside: bool,
-    /// The caller's namespace, if the caller is a function.
-    pub(crate) namespace: Option<Box<str>>,
+    /// The calling function, if it has used `bramble.call`.
+    pub(crate) function: Option<api::FunctionName>,
 }
 
 impl Caller {
@@ -181,7 +189,7 @@ impl Caller {
             address: address.to_string(),
             is_https,
             is_outside: false,
-            namespace: None,
+            function: None,
         }
     }
 

@@ -1,9 +1,8 @@
-//! Sends and receives hops. A hop is a call that one node's gateway forwards to another, and each call takes at most
-//! one.
+//! Sends and receives hops. A hop is a call that one node's gateway forwards to another.
 //!
 //! The path is `/v1/invoke/{replica}/{name.namespace}{path and query for the function}`, and the headers are already
-//! prepared for the function. The receiving gateway uses a local replica or refuses the call, and never forwards it
-//! again.
+//! prepared for the function. The receiving gateway uses a local replica or refuses the call. It forwards the call
+//! again only if the replica cannot be loaded, because the sender may no longer have the body.
 
 use std::sync::Arc;
 
@@ -17,8 +16,10 @@ use api::{NodeId, ReplicaId};
 use crate::{
     Body, Gateway,
     choose::choose,
+    deliver::report_delay,
     gateway::Inner,
-    headers::{NODE, REFUSED, TIMELINE},
+    headers::{JOB, NODE, REFUSED, TIMELINE},
+    journey::Journey,
     path, protection,
     remote::Remote,
     request::{AttemptError, Outgoing},
@@ -52,6 +53,7 @@ impl Inner {
     /// Implements [`Gateway::invoke_hop`] for requests from both hyper and the fast path.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
+        outgoing.journey = Journey::read(&outgoing.headers);
         self.job_limit.set_header(&mut outgoing.headers);
         if outgoing.headers.contains(TIMELINE) {
             outgoing.trace = Trace::for_hop(self, &mut outgoing.headers);
@@ -78,37 +80,67 @@ impl Inner {
             }
             outgoing.headers.remove(&protection::RESERVED);
         }
+        let rest_at = outgoing.target.as_str().len() - called.rest.len();
+        let name_at = rest_at - called.function.len();
         let mut refused = None;
         // Try twice, because the first replica may have just died.
         for _ in 0..2 {
-            let Some(target) = self.local_replica(replica, called.function, refused) else {
+            let Some(target) =
+                self.local_replica(replica, &outgoing.target.as_str()[name_at..rest_at], refused)
+            else {
                 break;
             };
-            let ReplicaLocation::Local(local) = &target.location else {
-                break;
-            };
-            match self
-                .deliver(&target, local.as_ref(), &called.function, called.rest, outgoing)
-                .await
-            {
+            let mut outcome = self.deliver(&target, None, rest_at, outgoing).await;
+            // A job's coordinator chooses the next worker itself.
+            while matches!(outcome, Err(AttemptError::Moved)) && !outgoing.headers.contains(JOB) {
+                outcome = Box::pin(self.pass_on(name_at, rest_at, outgoing)).await;
+            }
+            let function = &outgoing.target.as_str()[name_at..rest_at];
+            match outcome {
                 Ok(response) if response.status == StatusCode::SWITCHING_PROTOCOLS => {
                     let upgraded = tunnel::open(outgoing.upgrade.take(), response, ());
-                    return upgraded.unwrap_or_else(|| self.broken_response(called.function));
+                    return upgraded.unwrap_or_else(|| self.broken_response(function));
                 }
                 Ok(response) => {
                     outgoing.source.settle();
                     return response;
                 }
-                Err(AttemptError::Busy) => return responses::refused(REPLICA_BUSY),
+                Err(AttemptError::Busy | AttemptError::Moved) => return responses::refused(REPLICA_BUSY),
                 Err(AttemptError::Refused) => {
                     target.load.avoid(self.now_ms());
                     refused = Some(target.replica);
                 }
-                Err(AttemptError::Broken) => return self.broken_response(called.function),
+                Err(AttemptError::Broken) => return self.broken_response(function),
             }
         }
         debug!(%peer, %replica, "refused a hop: the replica is gone");
         responses::refused(REPLICA_GONE)
+    }
+
+    /// Sends a forwarded call on to the next replica. The function's name is between the offsets in its target.
+    async fn pass_on(
+        &self,
+        name_at: usize,
+        rest_at: usize,
+        outgoing: &mut Outgoing,
+    ) -> Result<BoxedResponse, AttemptError> {
+        let path = outgoing.target.as_str();
+        let entry = self.table.load().find(&path[name_at..rest_at]).cloned();
+        // The function may have become protected while the call was waiting.
+        let entry =
+            entry.filter(|entry| entry.policy.is_none() || path.starts_with(path::CHECKED_HOP_PREFIX));
+        let entry = entry.ok_or(AttemptError::Refused)?;
+        let journey = outgoing.journey.get_or_insert_default();
+        let target = journey
+            .choose(&entry.targets, None, self.now_ms())
+            .ok_or(AttemptError::Refused)?;
+        match &target.location {
+            ReplicaLocation::Local(_) => self.deliver(target, None, rest_at, outgoing).await,
+            ReplicaLocation::Remote(remote) => {
+                self.forward_to_node(remote, target, &entry, rest_at, outgoing)
+                    .await
+            }
+        }
     }
 
     /// Returns the requested replica if it is local, or else another local replica of the same function.
@@ -149,10 +181,14 @@ impl Inner {
         remote: &Arc<Remote>,
         target: &Target,
         entry: &Entry,
-        rest: &str,
-        outgoing: &Outgoing,
+        rest_at: usize,
+        outgoing: &mut Outgoing,
     ) -> Result<BoxedResponse, AttemptError> {
         outgoing.enter(Step::Remote);
+        if let Some(journey) = &outgoing.journey {
+            journey.write(&mut outgoing.headers);
+        }
+        let rest = &outgoing.target.as_str()[rest_at..];
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
         let mut response = match remote.send(&self.client, outgoing, &path).await {
             Some(sent) => sent?,
@@ -172,6 +208,7 @@ impl Inner {
         if let Some(trace) = &outgoing.trace {
             trace.take_remote(&mut response.headers);
         }
+        report_delay(outgoing, &mut response);
         Ok(response)
     }
 

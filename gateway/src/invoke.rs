@@ -7,7 +7,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use api::protection::Denial;
+use api::{memory::Obstacle, protection::Denial};
 use arc_swap::Guard;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -16,9 +16,10 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Body, Caller, FromFunction, FromOutside, Gateway, OverHttps,
+    Body, Caller, FromFunction, FromOutside, Gateway, NestedCall, OverHttps,
     choose::choose,
     counters::Call,
+    delay::{DELAY, Delay},
     gateway::Inner,
     headers, last_error, path, private_errors,
     protection::{self, Admitted, Origin, Recognise},
@@ -27,7 +28,7 @@ use crate::{
     responses::{self, BoxedResponse},
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     sandbox,
-    table::{Entry, ReplicaLocation, Table},
+    table::{Entry, ReplicaLocation, Table, Target},
     timeline::{Step, Trace},
     tunnel,
     waiting::RouteChanges,
@@ -61,7 +62,7 @@ impl Gateway {
         let mut caller = Caller::new(client, extensions.get::<OverHttps>().is_some())
             .outside(extensions.get::<FromOutside>().is_some());
         let function = extensions.get::<FromFunction>().map(|from| from.0.clone());
-        caller.namespace = function.as_ref().map(|function| function.namespace().into());
+        caller.function.clone_from(&function);
         let recognise = || function.clone().or_else(recognise);
         let authority = request.uri().authority().cloned();
         let mut outgoing = Outgoing::from(request);
@@ -199,6 +200,10 @@ impl Inner {
             return responses::no_such_path();
         };
         let known = table.find(called.function).cloned();
+        let nested = match origin {
+            Origin::Client(caller, _) => NestedCall::recognise(&table, caller.ip, caller.function.as_ref()),
+            Origin::Queue(_) => None,
+        };
         drop(table);
         let mut entry = match known {
             Some(entry) => entry,
@@ -228,6 +233,10 @@ impl Inner {
             responses::too_many_calls(entry.function.name(), max_calls)
         } else {
             let rest_at = outgoing.target.as_str().len() - called.rest.len();
+            if let Some(nested) = nested {
+                call.nested = Some(nested.clone());
+                Box::pin(self.nest(nested, &entry, outgoing)).await;
+            }
             self.send_with_retries(&mut call, entry, rest_at, outgoing, min_timeout)
                 .await
         };
@@ -264,10 +273,11 @@ impl Inner {
         let mut changes = None;
         loop {
             let has_turn = !entry.is_limited || call.has_turn();
-            let pick = |skip| {
-                choose(&entry.targets, skip, self.now_ms(), |below| {
+            let pick = |skip| match &outgoing.journey {
+                Some(journey) => journey.choose(&entry.targets, skip, self.now_ms()),
+                None => choose(&entry.targets, skip, self.now_ms(), |below| {
                     fastrand::usize(..below)
-                })
+                }),
             };
             let target = match retry.next(has_turn, pick) {
                 Next::Attempt(target) => target,
@@ -283,24 +293,27 @@ impl Inner {
                     continue;
                 }
             };
-            let (outgoing, rest) = (&*outgoing, &outgoing.target.as_str()[rest_at..]);
             call.stop_waiting();
             call.assign_to(&target.load);
-            let response = pin!(async {
-                match &target.location {
-                    ReplicaLocation::Local(local) => {
-                        self.deliver(target, local.as_ref(), &entry.function, rest, outgoing)
-                            .await
-                    }
-                    ReplicaLocation::Remote(remote) => {
-                        self.forward_to_node(remote, target, &entry, rest, outgoing).await
-                    }
-                }
-            });
             let limit = entry.invoke_limit(self.config.invoke_limit).max(min_timeout);
-            let is_progressing =
-                || outgoing.source.take_progress() || self.job_callers.contains(&entry.function);
-            let Some(outcome) = timeout_unless_progressing(is_progressing, response, limit).await else {
+            let outcome = {
+                let is_uploading = outgoing.source.progress();
+                let response = pin!(async {
+                    match &target.location {
+                        ReplicaLocation::Local(_) => {
+                            self.deliver(target, Some(&entry.function), rest_at, outgoing)
+                                .await
+                        }
+                        ReplicaLocation::Remote(remote) => {
+                            self.forward_to_node(remote, target, &entry, rest_at, outgoing)
+                                .await
+                        }
+                    }
+                });
+                let is_progressing = || is_uploading() || self.job_callers.contains(&entry.function);
+                timeout_unless_progressing(is_progressing, response, limit).await
+            };
+            let Some(outcome) = outcome else {
                 return responses::timed_out(entry.function.name(), limit);
             };
             if let Some(failure) = self.classify_failure(&outcome, &entry, min_timeout) {
@@ -316,6 +329,7 @@ impl Inner {
                         trace.discard_attempt(match failure {
                             Failure::Refused | Failure::Broken => Step::Retry,
                             Failure::Throttled | Failure::Busy { .. } => Step::Queue,
+                            Failure::Moved => Step::Wake,
                         });
                     }
                     continue;
@@ -323,14 +337,34 @@ impl Inner {
             }
             let name = entry.function.name();
             return match outcome {
-                Ok(response) => {
+                Ok(mut response) => {
+                    if let Some(delay) = Delay::take(&mut response.headers) {
+                        let has_moved = outgoing
+                            .journey
+                            .as_ref()
+                            .is_some_and(|journey| !journey.tried.is_empty());
+                        self.record_delay(&delay, call, &entry, (!has_moved).then_some(target));
+                    }
                     outgoing.source.settle();
                     response
                 }
                 Err(AttemptError::Busy) => responses::all_busy(name, self.turn_timeout(&entry, min_timeout)),
                 Err(AttemptError::Broken) => responses::connection_closed(name),
-                Err(AttemptError::Refused) => responses::unreachable(name),
+                Err(AttemptError::Refused | AttemptError::Moved) => responses::unreachable(name),
             };
+        }
+    }
+
+    /// Credits a wait to the calling function, and steers later calls away from a replica that was blocked.
+    fn record_delay(&self, delay: &Delay, call: &Call, entry: &Entry, blocked: Option<&Target>) {
+        if let Some(nested) = &call.nested {
+            nested.caller.load.work.delays.record(call.started.into(), delay);
+        }
+        if let Some(target) = blocked
+            && delay.obstacle != Obstacle::Starts
+            && delay.function == entry.function.name()
+        {
+            target.load.avoid(self.now_ms());
         }
     }
 
@@ -342,6 +376,11 @@ impl Inner {
         min_timeout: Duration,
     ) -> Option<Failure> {
         match outcome {
+            // A call that has given up waiting for a load has already tried the other replicas.
+            Ok(response) if response.headers.contains(DELAY) && response.headers.contains(headers::I18N) => {
+                None
+            }
+            Err(AttemptError::Moved) => Some(Failure::Moved),
             Ok(response) => headers::is_busy(response).then_some(Failure::Throttled),
             Err(AttemptError::Refused) => Some(Failure::Refused),
             Err(AttemptError::Broken) => Some(Failure::Broken),
@@ -392,7 +431,13 @@ impl Inner {
                 outgoing.enter(Step::Wait);
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
                 if wait == Wait::Replica {
-                    Box::pin(self.wait_for_replica(call, changes.deadline, entry)).await?;
+                    if let Some(nested) = call.nested.clone() {
+                        let deadline = outgoing.journey.as_ref().and_then(|journey| journey.deadline);
+                        self.wait_as_nested(call, &nested, deadline.unwrap_or(changes.deadline), entry)
+                            .await?;
+                    } else {
+                        Box::pin(self.wait_for_replica(call, changes.deadline, entry)).await?;
+                    }
                 } else {
                     self.request_replica(call);
                     if !changes.changed_or_elapsed(REFUSED_RETRY_DELAY).await {

@@ -3,7 +3,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicU32, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -16,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Caller, Gateway,
+    Caller, Gateway, NestedCall,
     counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     private_errors::{replacement, reveals_error},
@@ -64,6 +67,8 @@ pub struct JobCalls {
     pub function: String,
     /// The client that started the job.
     pub caller: Caller,
+    /// Set if that client is a busy local replica, so that the items are nested calls.
+    pub nested: Option<Arc<NestedCall>>,
     /// The job's id.
     pub id: String,
     /// The part of the function's source code to run, for `bramble.map`.
@@ -142,7 +147,11 @@ impl Gateway {
             },
             upgrade: None,
             trace: None,
+            journey: None,
         };
+        if let Some(nested) = &job.nested {
+            outgoing.journey.get_or_insert_default().depth = nested.depth;
+        }
         inner.prepare(&mut outgoing.headers, &job.caller, false);
         if let Some(policy) = &entry.policy {
             match policy.check_admitted(job.admitted.as_deref()) {
@@ -170,14 +179,14 @@ impl Gateway {
         call.assign_to(&target.load);
         let exchange = async {
             let sent = match &target.location {
-                ReplicaLocation::Local(local) => {
+                ReplicaLocation::Local(_) => {
                     inner
-                        .deliver(target, local.as_ref(), &entry.function, "/", &outgoing)
+                        .deliver(target, Some(&entry.function), 0, &mut outgoing)
                         .await
                 }
                 ReplicaLocation::Remote(remote) => {
                     inner
-                        .forward_to_node(remote, target, &entry, "/", &outgoing)
+                        .forward_to_node(remote, target, &entry, 0, &mut outgoing)
                         .await
                 }
             };
@@ -190,7 +199,9 @@ impl Gateway {
                     })
                 }
                 Ok(response) => read(response, content_type).await,
-                Err(AttemptError::Refused | AttemptError::Busy) => Err(NoResponse::Refused),
+                Err(AttemptError::Refused | AttemptError::Busy | AttemptError::Moved) => {
+                    Err(NoResponse::Refused)
+                }
                 Err(AttemptError::Broken) => Err(NoResponse::Lost),
             }
         };

@@ -14,17 +14,21 @@
 //! written to disk.
 //!
 //! The `ordinary` module parses typical requests and hyper parses the rest; both then take the same path. `choose`
-//! selects a replica, and `retry` decides what happens after a failure.
+//! selects a replica, and `retry` decides what happens after a failure. `policy` has the decisions about calls that
+//! are nested, abandoned or waiting for a load.
 //!
 //! The `node` crate owns the listeners, `cluster` decides which replicas exist, and `agent` starts them.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
+mod abandoned;
+mod activity;
 mod arrival;
 mod backlog;
 mod body;
 mod choose;
 mod counters;
+mod delay;
 mod deliver;
 mod double_buffer;
 mod drained_body;
@@ -34,12 +38,16 @@ mod holding;
 mod hop;
 mod invoke;
 mod jobs;
+mod journey;
 mod last_error;
 mod limiter;
+mod loading;
 mod local;
 mod metrics;
+mod nested;
 mod ordinary;
 mod path;
+pub mod policy;
 mod pool;
 mod private_errors;
 mod protection;
@@ -56,8 +64,10 @@ mod timeline;
 mod tunnel;
 mod waiting;
 
+pub use activity::Activity;
 pub use body::Body;
 pub use counters::Demand;
+pub use delay::Delay;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
 pub use headers::{
@@ -65,6 +75,7 @@ pub use headers::{
 };
 pub use holding::Hold;
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
+pub use nested::NestedCall;
 pub use ordinary::{Admission, IDLE_TIMEOUT};
 pub use path::HOP_PREFIX;
 pub use protection::{Admitted, Recognise, denial_response};

@@ -1,12 +1,26 @@
 //! Manages the connections to one replica on this node.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
-use http1::client::{Error, HeadLimit, Trust};
-use tokio::{net::TcpStream, time::timeout};
+use api::memory::tuning::PATIENCE;
+use http::{Request, Uri};
+use http_body_util::{BodyExt as _, Limited};
+use http1::{
+    Headers, Name,
+    client::{Error, HeadLimit, Trust},
+};
+use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
 use transport::BoxError;
 
-use crate::{pool::Pool, request::Outgoing, responses::BoxedResponse};
+use crate::{headers::number, pool::Pool, request::Outgoing, request_body::Source, responses::BoxedResponse};
 
 /// Idle time after which a connection is closed. It is well below the watchdogs' 30 s timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,6 +39,12 @@ pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
     bytes: 512 << 10,
     headers: 1024,
 };
+
+/// The header with which a watchdog's health check reports the number of running handlers.
+const RUNNING: Name = Name::new("x-bramble-running");
+
+/// The header with which it reports their time limit, in milliseconds.
+const TIME_LIMIT: Name = Name::new("x-bramble-time-limit");
 
 /// The reason why a replica did not respond.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +76,9 @@ pub(crate) struct Local {
     /// The Host header for the replica.
     pub(crate) host: String,
     idle: Arc<Pool>,
+    /// Whether the replica has turned out not to report its running handlers.
+    is_silent: AtomicBool,
+    time_limit: OnceCell<Option<Duration>>,
 }
 
 impl Local {
@@ -64,6 +87,8 @@ impl Local {
             address,
             host: address.to_string(),
             idle: Pool::new(IDLE_TIMEOUT, HEAD_LIMIT, Trust::default()),
+            is_silent: AtomicBool::new(false),
+            time_limit: OnceCell::new(),
         }
     }
 
@@ -87,6 +112,43 @@ impl Local {
             return Err(LocalError::Retired);
         }
         connected
+    }
+
+    /// Asks the replica how many handlers are running. Returns `None` if it cannot tell.
+    pub(crate) async fn running_handlers(&self) -> Result<Option<u32>, LocalError> {
+        if self.is_silent.load(Relaxed) {
+            return Ok(None);
+        }
+        let running = number(&self.health(CONNECT_TIMEOUT).await?, RUNNING);
+        self.is_silent.store(running.is_none(), Relaxed);
+        Ok(running)
+    }
+
+    /// Returns the time limit that the replica's image sets for a call, if the replica reports it.
+    pub(crate) async fn time_limit(&self) -> Option<Duration> {
+        let ask =
+            || async { number(&self.health(PATIENCE).await.ok()?, TIME_LIMIT).map(Duration::from_millis) };
+        *self.time_limit.get_or_init(ask).await
+    }
+
+    /// Returns the headers of a watchdog's health check. Other servers might take the check for a call, so they are
+    /// spared it once they are known.
+    async fn health(&self, limit: Duration) -> Result<Headers, LocalError> {
+        if self.idle.is_foreign() {
+            return Ok(Headers::default());
+        }
+        let (mut parts, ()) = Request::new(()).into_parts();
+        parts.uri = Uri::from_static("/_/health");
+        let request = Outgoing::new(&parts, Source::Empty);
+        let exchange = async {
+            let response = *self.send(&request, request.target.as_str()).await?;
+            // Reading the body lets the connection be reused.
+            _ = Limited::new(response.body, HEAD_LIMIT.bytes).collect().await;
+            Ok(response.headers)
+        };
+        timeout(limit, exchange)
+            .await
+            .unwrap_or_else(|elapsed| Err(LocalError::Broken(elapsed.into())))
     }
 
     /// Sends a request for `path` to the replica. If a pooled connection fails, retries on a new one when that is safe.

@@ -157,6 +157,11 @@ impl Pool {
         self.idle.lock().clear();
     }
 
+    /// Whether a response has shown that the server is not one of Bramble's own.
+    pub(crate) fn is_foreign(&self) -> bool {
+        !self.trust.is_fully_trusted()
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::SeqCst)
     }

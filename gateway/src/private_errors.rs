@@ -79,7 +79,7 @@ impl Inner {
         let Some(function) = self.private_function(target) else {
             return response;
         };
-        let is_owner = caller.namespace.as_deref() == Some(function.namespace());
+        let is_owner = caller.function.as_ref().map(FunctionName::namespace) == Some(function.namespace());
         if is_owner || self.accepts_key(&function, key.as_deref()).await {
             return response;
         }

@@ -6,6 +6,7 @@ use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
     headers::{never_index, set_upgrade},
+    journey::Journey,
     request_body::{RequestBody, Source},
     timeline::{Step, Trace},
     tunnel,
@@ -18,6 +19,8 @@ pub(crate) enum AttemptError {
     Refused,
     /// The request was not processed, because the replica is at its limit.
     Busy,
+    /// The request was not read, because another replica is likely to take it sooner.
+    Moved,
     /// The request may have been processed.
     Broken,
 }
@@ -41,6 +44,8 @@ pub(crate) struct Outgoing {
     pub(crate) upgrade: Option<Box<Upgrade>>,
     /// Set if the call has asked for a timeline.
     pub(crate) trace: Option<Box<Trace>>,
+    /// Set if the call is nested, or has waited for a load.
+    pub(crate) journey: Option<Box<Journey>>,
 }
 
 impl From<server::Request> for Outgoing {
@@ -56,6 +61,7 @@ impl From<server::Request> for Outgoing {
             },
             upgrade: None,
             trace: None,
+            journey: None,
         }
     }
 }
@@ -79,7 +85,12 @@ impl Outgoing {
             source,
             upgrade: None,
             trace: None,
+            journey: None,
         }
+    }
+
+    pub(crate) fn depth(&self) -> u8 {
+        self.journey.as_ref().map_or(0, |journey| journey.depth)
     }
 
     /// Starts the next step in the call's timeline, if it has one.

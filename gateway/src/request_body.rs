@@ -134,11 +134,16 @@ impl Source {
         poll_fn(|context| state.lock().read_ahead(context)).await;
     }
 
-    /// Returns whether a chunk has been sent since this method was last called.
-    pub(crate) fn take_progress(&self) -> bool {
-        match self {
-            Self::Empty | Self::Whole(_) => false,
-            Self::Streamed(state) => std::mem::take(&mut state.lock().progressed),
+    /// Returns a function that tells whether a chunk has been sent since it was last called.
+    pub(crate) fn progress(&self) -> impl Fn() -> bool + use<> {
+        let state = match self {
+            Self::Empty | Self::Whole(_) => None,
+            Self::Streamed(state) => Some(state.clone()),
+        };
+        move || {
+            state
+                .as_ref()
+                .is_some_and(|state| std::mem::take(&mut state.lock().progressed))
         }
     }
 }

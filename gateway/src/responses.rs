@@ -12,7 +12,7 @@ use http1::{
 };
 
 use crate::{
-    Body,
+    Body, Delay,
     counters::CLIENT_DISCONNECTED,
     headers::{I18N, INTERNAL, REFUSED},
 };
@@ -199,15 +199,9 @@ pub(crate) fn too_many_starts(function: &FunctionName) -> BoxedResponse {
     not_started(StatusCode::TOO_MANY_REQUESTS, &text)
 }
 
-/// Returns 429 when a sleeping replica did not wake in time.
-pub(crate) fn wake_timed_out(function: &str, limit: Duration) -> BoxedResponse {
-    let text = message!(
-        "gateway.overloaded-node",
-        "{function} did not wake within {seconds} s because its node is overloaded; try again later, or add a Pi",
-        function,
-        seconds = limit.as_secs_f32()
-    );
-    not_started(StatusCode::TOO_MANY_REQUESTS, &text)
+/// Returns 429 when a replica could not be loaded in time.
+pub(crate) fn not_loaded(delay: &Delay) -> BoxedResponse {
+    not_started(StatusCode::TOO_MANY_REQUESTS, &delay.message())
 }
 
 fn not_started(status: StatusCode, text: &Message) -> BoxedResponse {

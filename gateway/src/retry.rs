@@ -25,7 +25,7 @@ pub(crate) struct Retry {
     is_subscribed: bool,
     /// The deadline for retrying replicas that other gateways keep busy.
     busy_until: Option<Instant>,
-    /// Whether the last attempt found its replica busy.
+    /// Whether the last attempt found its replica busy or unable to load.
     was_busy: bool,
 }
 
@@ -61,6 +61,8 @@ pub(crate) enum Failure {
     Refused,
     /// The connection broke, so the replica may have processed the request.
     Broken,
+    /// The call stopped waiting for the replica to load, because there is another.
+    Moved,
     /// The replica's own limiter responded with status 429.
     Throttled,
     /// The replica's node reported at `now` that the replica is at its limit. The call may wait for `limit` in total.
@@ -135,7 +137,7 @@ impl Retry {
     pub(crate) fn failed(&mut self, failure: Failure, attempt: Attempt) -> Verdict {
         let (is_first, has_others) = (self.refusals == 0, attempt.replicas > 1);
         let may_retry = match failure {
-            Failure::Refused => true,
+            Failure::Refused | Failure::Moved => true,
             Failure::Broken => is_first && attempt.is_repeatable,
             Failure::Throttled => is_first && has_others && attempt.is_short,
             Failure::Busy { now, limit } => {
@@ -145,7 +147,10 @@ impl Retry {
         if !may_retry {
             return Verdict::GiveUp;
         }
-        if matches!(failure, Failure::Busy { .. }) {
+        if matches!(failure, Failure::Moved) {
+            self.skip = None;
+            self.was_busy = true;
+        } else if matches!(failure, Failure::Busy { .. }) {
             self.skip = has_others.then_some(attempt.replica);
             self.was_busy = true;
         } else {

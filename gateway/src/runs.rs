@@ -1,6 +1,6 @@
 //! Connects a console run to a local replica. The run counts as a call, which keeps its function awake.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use api::{FunctionName, ReplicaId};
 use http::{HeaderMap, Request, StatusCode, header};
@@ -10,8 +10,10 @@ use tokio::time::timeout;
 
 use crate::{
     Body, Gateway,
-    counters::{Call, Demand, LocalCall},
+    activity::LocalCall,
+    counters::{Call, Demand},
     headers::TASK,
+    journey::Journey,
     local::LocalError,
 };
 
@@ -22,7 +24,7 @@ const PROTOCOL: &str = "bramble-run";
 #[derive(Debug)]
 pub struct RunCall {
     call: Call,
-    _local_call: LocalCall,
+    local_call: LocalCall,
 }
 
 impl RunCall {
@@ -38,6 +40,12 @@ impl RunCall {
     }
 }
 
+impl Drop for RunCall {
+    fn drop(&mut self) {
+        self.local_call.load.work.runs.fetch_sub(1, Relaxed);
+    }
+}
+
 impl Gateway {
     /// Requests a replica of `function` from the leader, as a waiting call does, until the returned guard is dropped.
     pub fn demand(&self, function: &FunctionName) -> Option<Demand> {
@@ -47,8 +55,8 @@ impl Gateway {
         Some(demand)
     }
 
-    /// Wakes the local `replica` and opens the connection for a run. Returns `None` if the replica is not ready, or
-    /// does not have this `version` of the source code yet.
+    /// Wakes the local `replica` and opens the connection for a run. Returns `None` if the replica is not ready, has
+    /// been replaced, or does not have this `version` of the source code yet.
     pub async fn open_run(
         &self,
         function: &FunctionName,
@@ -58,11 +66,16 @@ impl Gateway {
     ) -> Option<(TokioIo<Upgraded>, RunCall)> {
         let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
         let target = self.0.table.load().local_replica(replica)?.clone();
-        let local_call = LocalCall::start(target.load.clone());
+        let mut local_call = LocalCall::start(target.load.clone(), 0);
+        let mut journey = Journey::default();
         let (stream, local) = loop {
-            let local = timeout(wake_timeout, self.0.wait_until_awake(&target))
-                .await
-                .ok()??;
+            let local = timeout(
+                wake_timeout,
+                self.0.wait_for_load(&target, function, &mut journey, false),
+            )
+            .await
+            .ok()?
+            .ok()?;
             match local.connect().await {
                 Err(LocalError::Retired) => {}
                 connected => break (connected.ok()?, local),
@@ -80,14 +93,11 @@ impl Gateway {
             .body(Body::empty());
         let response = sender.send_request(request.ok()?).await.ok()?;
         let upgraded = hyper::upgrade::on(response).await.ok()?;
+        // The watchdog stops a run when its connection closes.
+        local_call.finish();
+        target.load.work.runs.fetch_add(1, Relaxed);
         let mut call = Call::start(counts);
         call.assign_to(&target.load);
-        Some((
-            TokioIo::new(upgraded),
-            RunCall {
-                call,
-                _local_call: local_call,
-            },
-        ))
+        Some((TokioIo::new(upgraded), RunCall { call, local_call }))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    net::SocketAddr,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
     time::Duration,
 };
@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 use transport::Peer;
 
 use crate::{
+    activity::Signals,
     counters::{FunctionCounts, ReplicaLoad},
     double_buffer::{DoubleBuffer, Patch},
     limiter::Limiter,
@@ -59,6 +60,13 @@ impl Entry {
     pub(crate) fn invoke_limit(&self, fallback: Duration) -> Duration {
         self.timeout.unwrap_or(fallback).max(self.own_limit)
     }
+
+    /// Returns the function's own time limit, or the gateway's if it has none.
+    pub(crate) fn handler_limit(&self, fallback: Duration) -> Duration {
+        self.own_limit
+            .checked_sub(WATCHDOG_GRACE_PERIOD)
+            .unwrap_or(self.invoke_limit(fallback))
+    }
 }
 
 /// A replica that is ready and reachable.
@@ -67,6 +75,16 @@ pub(crate) struct Target {
     pub(crate) replica: ReplicaId,
     pub(crate) load: Arc<ReplicaLoad>,
     pub(crate) location: ReplicaLocation,
+}
+
+impl Target {
+    /// Returns the connections to the replica, if it is loaded on this node.
+    pub(crate) fn loaded(&self) -> Option<&Arc<Local>> {
+        match &self.location {
+            ReplicaLocation::Local(local) => local.as_ref(),
+            ReplicaLocation::Remote(_) => None,
+        }
+    }
 }
 
 /// The location of a replica.
@@ -108,6 +126,8 @@ pub(crate) struct Table {
     by_name: Arc<Entries>,
     /// This node's own replicas, including those that the leader does not route to.
     local: HashMap<ReplicaId, Target>,
+    /// The local replica at each address, or `None` if several share it.
+    by_address: BTreeMap<IpAddr, Option<ReplicaId>>,
     pub(crate) routes: Arc<Routes>,
 }
 
@@ -121,6 +141,16 @@ impl Table {
         })
     }
 
+    pub(crate) fn local_replicas(&self) -> impl Iterator<Item = &Target> {
+        self.local.values()
+    }
+
+    /// Returns the local replica that has `address` to itself.
+    pub(crate) fn replica_at(&self, address: IpAddr) -> Option<&Target> {
+        self.local
+            .get(self.by_address.get(&address.to_canonical())?.as_ref()?)
+    }
+
     /// Returns the local replica with this id.
     pub(crate) fn local_replica(&self, replica: ReplicaId) -> Option<&Target> {
         self.local.get(&replica)
@@ -130,6 +160,7 @@ impl Table {
 /// Builds route tables, and holds the state that carries over from one table to the next.
 #[derive(Debug, Default)]
 pub(crate) struct TableBuilder {
+    pub(crate) signals: Arc<Signals>,
     routes: DoubleBuffer<Routes>,
     local: HashMap<ReplicaId, Option<Arc<Local>>>,
     /// The nodes that have replicas.
@@ -194,8 +225,7 @@ impl TableBuilder {
             });
         }
         let loads = changed.iter().filter_map(|id| self.loads.get(id));
-        self.affected
-            .extend(loads.map(|load| load.address_changed.clone()));
+        self.affected.extend(loads.map(|load| load.changed.clone()));
         let routes = self.routes.current().functions.iter();
         let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
@@ -208,14 +238,28 @@ impl TableBuilder {
             routes: routes.clone(),
             by_name: self.entries.current().clone(),
             local: HashMap::with_capacity(self.local.len()),
+            by_address: BTreeMap::new(),
         };
         for (replica, local) in &self.local {
             let target = Target {
                 replica: *replica,
-                load: self.loads.entry(*replica).or_default().clone(),
+                load: self
+                    .loads
+                    .entry(*replica)
+                    .or_insert_with(|| ReplicaLoad::new(&self.signals))
+                    .clone(),
                 location: ReplicaLocation::Local(local.clone()),
             };
             table.local.insert(*replica, target);
+            if let Some(local) = local
+                && local.address.ip() != Ipv4Addr::LOCALHOST
+            {
+                table
+                    .by_address
+                    .entry(local.address.ip())
+                    .and_modify(|shared| *shared = None)
+                    .or_insert(Some(*replica));
+            }
         }
         let mut changes = Vec::new();
         for function in std::mem::take(&mut self.stale) {
@@ -273,11 +317,18 @@ impl TableBuilder {
                 .or_insert_with(|| Arc::new(Remote::new(peer)));
             Some(Target {
                 replica: *replica,
-                load: self.loads.entry(*replica).or_default().clone(),
+                load: self
+                    .loads
+                    .entry(*replica)
+                    .or_insert_with(|| ReplicaLoad::new(&self.signals))
+                    .clone(),
                 location: ReplicaLocation::Remote(remote.clone()),
             })
         });
         let targets: Vec<Target> = targets.collect();
+        for target in &targets {
+            target.load.function.get_or_init(|| function.clone());
+        }
         let in_flight = |replica: &ReplicaId| {
             self.loads
                 .get(replica)

@@ -2,7 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::{Message, MessageId, NodeId, leader::sync::PROBLEM_PREFIX};
+use api::{
+    Message, MessageId, NodeId,
+    leader::sync::PROBLEM_PREFIX,
+    memory::{Obstacle, tuning::SLOW_STEP},
+};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -13,14 +17,12 @@ use tokio::{
 use transport::Peer;
 
 use crate::{
+    NestedCall,
     counters::Call,
     gateway::Inner,
     responses::{self, BoxedResponse},
     table::Entry,
 };
-
-/// A function that takes longer than this to start no longer holds up the other functions in its namespace.
-const SLOW_START: Duration = Duration::from_secs(2);
 
 /// The delay before asking the leader whether the function can run. Most replicas are ready sooner.
 const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
@@ -99,7 +101,7 @@ impl Inner {
             let is_first = self.request_replica(call);
             let hold_turn = async {
                 if is_first {
-                    sleep(SLOW_START).await;
+                    sleep(SLOW_STEP).await;
                 }
                 drop(turn);
                 std::future::pending().await
@@ -119,6 +121,29 @@ impl Inner {
         }
         waiter.finish();
         Ok(())
+    }
+
+    /// Like [`Self::wait_for_replica`], but bypasses the backlog, because the caller holds memory in the meantime.
+    pub(crate) async fn wait_as_nested(
+        &self,
+        call: &mut Call,
+        nested: &NestedCall,
+        deadline: Instant,
+        entry: &Entry,
+    ) -> Result<(), BoxedResponse> {
+        let started = Instant::now();
+        let function = &entry.function;
+        self.request_replica(call);
+        let result = tokio::select! {
+            biased;
+            routed = timeout_at(deadline, self.routed(entry)) => routed.map_err(|_| {
+                responses::no_replica(&function.to_string(), Duration::from_secs(started.elapsed().as_secs().max(1)))
+            }),
+            problem = self.problem(entry) => Err(responses::cannot_run(function.name(), &problem)),
+        };
+        let delay = self.delay(function, Obstacle::Starts, started.elapsed());
+        nested.caller.load.work.delays.record(started, &delay);
+        result
     }
 
     async fn routed(&self, entry: &Entry) {

@@ -42,6 +42,23 @@ pub const POPULAR_CALLS: u64 = 3;
 /// A pool's size divided by this number is kept for the calls that would otherwise wait for a new container.
 pub const POOL_RESERVE_DIVISOR: u8 = 4;
 
+// Calls
+
+/// The time between checks on a handler whose client has left. Its memory is then released well within [`PATIENCE`].
+pub const HANDLER_POLL: Duration = Duration::from_millis(200);
+
+/// The number of functions that can wait to start before any call is refused. That allows for a whole class.
+pub const BACKLOG_FLOOR: usize = 32;
+
+/// The period over which a backlog's progress is measured before it refuses calls. Bursts and elections end sooner.
+pub const BACKLOG_WINDOW: Duration = Duration::from_secs(15);
+
+/// The number of functions that a gateway asks the leader to place at once. More than two classes' worth is a flood.
+pub const PLACEMENT_BURST: usize = 2 * BACKLOG_FLOOR;
+
+/// The same number during a flood. It keeps a Pi loading without swamping the leader, and namespaces share it.
+pub const PLACEMENTS_IN_FLOOD: usize = 2 * CONCURRENT_LOADS;
+
 // The engine
 
 /// The time between pings while a call or a step is waiting, and between measurements while a nested call lacks

@@ -107,7 +107,11 @@ async fn client_disconnect_before_the_response_is_counted_as_status_499() {
         })
         .await;
         assert_eq!(bramble.counters(node, "env").unwrap().finished, [(499, 1)].into());
-        assert_eq!(bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)), 0);
+        assert_eq!(
+            bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)),
+            1,
+            "the handler may still be running"
+        );
     }
 }
 

@@ -129,7 +129,10 @@ async fn failed_calls_have_a_timeline() {
 async fn timeline_includes_waking_a_replica() {
     let (bramble, _replica) = setup(GatewayConfig::default()).await;
     let hold = bramble.nodes[LOCAL].gateway.hold(api::ReplicaId(1)).unwrap();
-    let wake = async move { hold.called().await };
+    let wake = async {
+        bramble.nodes[LOCAL].gateway.needs_start().await;
+        drop(hold);
+    };
     let (response, ()) = tokio::join!(traced(&bramble, HOP, "env"), wake);
     assert_eq!(steps(&response), ["total", "hop", "wake", "function"]);
 }

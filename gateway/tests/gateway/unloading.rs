@@ -54,6 +54,7 @@ async fn job_items_and_console_runs_wake_a_stopped_replica() {
             function: "env".to_owned(),
             caller: Caller::new(replica.address, false),
             id: "job".to_owned(),
+            nested: None,
             task: None,
             source: None,
             deadline: None,
@@ -96,7 +97,10 @@ async fn call_returns_429_if_no_replica_wakes_in_time() {
             (response.status.as_u16(), response.header("retry-after")),
             (429, "10")
         );
-        assert!(response.text().contains("its node is overloaded"), "{response:?}");
+        assert!(
+            response.text().contains(&format!("the processor of pi-{node}")),
+            "{response:?}"
+        );
         assert!(bramble.counters(0, "env").unwrap().error.is_none());
 
         let replica = Replica::start("awake").await;
@@ -194,8 +198,8 @@ async fn cold_starts_are_throttled_per_namespace() {
     });
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert_eq!(bramble.counters(0, "first.other").unwrap().waiting, 1);
-    // After two seconds, functions that are slow to start stop holding up the next functions in the backlog.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // After three seconds, functions that are slow to start stop holding up the next functions in the backlog.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(requested(), 64 + 1 + 8);
 }
 

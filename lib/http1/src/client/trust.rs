@@ -30,7 +30,7 @@ impl Trust {
 
     /// Whether Bramble's own code wrote the framing of every response so far. Connections to such a server need no
     /// precautions against extra bytes.
-    pub(super) fn is_fully_trusted(&self) -> bool {
+    pub fn is_fully_trusted(&self) -> bool {
         !self.is_foreign.load(Relaxed)
     }
 

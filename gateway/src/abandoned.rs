@@ -1,0 +1,93 @@
+//! Keeps a replica busy while a handler runs without its client.
+//!
+//! The connection to the replica is closed, so that streams and jobs are cancelled. Other handlers carry on. Bramble's
+//! watchdog reports when they end, and any other server is allowed its function's time limit.
+
+use std::sync::{Arc, Weak};
+
+use api::memory::tuning::HANDLER_POLL;
+use tokio::{
+    runtime::Handle,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    activity::LocalCall,
+    counters::ReplicaLoad,
+    gateway::Inner,
+    local::LocalError,
+    policy::{AbandonedCall, is_still_running},
+};
+
+/// Holds `call` until the replica's abandoned handlers have ended. One task per replica watches them all.
+#[cold]
+pub(crate) fn keep_busy(call: LocalCall) {
+    let work = &call.load.work;
+    let gateway = work.signals.gateway.get().and_then(Weak::upgrade);
+    let Some((gateway, runtime)) = gateway.zip(Handle::try_current().ok()) else {
+        return;
+    };
+    if work.abandoned_at.lock().replace(Instant::now()).is_some() {
+        return;
+    }
+    runtime.spawn(async move {
+        let mut reported = None;
+        loop {
+            let since = *call.load.work.abandoned_at.lock();
+            sleep(HANDLER_POLL).await;
+            let found = gateway.inspect(&call.load, since, reported).await;
+            reported = found.and_then(|found| found.reported);
+            let mut latest = call.load.work.abandoned_at.lock();
+            if *latest == since && !found.as_ref().is_some_and(is_still_running) {
+                *latest = None;
+                break;
+            }
+        }
+        drop(call);
+    });
+}
+
+impl Inner {
+    /// Describes a call that was abandoned at `since`, or returns `None` if its replica has stopped. `reported` is the
+    /// replica's previous report, which stands if the replica is slow to respond.
+    async fn inspect(
+        &self,
+        load: &Arc<ReplicaLoad>,
+        since: Option<Instant>,
+        reported: Option<u32>,
+    ) -> Option<AbandonedCall> {
+        let is_own = |other: &Arc<ReplicaLoad>| Arc::ptr_eq(other, load);
+        let target = self
+            .table
+            .load()
+            .local_replicas()
+            .find(|target| is_own(&target.load))?
+            .clone();
+        let reported = match target.loaded()?.running_handlers().await {
+            Ok(handlers) => handlers.or(reported),
+            Err(LocalError::Refused { .. } | LocalError::Retired) => return None,
+            Err(_) => reported,
+        };
+        let table = self.table.load();
+        let route = load
+            .function
+            .get()
+            .and_then(|function| table.routes.functions.get(function));
+        let entry = load
+            .function
+            .get()
+            .and_then(|function| table.find(&function.to_string()));
+        let fallback = self.config.invoke_limit;
+        let time_limit = entry.map_or(fallback, |entry| match reported {
+            Some(_) => entry.invoke_limit(fallback),
+            None => entry.handler_limit(fallback),
+        });
+        Some(AbandonedCall {
+            elapsed: since?.elapsed(),
+            time_limit,
+            reported,
+            is_draining: load.function.get().is_some()
+                && route.is_none_or(|route| !route.ready.contains_key(&target.replica)),
+        })
+    }
+}

@@ -1,0 +1,232 @@
+//! Tracks the work on each local replica, so that the agent can decide which replicas stay loaded.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, LazyLock, OnceLock, Weak,
+        atomic::{
+            AtomicBool, AtomicU32, AtomicU64,
+            Ordering::{Relaxed, SeqCst},
+        },
+    },
+    time::{Duration, Instant},
+};
+
+use api::ReplicaId;
+use parking_lot::Mutex;
+use tokio::{sync::Notify, time::timeout};
+
+use crate::{Gateway, abandoned, counters::ReplicaLoad, delay::Delays, gateway::Inner, limiter::Turn};
+
+/// The work on one local replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Activity {
+    /// The number of calls that have reached the replica's node.
+    pub started: u64,
+    /// The number of calls that are waiting or running. Those whose clients have left count as one.
+    pub in_flight: u32,
+    /// The depth of the deepest of those calls, which is 0 unless it is nested.
+    pub depth: u8,
+    /// Whether the replica has a nested call or a job open.
+    pub is_calling: bool,
+    /// The time since a call last finished running, or `None` if none has.
+    pub idle_for: Option<Duration>,
+}
+
+impl Gateway {
+    /// Returns the activity of the local replicas.
+    pub fn activity(&self) -> BTreeMap<ReplicaId, Activity> {
+        let table = self.0.table.load();
+        table
+            .local_replicas()
+            .map(|target| (target.replica, target.load.work.activity()))
+            .collect()
+    }
+
+    /// Sets whether [`Self::needs_start`] also returns when a replica becomes idle or starts calling.
+    pub fn watch_activity(&self, is_watching: bool) {
+        let signals = &self.0.signals;
+        // The activity may have changed since the agent read it.
+        if !signals.is_watching.swap(is_watching, SeqCst) && is_watching {
+            signals.agent.notify_one();
+        }
+    }
+
+    /// Waits until a call meets a local replica that is unloaded or held, or leaves it without having run.
+    pub async fn needs_start(&self) {
+        self.0.signals.agent.notified().await;
+    }
+}
+
+/// The link from a replica's calls to the rest of the node.
+#[derive(Debug, Default)]
+pub(crate) struct Signals {
+    pub(crate) agent: Notify,
+    is_watching: AtomicBool,
+    pub(crate) gateway: OnceLock<Weak<Inner>>,
+}
+
+impl Signals {
+    fn activity_changed(&self) {
+        if self.is_watching.load(SeqCst) {
+            self.agent.notify_one();
+        }
+    }
+}
+
+/// An instant that can be recorded without a lock.
+#[derive(Debug, Default)]
+pub(crate) struct Moment(AtomicU64);
+
+impl Moment {
+    /// Returns the time in microseconds. It is never 0, which stands for "never".
+    fn now() -> u64 {
+        static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+        let time = EPOCH.elapsed();
+        time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()) + 1
+    }
+
+    pub(crate) fn elapsed(&self) -> Option<Duration> {
+        let at = self.0.load(Relaxed);
+        (at > 0).then(|| Duration::from_micros(Self::now().saturating_sub(at)))
+    }
+}
+
+/// The counters behind an [`Activity`]. An outer call takes none of the locks.
+#[derive(Debug, Default)]
+pub(crate) struct Work {
+    pub(crate) signals: Arc<Signals>,
+    started: AtomicU64,
+    in_flight: AtomicU32,
+    /// The number of nested calls in flight, by depth.
+    depths: Mutex<BTreeMap<u8, u32>>,
+    calling: AtomicU32,
+    /// The number of console runs, to which the function's time limit does not apply.
+    pub(crate) runs: AtomicU32,
+    pub(crate) last_sent: Moment,
+    last_finished: Moment,
+    /// When a client last left, if its handler may still be running.
+    pub(crate) abandoned_at: Mutex<Option<tokio::time::Instant>>,
+    pub(crate) delays: Delays,
+}
+
+impl Work {
+    pub(crate) fn new(signals: Arc<Signals>) -> Self {
+        Self {
+            signals,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn in_flight(&self) -> u32 {
+        self.in_flight.load(SeqCst)
+    }
+
+    pub(crate) fn activity(&self) -> Activity {
+        Activity {
+            in_flight: self.in_flight(),
+            started: self.started.load(Relaxed),
+            depth: self.depths.lock().last_key_value().map_or(0, |(depth, _)| *depth),
+            is_calling: self.calling.load(SeqCst) > 0,
+            idle_for: self.last_finished.elapsed(),
+        }
+    }
+
+    pub(crate) fn start_calling(&self) {
+        if self.calling.fetch_add(1, SeqCst) == 0 {
+            self.signals.activity_changed();
+        }
+    }
+
+    pub(crate) fn stop_calling(&self) {
+        self.calling.fetch_sub(1, SeqCst);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Waiting,
+    Running,
+    Finished,
+}
+
+/// A guard for one call to a local replica. If it is dropped while the handler runs, the replica stays busy.
+#[derive(Debug)]
+pub(crate) struct LocalCall {
+    pub(crate) load: Arc<ReplicaLoad>,
+    turn: Option<Turn>,
+    depth: u8,
+    stage: Stage,
+}
+
+impl LocalCall {
+    pub(crate) fn start(load: Arc<ReplicaLoad>, depth: u8) -> Self {
+        load.work.started.fetch_add(1, Relaxed);
+        Self::enter(load, depth, Stage::Waiting)
+    }
+
+    fn enter(load: Arc<ReplicaLoad>, depth: u8, stage: Stage) -> Self {
+        if depth > 0 {
+            *load.work.depths.lock().entry(depth).or_default() += 1;
+        }
+        load.work.in_flight.fetch_add(1, SeqCst);
+        Self {
+            load,
+            turn: None,
+            depth,
+            stage,
+        }
+    }
+
+    /// Waits until the replica's concurrency limit lets this call run. Returns `false` if that takes longer than
+    /// `max_wait`.
+    pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
+        if self.turn.is_none() {
+            self.turn = timeout(max_wait, self.load.limiter.clone().turn()).await.ok();
+        }
+        self.turn.is_some()
+    }
+
+    /// Records that the request is being sent to the replica, and returns the time.
+    pub(crate) fn run(&mut self) -> Moment {
+        let now = Moment::now();
+        self.stage = Stage::Running;
+        self.load.work.last_sent.0.store(now, Relaxed);
+        Moment(now.into())
+    }
+
+    /// Records that the request has not reached the replica after all.
+    pub(crate) fn wait_again(&mut self) {
+        self.stage = Stage::Waiting;
+    }
+
+    /// Records that the handler will not outlive this guard.
+    pub(crate) fn finish(&mut self) {
+        self.stage = Stage::Finished;
+    }
+}
+
+impl Drop for LocalCall {
+    fn drop(&mut self) {
+        let work = &self.load.work;
+        match self.stage {
+            Stage::Waiting => {}
+            Stage::Running => {
+                abandoned::keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished))
+            }
+            Stage::Finished => work.last_finished.0.store(Moment::now(), Relaxed),
+        }
+        if self.depth > 0 {
+            work.depths.lock().retain(|depth, calls| {
+                *calls -= u32::from(*depth == self.depth);
+                *calls > 0
+            });
+        }
+        let is_last = work.in_flight.fetch_sub(1, SeqCst) == 1;
+        if self.stage == Stage::Waiting && (is_last || self.depth > 0) {
+            work.signals.agent.notify_one();
+        } else if is_last {
+            work.signals.activity_changed();
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Explains the time that calls have spent waiting for loads, both to them and to the functions that made them.
+
+use std::{
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
+
+use api::{
+    Message, MessageId,
+    memory::{Obstacle, tuning::IN_USE},
+    message,
+};
+use bytes::Bytes;
+use http::StatusCode;
+use http1::{Headers, Name, name::CONTENT_LENGTH};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::{
+    last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
+    responses::BoxedResponse,
+};
+
+/// The response header that takes a [`Delay`] back to the client's gateway. Functions cannot set it.
+pub(crate) const DELAY: Name = Name::new("x-bramble-delay");
+
+/// One call's wait for a function to load.
+#[derive(Clone, Debug)]
+pub struct Delay {
+    /// The main reason for the wait.
+    pub obstacle: Obstacle,
+    /// The length of the wait.
+    pub waited: Duration,
+    /// The function's name.
+    pub function: String,
+    /// The name of the replica's node.
+    pub node: String,
+}
+
+impl Delay {
+    /// Returns the error for a call that has stopped waiting.
+    pub fn message(&self) -> Message {
+        let function = self.function.as_str();
+        let node = self.node.as_str();
+        match self.obstacle {
+            Obstacle::Starts => message!(
+                "gateway.overloaded-node",
+                "{function} did not start within {seconds} s because the processor of {node} is busy starting functions; \
+                 try again later, or add a Pi",
+                function,
+                node,
+                seconds = self.seconds()
+            ),
+            Obstacle::Memory => message!(
+                "gateway.overloaded-memory",
+                "{function} could not start because apps and running functions are using all the memory on {node}; try \
+                 again later, lower their memory limits, or add a Pi",
+                function,
+                node
+            ),
+            Obstacle::Callers => message!(
+                "gateway.overloaded-callers",
+                "{function} could not start because the memory on {node} is full of functions that are waiting for other \
+                 functions; run fewer at once, lower their memory limits, or add a Pi",
+                function,
+                node
+            ),
+            Obstacle::Engine => message!(
+                "gateway.overloaded-engine",
+                "{function} could not start because Docker is not responding on {node}; restart that Pi if this continues",
+                function,
+                node
+            ),
+        }
+    }
+
+    /// Returns the error for a caller that has run out of time.
+    fn timeout_message(&self) -> Message {
+        let function = self.function.as_str();
+        let node = self.node.as_str();
+        let seconds = self.seconds();
+        match self.obstacle {
+            Obstacle::Starts => message!(
+                "gateway.stopped-starts",
+                "the function ran out of time after waiting {seconds} s for the processor to start {function}. Try \
+                 again, or raise exec_timeout.",
+                function,
+                seconds
+            ),
+            Obstacle::Memory | Obstacle::Callers => message!(
+                "gateway.stopped-memory",
+                "the function ran out of time after waiting {seconds} s for {function}, because {node} had no memory \
+                 free. Run fewer functions at once, or add a Pi.",
+                function,
+                node,
+                seconds
+            ),
+            Obstacle::Engine => message!(
+                "gateway.stopped-engine",
+                "the function ran out of time after waiting {seconds} s for {function}, because Docker was not \
+                 responding on {node}. Restart that Pi if this continues.",
+                function,
+                node,
+                seconds
+            ),
+        }
+    }
+
+    fn seconds(&self) -> f32 {
+        (self.waited.as_secs_f32() * 10.0).round() / 10.0
+    }
+
+    /// Replaces a runtime's explanation of a timeout, if this delay was a tenth or more of the `elapsed` time. The
+    /// response remains the function's own error, so the same people may see it.
+    pub(crate) fn explain_timeout(&self, response: &mut BoxedResponse, elapsed: Duration) {
+        let headers = &mut response.headers;
+        if response.status != StatusCode::GATEWAY_TIMEOUT
+            || !headers.contains(FUNCTION_ERROR_I18N)
+            || self.waited < elapsed / 10
+        {
+            return;
+        }
+        let message = self.timeout_message();
+        let text = match headers
+            .get(FUNCTION_ERROR)
+            .and_then(|place| str::from_utf8(place).ok()?.rsplit_once(':'))
+        {
+            Some((file, line)) => format!("{file}, line {line}: {message}\n"),
+            None => format!("{message}\n"),
+        };
+        if let Some(id) = message.id().and_then(MessageId::to_header) {
+            headers.insert(FUNCTION_ERROR_I18N, id.as_str());
+        }
+        headers.remove(&[CONTENT_LENGTH]);
+        response.body = Bytes::from(text).into();
+    }
+
+    /// Adds this delay to a response. If that already has one, the longer of the two provides the reason.
+    pub(crate) fn add_to(&self, headers: &mut Headers) {
+        let total = self.clone().plus(Self::take(headers));
+        let obstacle = match total.obstacle {
+            Obstacle::Starts => "starts",
+            Obstacle::Memory | Obstacle::Callers => "memory",
+            Obstacle::Engine => "engine",
+        };
+        headers.append(
+            DELAY,
+            format!(
+                "{obstacle} {} {} {}",
+                total.waited.as_millis(),
+                total.function,
+                total.node
+            ),
+        );
+    }
+
+    /// Removes the delay from a response.
+    pub(crate) fn take(headers: &mut Headers) -> Option<Self> {
+        let text = String::from_utf8_lossy(headers.get(DELAY)?).into_owned();
+        headers.remove(&[DELAY]);
+        let mut fields = text.splitn(4, ' ');
+        Some(Self {
+            obstacle: match fields.next()? {
+                "memory" => Obstacle::Memory,
+                "engine" => Obstacle::Engine,
+                _ => Obstacle::Starts,
+            },
+            waited: Duration::from_millis(fields.next()?.parse::<u32>().ok()?.into()),
+            function: fields.next()?.to_owned(),
+            node: fields.next()?.to_owned(),
+        })
+    }
+
+    pub(crate) fn plus(self, other: Option<Self>) -> Self {
+        let Some(other) = other else { return self };
+        let waited = self.waited + other.waited;
+        let longer = if other.waited > self.waited { other } else { self };
+        Self { waited, ..longer }
+    }
+}
+
+/// The time that one replica's nested calls have waited. Waits that overlap count once.
+#[derive(Debug, Default)]
+pub(crate) struct Delays {
+    total_ms: AtomicU64,
+    recent: Mutex<Option<Recent>>,
+}
+
+#[derive(Debug)]
+struct Recent {
+    counted_until: Instant,
+    longest: Delay,
+    longest_ended: Instant,
+}
+
+impl Delays {
+    /// Records a wait that began at `since`. It can be recorded again as it grows.
+    pub(crate) fn record(&self, since: Instant, delay: &Delay) {
+        let end = Instant::now().min(since + delay.waited);
+        let mut recent = self.recent.lock();
+        let recent = recent.get_or_insert_with(|| Recent {
+            counted_until: since,
+            longest: delay.clone(),
+            longest_ended: end,
+        });
+        let added = end - since.max(recent.counted_until);
+        self.total_ms
+            .fetch_add(u64::try_from(added.as_millis()).unwrap_or_default(), Relaxed);
+        recent.counted_until = recent.counted_until.max(end);
+        if delay.waited >= recent.longest.waited || end - recent.longest_ended > IN_USE {
+            recent.longest = delay.clone();
+            recent.longest_ended = end;
+        }
+    }
+
+    pub(crate) fn total_ms(&self) -> u64 {
+        self.total_ms.load(Relaxed)
+    }
+
+    /// Returns the waits since the total was `earlier_ms`.
+    pub(crate) fn since(&self, earlier_ms: u64) -> Option<Delay> {
+        let added = self.total_ms().saturating_sub(earlier_ms);
+        if added == 0 {
+            return None;
+        }
+        let longest = self.recent.lock().as_ref()?.longest.clone();
+        Some(Delay {
+            waited: Duration::from_millis(added),
+            ..longest
+        })
+    }
+}

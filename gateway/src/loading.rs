@@ -1,0 +1,263 @@
+//! Makes a call wait for a local replica that is unloaded or held. [`next_move`] decides for how long.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use api::{
+    FunctionName, ReplicaId,
+    memory::{Obstacle, tuning::PATIENCE},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Gateway,
+    delay::Delay,
+    gateway::Inner,
+    headers,
+    journey::Journey,
+    local::Local,
+    policy::{Move, WaitingCall, load_limit, next_move},
+    responses::{self, BoxedResponse},
+    table::Target,
+};
+
+/// The reason why a call has stopped waiting for a replica.
+pub(crate) enum NotLoaded {
+    /// The replica no longer exists.
+    Gone,
+    /// The call should go to another replica.
+    Moved,
+    /// The call has failed with this response.
+    Failed(BoxedResponse),
+}
+
+impl Gateway {
+    /// Sets the reason why each called local replica is not running yet.
+    pub fn set_obstacles(&self, obstacles: &BTreeMap<ReplicaId, Obstacle>) {
+        let mut known = self.0.obstacles.lock();
+        if *known == *obstacles {
+            return;
+        }
+        let table = self.0.table.load();
+        for (replica, obstacle) in obstacles {
+            if known.get(replica).copied().unwrap_or_default() != *obstacle
+                && let Some(target) = table.local_replica(*replica)
+            {
+                target.load.changed.notify_waiters();
+            }
+        }
+        known.clone_from(obstacles);
+    }
+}
+
+impl Inner {
+    /// Like [`Self::wait_for_load`], but refuses an outer call early if too many functions are ahead of it.
+    pub(crate) async fn queue_for_load(
+        &self,
+        target: &Target,
+        function: &FunctionName,
+        journey: &mut Journey,
+    ) -> Result<Arc<Local>, NotLoaded> {
+        let is_unloaded = self
+            .table
+            .load()
+            .local_replica(target.replica)
+            .and_then(Target::loaded)
+            .is_none();
+        let limit = self.load_deadline(journey) - Instant::now();
+        let waiter = if is_unloaded && journey.depth == 0 {
+            Some(
+                self.waking
+                    .join(function, limit)
+                    .ok_or_else(|| self.backlog_refusal(function))?,
+            )
+        } else {
+            None
+        };
+        let falls_behind = async {
+            match &waiter {
+                Some(waiter) => waiter.falls_behind().await,
+                None => false,
+            }
+        };
+        let local = tokio::select! {
+            biased;
+            result = self.wait_for_load(target, function, journey, true) => result?,
+            true = falls_behind => return Err(self.backlog_refusal(function)),
+        };
+        if let Some(waiter) = waiter {
+            waiter.finish();
+        }
+        Ok(local)
+    }
+
+    /// Waits until the local replica `target` can take a call. Unless the call `may_try_others`, it leaves only a
+    /// replica that has been replaced.
+    pub(crate) async fn wait_for_load(
+        &self,
+        target: &Target,
+        function: &FunctionName,
+        journey: &mut Journey,
+        may_try_others: bool,
+    ) -> Result<Arc<Local>, NotLoaded> {
+        let arrived = Instant::now();
+        let limit = self.load_deadline(journey) - arrived;
+        let name = function.to_string();
+        let mut delay = self.delay(function, Obstacle::Starts, Duration::ZERO);
+        let mut blocked_until = Duration::ZERO;
+        let mut has_waited = false;
+        let mut was_unloaded = false;
+        let result = loop {
+            // Subscribe before checking, so that no change is missed.
+            let replica_changed = target.load.changed.notified();
+            let counts = self.table.load().find(&name).map(|entry| entry.counts.clone());
+            let route_changed = counts.as_ref().map(|counts| counts.route_changed.notified());
+
+            let call = WaitingCall {
+                waited: arrived.elapsed(),
+                limit,
+                ..self.waiting_call(target, &name, journey, may_try_others)
+            };
+            delay.waited = call.waited;
+            // Every wait ends with a start, which is to blame only if it takes most of the time.
+            if call.obstacle != Obstacle::Starts {
+                blocked_until = call.waited + PATIENCE;
+                delay.obstacle = call.obstacle;
+            } else if blocked_until < call.waited / 2 {
+                delay.obstacle = Obstacle::Starts;
+            }
+            if let Some(nested) = &journey.nested {
+                nested.caller.load.work.delays.record(arrived, &delay);
+            }
+
+            // The agent withdraws an address before it releases its hold, so the gate is read first.
+            let is_held = target.load.gate.is_closed();
+            let found = self
+                .table
+                .load()
+                .local_replica(target.replica)
+                .map(|found| found.loaded().cloned());
+            match found {
+                None if call.is_replaced || call.has_untried => break Err(NotLoaded::Moved),
+                None => break Err(NotLoaded::Gone),
+                Some(Some(local)) if !is_held && !local.is_retired() => break Ok(local),
+                Some(local) => was_unloaded |= local.is_none(),
+            }
+            match next_move(&call) {
+                Move::Stay => {}
+                Move::Leave => break Err(NotLoaded::Moved),
+                Move::Fail => {
+                    let mut response = responses::not_loaded(&delay);
+                    delay.add_to(&mut response.headers);
+                    break Err(self.failure(response));
+                }
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                self.signals.agent.notify_one();
+            }
+            let route_changed = pin!(async {
+                match route_changed {
+                    Some(changed) => changed.await,
+                    None => pending().await,
+                }
+            });
+            tokio::select! {
+                () = replica_changed => {}
+                () = route_changed => {}
+                () = sleep(PATIENCE.min(limit / 2).min(limit - call.waited)) => {}
+            }
+        };
+        match &result {
+            Ok(_) if has_waited && !was_unloaded && target.load.gate.take_wake() => {
+                _ = self.wakes.fetch_add(1, Relaxed)
+            }
+            Err(NotLoaded::Moved) => {
+                target.load.avoid(self.now_ms());
+                journey.tried.push(target.replica);
+            }
+            _ => {}
+        }
+        journey.delay = Some(delay.plus(journey.delay.take()));
+        result
+    }
+
+    fn waiting_call(
+        &self,
+        target: &Target,
+        function: &str,
+        journey: &Journey,
+        may_try_others: bool,
+    ) -> WaitingCall {
+        let table = self.table.load();
+        let targets = table
+            .find(function)
+            .map(|entry| entry.targets.as_slice())
+            .unwrap_or_default();
+        let has_untried = targets
+            .iter()
+            .any(|other| other.replica != target.replica && !journey.tried.contains(&other.replica));
+        // Nodes get new routes at different times. This replica may not have been routed here yet, or another node may
+        // have sent the call back to it.
+        let has_left = target.load.function.get().is_some()
+            && targets.iter().all(|other| other.replica != target.replica);
+        let is_back = journey
+            .tried
+            .iter()
+            .filter(|replica| **replica == target.replica)
+            .count()
+            > 1;
+        WaitingCall {
+            depth: journey.depth,
+            obstacle: self
+                .obstacles
+                .lock()
+                .get(&target.replica)
+                .copied()
+                .unwrap_or_default(),
+            is_replaced: has_left && (has_untried || !targets.is_empty() && !is_back),
+            has_untried: has_untried && may_try_others,
+            ..WaitingCall::default()
+        }
+    }
+
+    fn load_deadline(&self, journey: &mut Journey) -> Instant {
+        *journey.deadline.get_or_insert_with(|| {
+            let timeout = self.table.load().routes.gateway.upstream_timeout();
+            Instant::now() + load_limit(timeout.unwrap_or(self.config.wait_limit), None)
+        })
+    }
+
+    /// Describes a wait on this node.
+    pub(crate) fn delay(&self, function: &FunctionName, obstacle: Obstacle, waited: Duration) -> Delay {
+        Delay {
+            obstacle,
+            waited,
+            function: function.name().to_owned(),
+            node: String::from_utf8_lossy(self.node_name.load().as_bytes()).into_owned(),
+        }
+    }
+
+    /// Refuses a call because of the backlog, and names the obstacle that holds up most of it.
+    fn backlog_refusal(&self, function: &FunctionName) -> NotLoaded {
+        let obstacles = self.obstacles.lock();
+        let is_common =
+            |kind: &Obstacle| obstacles.values().filter(|other| *other == kind).count() > obstacles.len() / 2;
+        self.failure(
+            match [Obstacle::Engine, Obstacle::Memory].into_iter().find(is_common) {
+                Some(obstacle) => responses::not_loaded(&self.delay(function, obstacle, Duration::ZERO)),
+                None => responses::too_many_starts(function),
+            },
+        )
+    }
+
+    fn failure(&self, mut response: BoxedResponse) -> NotLoaded {
+        headers::mark_busy(&mut response);
+        self.add_node_header(&mut response.headers);
+        NotLoaded::Failed(response)
+    }
+}

@@ -1,0 +1,100 @@
+//! Recognises nested calls, which are those that a busy local replica makes.
+
+use std::{
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use api::FunctionName;
+use tokio::time::Instant;
+
+use crate::{
+    Gateway,
+    gateway::Inner,
+    headers,
+    policy::{call_depth, load_limit},
+    request::Outgoing,
+    table::{Entry, Table, Target},
+};
+
+/// The time that a watchdog adds to the deadline that it passes to nested calls.
+const WATCHDOG_MARGIN: Duration = Duration::from_secs(1);
+
+/// A guard for a nested call or a job. Its caller counts as calling until the guard is dropped.
+#[derive(Debug)]
+pub struct NestedCall {
+    pub(crate) caller: Target,
+    pub(crate) depth: u8,
+}
+
+impl NestedCall {
+    pub(crate) fn recognise(
+        table: &Table,
+        client: IpAddr,
+        function: Option<&FunctionName>,
+    ) -> Option<Arc<Self>> {
+        let caller = table.replica_at(client).or_else(|| {
+            let function = function?;
+            table.local_replicas().find(|target| {
+                target.load.function.get() == Some(function) && target.load.local_in_flight() > 0
+            })
+        })?;
+        let depth = call_depth(Some(&caller.load.work.activity()));
+        (depth > 0).then(|| {
+            caller.load.work.start_calling();
+            Arc::new(Self {
+                caller: caller.clone(),
+                depth,
+            })
+        })
+    }
+}
+
+impl Drop for NestedCall {
+    fn drop(&mut self) {
+        self.caller.load.work.stop_calling();
+    }
+}
+
+impl Gateway {
+    /// Returns a guard if `client` is a busy local replica. Replicas that are plain processes share an address, so they
+    /// are recognised only if the node has identified their `function`.
+    pub fn nested_call(&self, client: IpAddr, function: Option<&FunctionName>) -> Option<Arc<NestedCall>> {
+        NestedCall::recognise(&self.0.table.load(), client, function)
+    }
+}
+
+impl Inner {
+    /// Marks a call to `callee` as nested, and limits its waiting to the time that its caller has left.
+    pub(crate) async fn nest(&self, nested: Arc<NestedCall>, callee: &Entry, outgoing: &mut Outgoing) {
+        let may_wait =
+            callee.targets.is_empty() || callee.targets.iter().any(|target| target.loaded().is_none());
+        let left = match headers::time_left(&outgoing.headers) {
+            Some(left) => left.checked_sub(WATCHDOG_MARGIN),
+            None if may_wait => self.time_left(&nested.caller).await,
+            None => None,
+        };
+        let journey = outgoing.journey.get_or_insert_default();
+        if left.is_some() {
+            journey.deadline =
+                Some(Instant::now() + load_limit(callee.wait_limit(self.config.wait_limit), left));
+        }
+        journey.depth = nested.depth;
+        journey.nested = Some(nested);
+    }
+
+    /// Returns the time left for the newest call of `caller`, since a plain request does not say which call made it.
+    async fn time_left(&self, caller: &Target) -> Option<Duration> {
+        let function = caller.load.function.get()?;
+        if caller.load.work.runs.load(Relaxed) > 0 || self.job_callers.contains(function) {
+            return None;
+        }
+        let configured = self.table.load().routes.functions.get(function)?.limit_s;
+        let limit = match configured {
+            Some(seconds) => Duration::from_secs(seconds.into()),
+            None => caller.loaded()?.time_limit().await?,
+        };
+        limit.checked_sub(caller.load.work.last_sent.elapsed()?)
+    }
+}
