@@ -78,3 +78,43 @@ pub const ENGINE_LATE: Duration = Duration::from_secs(1);
 pub const ENGINE_HUNG: Duration = Duration::from_secs(10);
 
 // Placement
+
+/// The number of cached replicas that a node accepts. Each one lengthens its reports and orders, even while unloaded.
+pub const SLOTS: u64 = 400;
+
+/// The code, data and secrets of unloaded replicas stay in memory. They may fill a node's capacity divided by this
+/// number, which is a quarter of the memory that a 1 GB Pi sets aside for the system.
+pub const FILES_DIVISOR: u64 = 16;
+
+/// A node's slots and file budget divided by this number are kept for small users, so that no namespace can take all.
+pub const KEPT_DIVISOR: u64 = 8;
+
+/// The number of namespaces that the kept part is meant for. A small user needs no more than one such share.
+pub const KEPT_SHARES: u64 = 10;
+
+/// Roughly the number of Python functions that fit on a 1 GB Pi. A bramble with more per node is crowded.
+pub const FIT_PER_NODE: usize = 40;
+
+/// A cache is much fuller than another if it has twice the load plus this many thousandths. The margin keeps the first
+/// few functions of a namespace together.
+pub const LOAD_MARGIN: u64 = 100;
+
+/// The idle time after which a function makes way for a replica that no call is waiting for. A call waits just as long
+/// for its namespace's quota, because programs that are still running by then are unlikely to end soon.
+pub const MAKE_WAY_AFTER: Duration = Duration::from_secs(10);
+
+/// How long calls wait for an engine that is down, if no other node can take them. Docker restarts within this time.
+pub const ENGINE_RESTART: Duration = Duration::from_secs(20);
+
+/// The sizes of a node's pools, starting with the most widely used kind of sandbox. Few functions start at once.
+pub const POOL_SIZES: [u8; 4] = [3, 1, 1, 1];
+
+/// The pool sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
+pub const LESSON_POOL_SIZES: [u8; 4] = [8, 2, 1, 1];
+
+/// A kind of sandbox with this many functions is used as if by a class, so it gets a lesson's pool.
+pub const MANY_FUNCTIONS: usize = 30;
+
+/// The size of the first pool in a crowded bramble. Sandboxes are recycled only within a namespace, so each namespace
+/// first needs a fresh one.
+pub const CROWDED_POOL_SIZE: u8 = 16;
