@@ -21,6 +21,7 @@
 //! - [`functions`]: deployments, source code, images and secrets
 //! - [`protection`]: who may call a function
 //! - [`packages`]: Python wheels, and the locks that select them
+//! - [`memory`]: reservations, caches and sandbox pools
 //! - [`placement`]: scheduling, rollouts, autoscaling, sleep and routes
 //! - [`queue`]: queued calls, schedules and MQTT topics
 //! - [`kv`]: the key-value store
@@ -48,6 +49,7 @@ pub mod jobs;
 pub mod kv;
 pub mod leader;
 pub mod lessons;
+pub mod memory;
 pub mod merges;
 pub mod names;
 pub mod nodes;

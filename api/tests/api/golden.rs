@@ -35,6 +35,7 @@ use api::{
         },
         totals::{FunctionTotals, Totals},
     },
+    memory::{EngineHealth, MemoryAccount, MemoryReport, Obstacle, Residence},
     nodes::{
         facts::Shortage,
         join::{Announcement, BrambleId, KeyTag, Role, Standing},
@@ -243,6 +244,21 @@ fn sync_requests_match_their_golden_files() {
         totals: Totals::default(),
     };
     matches_golden("sync-request", &request);
+    let mut with_memory = request.clone();
+    with_memory.memory = Some(MemoryReport {
+        account: MemoryAccount {
+            capacity: Memory::from_mib(724),
+            apps: Memory::from_mib(300),
+            reserved: Memory::from_mib(64),
+            busy: Memory::from_mib(200),
+            idle: Memory::from_mib(24),
+            sandboxes: Memory::from_mib(12),
+        },
+        engine: EngineHealth::Late,
+        residences: [(ReplicaId(3), Residence::Waiting)].into(),
+        blocked: [(ReplicaId(3), Obstacle::Memory)].into(),
+    });
+    matches_golden("sync-request-memory", &with_memory);
     let mut with_devices = request.clone();
     with_devices.facts.devices = [Device::Gpio, Device::Camera].into_iter().collect();
     matches_golden("sync-request-devices", &with_devices);

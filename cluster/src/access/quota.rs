@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use api::{Cpu, FunctionSpec, Memory, Message, Quota, functions::spec::Resources, message};
+use api::{Cpu, FunctionName, FunctionSpec, Memory, Message, Quota, functions::spec::Resources, message};
 
 use crate::state::State;
 
@@ -19,6 +19,9 @@ const MIN_CHARGE: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 /// In a namespace with a memory quota, a replica whose memory limit is above this value must request its whole limit.
 /// The value equals the limit for replicas that run source code, so that each pupil can have ten such replicas.
 const MAX_UNREQUESTED_MEMORY: Memory = Memory::from_mib(128);
+
+/// A function's name, and the number of replicas that it is about to have.
+pub(crate) type Scaled<'a> = (&'a FunctionName, u32);
 
 fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
     let written = &mut amounts.get_or_insert_default().memory;
@@ -77,15 +80,18 @@ fn describe(kind: usize, amount: u64) -> Message {
 }
 
 impl State {
-    fn namespace_usage(&self, namespace: &str) -> Usage {
-        self.functions_in(namespace).fold([0; 4], |sum, (_, function)| {
-            add_usage(sum, function_usage(&function.spec, function.wanted))
-        })
+    fn namespace_usage(&self, namespace: &str, scaled: &[Scaled<'_>]) -> Usage {
+        self.functions_in(namespace)
+            .fold([0; 4], |sum, (name, function)| {
+                let change = scaled.iter().find(|(other, _)| *other == name);
+                let replicas = change.map_or(function.wanted, |(_, replicas)| *replicas);
+                add_usage(sum, function_usage(&function.spec, replicas))
+            })
     }
 
     /// Returns the usage of `namespace`, as a quota with every field set.
     pub fn used(&self, namespace: &str) -> Quota {
-        let [functions, replicas, memory, millis] = self.namespace_usage(namespace);
+        let [functions, replicas, memory, millis] = self.namespace_usage(namespace, &[]);
         let count = |number| Some(u32::try_from(number).unwrap_or(u32::MAX));
         Quota {
             functions: count(functions),
@@ -117,6 +123,16 @@ impl State {
     /// Returns a message if a function with this spec and number of replicas would exceed its namespace's quota. A
     /// function may always keep its current usage, even after the quota was lowered.
     pub(crate) fn quota_violation(&self, spec: &FunctionSpec, replicas: u32) -> Option<Message> {
+        self.quota_violation_after(&[], spec, replicas)
+    }
+
+    /// Like [`Self::quota_violation`], once other functions have been `scaled`.
+    pub(crate) fn quota_violation_after(
+        &self,
+        scaled: &[Scaled<'_>],
+        spec: &FunctionSpec,
+        replicas: u32,
+    ) -> Option<Message> {
         let name = spec.name.namespace();
         let namespace = self.namespaces.get(name)?;
         if namespace.quota == Quota::default() {
@@ -124,7 +140,8 @@ impl State {
         }
         let before = self.function(&spec.name);
         let before = before.map_or([0; 4], |function| function_usage(&function.spec, function.wanted));
-        let (after, all) = (function_usage(spec, replicas), self.namespace_usage(name));
+        let after = function_usage(spec, replicas);
+        let all = self.namespace_usage(name, scaled);
         let mut limits = limits_of(&namespace.quota).into_iter().enumerate();
         let exceeded = limits.find_map(|(kind, limit)| {
             let sum = all[kind].saturating_sub(before[kind]).saturating_add(after[kind]);
@@ -162,7 +179,7 @@ impl State {
         let asleep = self
             .functions_in(name)
             .filter(|(_, function)| function.wanted == 0 && self.is_in_lesson(name));
-        let all = asleep.fold(self.namespace_usage(name), |sum, (_, function)| {
+        let all = asleep.fold(self.namespace_usage(name, &[]), |sum, (_, function)| {
             add_usage(
                 sum,
                 function_usage(&function.spec, function.replicas_when_woken()),

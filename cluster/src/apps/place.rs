@@ -2,12 +2,21 @@
 
 use std::cmp::Reverse;
 
-use api::{Memory, Message, NodeId, ToMessage, apps::sync::CARD_RESERVE, message, nodes::facts::EngineKind};
+use api::{
+    Memory, Message, NodeId, ToMessage,
+    apps::sync::CARD_RESERVE,
+    memory::{EngineHealth, MemoryAccount},
+    message,
+    nodes::facts::EngineKind,
+};
 
 use super::{App, AppReports, Images, Outline, Place};
 use crate::{
     nodes::{Node, reports::Reports},
-    placement::{capacity, schedule::closed},
+    placement::{
+        capacity,
+        schedule::{Reason, closed},
+    },
     state::{State, versions::Release},
 };
 
@@ -50,7 +59,7 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// Chooses the suitable node with the most unreserved memory, other than `except`, and returns its SD card as the
+    /// Chooses the suitable node with the most free memory, other than `except`, and returns its SD card as the
     /// app's location.
     ///
     /// # Errors
@@ -64,12 +73,21 @@ impl<'a> Nodes<'a> {
         let (mut best, mut reasons) = (None, Vec::new());
         for place in places {
             match self.check(needs, &place) {
-                Ok(()) => best = best.max(Some((self.free_memory(needs, place.node), Reverse(place.node)))),
+                Ok(()) => {
+                    let account = self.account(needs, place.node);
+                    let is_working = self.reports.engine(place.node) == EngineHealth::Working;
+                    best = best.max(Some((
+                        is_working,
+                        account.free(),
+                        account.cache(),
+                        Reverse(place.node),
+                    )));
+                }
                 Err(reason) => reasons.push(reason),
             }
         }
         match best {
-            Some((_, Reverse(node))) => Ok(Place { node, disk: None }),
+            Some((.., Reverse(node))) => Ok(Place { node, disk: None }),
             None if reasons.is_empty() => Err(message!("apps.no-other-node", "there is no other Pi")),
             None => Err(message!(
                 "apps.no-node",
@@ -86,6 +104,9 @@ impl<'a> Nodes<'a> {
     pub fn check(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
         self.check_node(place.node, |node| match closed(node) {
             Some(reason) => Err(reason.message()),
+            None if self.reports.engine(place.node) == EngineHealth::Down => {
+                Err(Reason::EngineDown.message())
+            }
             None => self
                 .check_can_run(needs, place.node, node)
                 .and_then(|()| self.check_disk_space(needs, place, node, 0)),
@@ -152,7 +173,7 @@ impl<'a> Nodes<'a> {
                 devices
             ));
         }
-        let free = self.free_memory(needs, id);
+        let free = self.account(needs, id).cache();
         if needs.outline.memory > free {
             return Err(message!(
                 "apps.lacks-memory",
@@ -164,21 +185,13 @@ impl<'a> Nodes<'a> {
         Ok(())
     }
 
-    fn free_memory(self, needs: Needs<'_>, id: NodeId) -> Memory {
-        let room = self
-            .state
-            .node(id)
-            .map(|node| capacity::for_replicas(&node.facts).memory);
-        let requested = capacity::requested(self.state)
-            .remove(&id)
-            .unwrap_or_default()
-            .memory;
-        let own = needs
-            .reserved
-            .filter(|(node, _)| *node == id)
-            .map(|(_, memory)| memory);
-        room.unwrap_or_default()
-            .saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
+    /// Returns the account of the node `id` without the app's own reservation.
+    fn account(self, needs: Needs<'_>, id: NodeId) -> MemoryAccount {
+        let mut account = capacity::room(self.state, id, |_| true).account();
+        if let Some((_, own)) = needs.reserved.filter(|(node, _)| *node == id) {
+            account.apps = account.apps.saturating_sub(own);
+        }
+        account
     }
 
     fn check_disk_space(

@@ -39,7 +39,7 @@ impl Change<'_> {
             (Some(_), Expect::Absent) => return Err(Refusal::AlreadyExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchFunction(name)),
             (None, _) => Function {
-                wanted: clamp(&spec, spec.scale_min().unwrap_or(1)),
+                wanted: self.state.replicas_when_deployed(&spec),
                 scaled_by_load: false,
                 version: self.revision,
                 created: self.at,
@@ -62,12 +62,8 @@ impl Change<'_> {
                 } else {
                     (None, Vec::from_iter(old.sources()).into())
                 };
-                let wanted = match spec.scale_min() {
-                    Some(min) => min,
-                    None => old.wanted,
-                };
                 Function {
-                    wanted: clamp(&spec, wanted),
+                    wanted: self.state.replicas_when_deployed(&spec),
                     scaled_by_load: old.scaled_by_load && spec.scale_min().is_none(),
                     updated: self.at,
                     // Look the image up again, because its name may now refer to a newer image.
@@ -235,6 +231,14 @@ impl Change<'_> {
             Arc::make_mut(&mut function).retain_older(used);
             self.state.functions.insert(name.clone(), function);
         }
+    }
+}
+
+impl State {
+    /// Returns the number of replicas that a function has right after `spec` is deployed.
+    pub(crate) fn replicas_when_deployed(&self, spec: &FunctionSpec) -> u32 {
+        let before = self.function(&spec.name).map_or(1, |function| function.wanted);
+        clamp(spec, spec.scale_min().unwrap_or(before))
     }
 }
 

@@ -198,7 +198,7 @@ impl State {
         }
         let is_asleep = function.wanted == 0;
         is_asleep
-            .then(|| self.quota_violation(&function.spec, function.replicas_when_woken()))
+            .then(|| self.lasting_quota_violation(&function.spec, function.replicas_when_woken()))
             .flatten()
     }
 

@@ -16,11 +16,11 @@ use super::{
 };
 use crate::{
     functions::Function,
+    memory::Footprint,
     nodes::NodePhase,
     placement::{
         Replica, capacity,
         schedule::{Draft, PlacementRequest},
-        sleep::free,
         workers::max_workers,
     },
     state::State,
@@ -119,7 +119,10 @@ impl Crews {
                 .is_some_and(|crew| crew.cores.contains_key(&node))
         };
         state.replicas_on(node).any(|(_, replica)| is_worker(replica))
-            && capacity::request(spec).fits(free(state, node, |replica| !is_worker(replica)))
+            && capacity::room(state, node, |replica| {
+                !replica.is_draining() && !is_worker(replica) && replica.function != spec.name
+            })
+            .fits(&Footprint::of(state, spec))
     }
 
     /// Stops the extra job workers for a while, because a call that is not part of a job needs their memory.

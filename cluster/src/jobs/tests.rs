@@ -1,6 +1,11 @@
 use std::collections::BTreeMap;
 
-use api::{Quota, jobs::JobLimits, leader::sync::Phase};
+use api::{
+    Quota,
+    jobs::JobLimits,
+    leader::sync::Phase,
+    memory::{MemoryReport, Obstacle},
+};
 
 use super::*;
 use crate::{
@@ -25,6 +30,8 @@ struct Class {
     grants: Vec<Grant>,
     /// A function for which a call is waiting.
     called: Option<&'static str>,
+    /// The report that every node sends about its memory.
+    node_memory: Option<MemoryReport>,
 }
 
 fn four_nodes() -> World {
@@ -62,6 +69,7 @@ impl Class {
             progress: JobProgress::default(),
             grants: Vec::new(),
             called: None,
+            node_memory: None,
         }
     }
 
@@ -96,6 +104,7 @@ impl Class {
                 request
                     .counters
                     .extend(self.called.map(|function| counters(function, 0, 1)));
+                request.memory.clone_from(&self.node_memory);
                 receive(&self.world.state, &mut self.memory, pi(node), &request, now).unwrap();
             }
             for action in self.memory.pass(&self.world.state, pi(1), now) {
@@ -295,6 +304,19 @@ fn workers_are_released_to_make_room_for_a_waiting_call() {
     let class = class.pass(3);
     assert_eq!((class.replicas("cows"), class.workers()), (1, vec![1]));
     assert!(class.pass(6).workers()[0] >= 12);
+}
+
+#[test]
+fn workers_are_released_for_a_call_that_is_blocked_on_its_node() {
+    let world = four_nodes().deployed(r#"env.ada,"requests":{"memory":"150Mi"}"#);
+    let world = world.deployed(r#"cows.ben,"requests":{"memory":"500Mi"}"#);
+    let mut class = Class::new(world).start("env.ada", None);
+    assert_eq!(class.workers(), [16]);
+    let blocked = class.world.state.replicas_of(&name("cows.ben")).next().unwrap().0;
+    let memory = class.node_memory.insert(MemoryReport::default());
+    memory.account.busy = api::Memory::from_mib(600);
+    memory.blocked.insert(blocked, Obstacle::Memory);
+    assert_eq!(class.pass(2).workers(), [1]);
 }
 
 #[test]

@@ -9,11 +9,12 @@ use std::{
 use api::{
     FunctionName, NodeId,
     leader::sync::{Phase, SILENCE},
+    memory::EngineHealth,
 };
 
 use crate::{
     Action, NodeAction, PlacementAction, Plan,
-    apps::AppReports,
+    apps::place::Nodes,
     nodes::{Node, NodePhase, liveness::Liveness, power::has_successor},
     placement::Replica,
     state::State,
@@ -35,13 +36,13 @@ impl Departures {
     /// placement plan.
     pub(crate) fn decide(
         &mut self,
-        state: &State,
+        nodes: Nodes<'_>,
         plan: &Plan,
-        apps: &AppReports,
         liveness: &Liveness,
         leader: NodeId,
         now: Moment,
     ) -> Vec<Action> {
+        let Nodes { state, reports, apps } = nodes;
         self.since
             .retain(|id, _| state.node(*id).is_some_and(Node::is_leaving));
         let leaving: Vec<(NodeId, &Node)> = state
@@ -54,10 +55,16 @@ impl Departures {
             return Vec::new();
         }
         let (mut busy, has_successor) = (busy(state, plan), has_successor(state));
+        // Without its engine, a node cannot stop anything, and a reboot is the remedy.
+        let has_engine = |node: &NodeId| reports.engine(*node) != EngineHealth::Down;
+        busy.retain(has_engine);
         let stopping = state.apps().iter().filter(|(_, app)| {
             state.node(app.home.node).is_some_and(Node::is_leaving) && !apps.has_stopped(state, app)
         });
-        let stopping: Vec<NodeId> = stopping.map(|(_, app)| app.home.node).collect();
+        let stopping: Vec<NodeId> = stopping
+            .map(|(_, app)| app.home.node)
+            .filter(has_engine)
+            .collect();
         // Controllers wait until the apps have stopped. Otherwise no controller would be left to let the apps' nodes
         // power off.
         let apps_go_first = !stopping.is_empty();
@@ -109,15 +116,22 @@ fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{World, bramble, moment, pi};
+    use crate::{
+        apps::AppReports,
+        nodes::reports::Reports,
+        testing::{World, bramble, moment, pi},
+    };
 
     /// Returns the nodes that are due to power off after `seconds` without any reports.
     fn due_nodes(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
         let (liveness, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
         let due = departures.decide(
-            &world.state,
+            Nodes {
+                state: &world.state,
+                reports: &Reports::new(now),
+                apps: &AppReports::new(now),
+            },
             &world.plan(),
-            &AppReports::new(now),
             &liveness,
             pi(1),
             now,

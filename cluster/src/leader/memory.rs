@@ -1,5 +1,7 @@
 //! The leader's unreplicated data and its planning pass. A new leader rebuilds the data from the next reports.
 
+mod demand;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -9,6 +11,7 @@ use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
     functions::sandboxes::Pool,
     leader::sync::{BRIEF_COUNTERS, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    memory::{EngineHealth, Obstacle},
     nodes::light::Light,
 };
 
@@ -27,6 +30,7 @@ use crate::{
         totals::{self, LiveTotals},
         usage::{self, UsageTotals},
     },
+    memory::pools::pools,
     nodes::{
         NodePhase,
         autopilot::Membership,
@@ -38,10 +42,9 @@ use crate::{
         FunctionPrecondition,
         autoscale::{Autoscaler, Load, decision},
         occupancy::{OccupancyRecord, occupancy},
-        plan::{Rebalancer, drain_ineligible_guests, plan},
-        sandboxes::pools,
-        schedule::{Draft, Reason},
-        sleep::{Calls, IdleTracker},
+        plan::{Rebalancer, plan},
+        schedule::Draft,
+        sleep::IdleTracker,
         workers::Workers,
     },
     state::{
@@ -56,9 +59,6 @@ pub(crate) const RECENT_BOOT_S: u64 = 120;
 
 /// The interval at which leftover data about removed nodes, functions and replicas is cleaned up.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long a call waits for idle functions to free memory. After that, job workers are stopped to make room.
-const WORKER_YIELD_DELAY: Duration = Duration::from_secs(1);
 
 /// The data that the leader keeps only in memory and does not replicate.
 #[derive(Clone, Debug)]
@@ -89,8 +89,14 @@ pub struct LeaderMemory {
     pools: (Revision, Vec<Pool>),
     /// When calls started waiting for a replica of each function.
     waiting_since: BTreeMap<FunctionName, Moment>,
+    /// The called replicas that their nodes cannot load soon.
+    blocked: BTreeMap<ReplicaId, Obstacle>,
+    /// The functions whose calls have waited in vain for others to make way in their quota.
+    out_of_quota: BTreeSet<FunctionName>,
     /// The starting replicas that calls are waiting for, by node.
     urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>>,
+    /// The last revision at which every replica was checked to fit its node, and nothing had to change.
+    checked: Option<Revision>,
     rebalancer: Rebalancer,
     departures: Departures,
     /// When each portal session was last used.
@@ -142,7 +148,10 @@ impl LeaderMemory {
             idle: IdleTracker::default(),
             pools: (state.revision(), pools(state)),
             waiting_since: BTreeMap::new(),
+            blocked: BTreeMap::new(),
+            out_of_quota: BTreeSet::new(),
             urgent: BTreeMap::new(),
+            checked: None,
             rebalancer: Rebalancer::default(),
             departures: Departures::default(),
             sessions: SessionActivity::new(now),
@@ -225,15 +234,8 @@ impl LeaderMemory {
         actions.extend(self.totals.due(state, now));
         self.forget_served(state);
         self.jobs.update(state, &self.reports, now);
-        self.waiting_since = self
-            .waiting(state)
-            .into_keys()
-            .chain(self.jobs.unserved(state))
-            .map(|name| {
-                let since = self.waiting_since.get(&name).copied();
-                (name, since.unwrap_or(now))
-            })
-            .collect();
+        self.note_waiting(state, now);
+        let is_due = self.autoscaler.is_due(state, now);
         let records = self
             .workloads
             .iter()
@@ -247,30 +249,23 @@ impl LeaderMemory {
             occupancy: occupancy(state, &records.collect()),
             nodes_booting: self.is_newly_elected(now),
             workers: self.workers(),
+            memory: self.reports.for_plan(state),
+            is_quick: !is_due || self.checked == Some(state.revision()),
         };
         let plan = plan(state, &observed);
-        let is_starved = |(name, since): (&FunctionName, &Moment)| {
-            let mut reasons = plan.refusals.get(name).into_iter().flatten();
-            let would_help = |node| {
-                state
-                    .function(name)
-                    .is_some_and(|function| self.jobs.crews.block_placement(state, node, &function.spec))
-            };
-            now.since(*since) >= WORKER_YIELD_DELAY
-                && reasons.any(|(node, reason)| {
-                    (reason.is_temporary() || *reason == Reason::ShortOfMemory) && would_help(*node)
-                })
-        };
-        if observed.waiting.iter().any(is_starved) {
+        if is_due && plan.actions.is_empty() {
+            self.checked = Some(state.revision());
+        }
+        if self.is_starved_by_workers(state, &plan, now) {
             self.jobs.crews.release_workers(now);
         }
-        let liveness = &self.liveness;
-        actions.extend(
-            self.departures
-                .decide(state, &plan, &self.apps, liveness, leader, now),
-        );
+        let nodes = Nodes {
+            state,
+            reports: &self.reports,
+            apps: &self.apps,
+        };
+        actions.extend(self.departures.decide(nodes, &plan, &self.liveness, leader, now));
         self.urgent = urgent(state, &observed.waiting);
-        let is_due = self.autoscaler.is_due(state, now);
         if is_due {
             let mut loads = self.loads(state);
             // Do not autoscale a function while it has job workers, because the job's calls cannot be told apart from
@@ -288,28 +283,11 @@ impl LeaderMemory {
             );
             if self.pools.0 != state.revision() {
                 self.pools = (state.revision(), pools(state));
-                actions.extend(drain_ineligible_guests(state));
             }
         }
-        if is_due
-            || observed
-                .waiting
-                .keys()
-                .any(|name| plan.refusals.contains_key(name))
-        {
-            let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
-            let is_crowded = reasons.any(Reason::is_temporary);
-            let asleep = self.idle.decide(state, &self.calls(state), is_crowded, now);
-            // Do not make extra room if some functions are going to sleep anyway. The next pass shows whether that
-            // freed enough.
-            if asleep.is_empty() {
-                actions.extend(self.idle.make_room(state, &plan, &observed.waiting, now));
-            }
-            actions.extend(asleep);
-        }
+        actions.extend(self.put_to_sleep(state, &plan, is_due, now));
         if actions.is_empty() && plan.actions.is_empty() {
-            let unavailable = &self.reports.short_of_memory() | &self.reports.failed_cards();
-            actions.extend(self.rebalancer.decide(state, unavailable, now));
+            actions.extend(self.rebalancer.decide(state, &self.reports, now));
         }
         actions.extend(plan.actions);
         // While calls are waiting, evaluate failures only when due. The evaluation visits every function that has been
@@ -443,12 +421,13 @@ impl LeaderMemory {
     }
 
     /// Stops counting calls as waiting once their function has a serving replica, without waiting for the node's next
-    /// report. A stale count could otherwise wake a function that was scaled to zero in the meantime.
+    /// report. A stale count could otherwise wake a function that was scaled to zero in the meantime. A replica whose
+    /// engine is down may only seem to be serving.
     pub fn forget_served(&mut self, state: &State) {
         let is_served = |name: &FunctionName| {
-            state
-                .replicas_of(name)
-                .any(|(_, replica)| state.is_serving(replica))
+            state.replicas_of(name).any(|(_, replica)| {
+                state.is_serving(replica) && self.reports.engine(replica.node) != EngineHealth::Down
+            })
         };
         for counters in self
             .workloads
@@ -463,8 +442,11 @@ impl LeaderMemory {
 
     /// Whether `request` has waiting calls that the last pass did not know about.
     pub fn has_new_callers(&self, request: &SyncRequest) -> bool {
+        let mut blocked = request.memory.iter().flat_map(|report| report.blocked.keys());
         let mut all = request.counters.iter();
-        all.any(|counters| counters.waiting > 0 && !self.waiting_since.contains_key(&counters.function))
+        blocked.any(|id| !self.blocked.contains_key(id))
+            || all
+                .any(|counters| counters.waiting > 0 && !self.waiting_since.contains_key(&counters.function))
     }
 
     /// Whether calls are waiting for any replica to start.
@@ -506,22 +488,6 @@ impl LeaderMemory {
             loads.entry(name.clone()).or_default().queued = calls;
         }
         loads
-    }
-
-    /// Returns each function's calls, summed over all nodes.
-    fn calls(&self, state: &State) -> BTreeMap<FunctionName, Calls> {
-        let mut calls: BTreeMap<FunctionName, Calls> = BTreeMap::new();
-        for (id, workload) in &self.workloads {
-            let is_up = state.node(*id).is_some_and(|node| node.phase == NodePhase::Up);
-            for counters in &workload.counters {
-                let sum = calls.entry(counters.function.clone()).or_default();
-                sum.started = sum.started.saturating_add(counters.started);
-                let under_way = counters.in_flight.saturating_add(counters.waiting);
-                // The last report of a node that is down is out of date.
-                sum.in_flight = sum.in_flight.saturating_add(if is_up { under_way } else { 0 });
-            }
-        }
-        calls
     }
 
     /// Returns the number of calls waiting for a replica of each function, on nodes that are up.

@@ -24,10 +24,10 @@ use crate::{
     apps::ports,
     functions::secrets::versions,
     leader::memory::LeaderMemory,
+    memory::Room,
     nodes::{Node, NodePhase},
     placement::{
         PhaseChange, Replica,
-        guests::app_memory,
         routes::{route_changes, routes},
     },
     protection,
@@ -217,7 +217,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         holders: BTreeMap::new(),
         urgent: BTreeSet::new(),
         pools: Vec::new(),
-        app_memory: Some(app_memory(state, from)).filter(|memory| memory.bytes() > 0),
+        app_memory: Some(Room::new(state, from).account().apps).filter(|memory| memory.bytes() > 0),
         job_callers: BTreeSet::new(),
         job_limit_s: Some(state.job_limits().time_limit_s)
             .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),

@@ -10,6 +10,7 @@ use api::{
     NodeId, NodeVitals,
     functions::images::{HeldImage, Holdings},
     leader::sync::SyncRequest,
+    memory::{EngineHealth, MemoryReport, tuning::ENGINE_RESTART},
     nodes::{
         facts::Shortage,
         sensors::{CARD_READ_ONLY, Sensors},
@@ -38,7 +39,11 @@ struct NodeReport {
     incarnation: u64,
     /// When the node's current process first reported.
     since: Moment,
+    received: Moment,
     vitals: NodeVitals,
+    memory: Option<Arc<MemoryReport>>,
+    /// When the engine was first reported as down, if it still is.
+    engine_down_since: Option<Moment>,
     /// The node's list of images, with the list's version number.
     holdings: Option<(u64, Arc<[HeldImage]>)>,
     update: Option<UpdateReport>,
@@ -68,10 +73,18 @@ impl Reports {
             None => previous.and_then(|report| report.holdings.clone()),
         };
         let on_stick = request.update_on_stick.iter().chain(&request.systems_on_stick);
+        let is_down = request
+            .memory
+            .as_ref()
+            .is_some_and(|memory| memory.engine == EngineHealth::Down);
+        let down_since = same_incarnation.and_then(|report| report.engine_down_since);
         let report = NodeReport {
             incarnation: request.incarnation,
             since: same_incarnation.map_or(now, |report| report.since),
+            received: now,
             vitals: request.vitals.clone(),
+            memory: request.memory.clone().map(Arc::new),
+            engine_down_since: is_down.then_some(down_since.unwrap_or(now)),
             holdings,
             update: request.update.clone(),
             updates_on_stick: on_stick.filter_map(|id| id.parse().ok()).collect(),
@@ -112,6 +125,27 @@ impl Reports {
     /// The vitals from the last report of `node`.
     pub fn vitals(&self, node: NodeId) -> Option<&NodeVitals> {
         self.latest.get(&node).map(|report| &report.vitals)
+    }
+
+    /// Returns the last report on the memory of `node`. Releases before 0.9 send none.
+    pub fn memory(&self, node: NodeId) -> Option<&MemoryReport> {
+        self.latest.get(&node)?.memory.as_deref()
+    }
+
+    /// Returns the last report on each node's memory.
+    pub(crate) fn memories(&self) -> impl Iterator<Item = (NodeId, &Arc<MemoryReport>)> {
+        self.latest
+            .iter()
+            .filter_map(|(id, report)| Some((*id, report.memory.as_ref()?)))
+    }
+
+    /// Whether the engine on `node` went down so recently that it may just be restarting.
+    pub fn may_be_restarting(&self, node: NodeId) -> bool {
+        self.latest.get(&node).is_some_and(|report| {
+            report
+                .engine_down_since
+                .is_some_and(|since| report.received.since(since) < ENGINE_RESTART)
+        })
     }
 
     /// Returns the node's latest report about an update.

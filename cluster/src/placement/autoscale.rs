@@ -28,10 +28,7 @@ use crate::{
     PlacementAction,
     functions::Function,
     nodes::NodePhase,
-    placement::{
-        capacity,
-        schedule::{Draft, PlacementRequest},
-    },
+    placement::schedule::{Draft, PlacementRequest},
     state::{State, action::Action},
     time::Moment,
 };
@@ -160,10 +157,10 @@ fn newest_version(state: &State) -> u64 {
 
 impl History {
     /// Returns the new number of replicas and the reason, or `None` if it is unchanged.
-    fn evaluate(
+    fn evaluate<'a>(
         &mut self,
-        draft: &mut Draft<'_>,
-        function: &Function,
+        draft: &mut Draft<'a>,
+        function: &'a Function,
         policy: &Policy,
         load: Load,
         now: Moment,
@@ -228,7 +225,7 @@ impl History {
 
 /// Returns how many replicas of `function` fit, up to `wanted`. Room is left for one replica of another function, and a
 /// version that is not serving yet is not scaled up.
-fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
+fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> u32 {
     let state = draft.state;
     let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);
     for (_, replica) in state.replicas_of(&function.spec.name) {
@@ -250,7 +247,7 @@ fn fitting(draft: &mut Draft<'_>, function: &Function, wanted: u32) -> u32 {
             // During an update, there is one extra replica.
             return number.saturating_sub(1).max(running.min(function.wanted));
         };
-        draft.add(node, capacity::request(&function.spec));
+        draft.add(node, function);
         *counts.entry(node).or_default() += 1;
     }
     wanted

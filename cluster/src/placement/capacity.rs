@@ -1,66 +1,18 @@
-//! Node capacity and the resource requests of replicas. Scheduling uses *requested* memory and CPU, not the amounts
-//! that happen to be free.
+//! Adds up the replicas that are placed on each node.
 
 use std::collections::BTreeMap;
 
-use api::{Cpu, FunctionSpec, Memory, NodeFacts, NodeId, nodes::facts::memory_for_replicas};
+use api::{NodeId, memory::MemoryAccount};
 
-use crate::{placement::Replica, state::State};
+pub use crate::memory::amounts::{Amounts, for_replicas, request};
+use crate::{
+    memory::{Footprint, Room, v0_8},
+    nodes::reports::Reports,
+    placement::Replica,
+    state::State,
+};
 
-/// Memory and CPU together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Amounts {
-    /// Memory.
-    pub memory: Memory,
-    /// CPU.
-    pub cpu: Cpu,
-}
-
-impl Amounts {
-    /// Returns the sum.
-    #[must_use]
-    pub fn plus(self, other: Self) -> Self {
-        Self {
-            memory: self.memory.saturating_add(other.memory),
-            cpu: self.cpu.saturating_add(other.cpu),
-        }
-    }
-
-    /// Returns the difference, saturating at zero.
-    #[must_use]
-    pub fn minus(self, other: Self) -> Self {
-        Self {
-            memory: self.memory.saturating_sub(other.memory),
-            cpu: self.cpu.saturating_sub(other.cpu),
-        }
-    }
-
-    /// Whether both amounts fit in `room`.
-    pub fn fits(self, room: Self) -> bool {
-        self.memory <= room.memory && self.cpu <= room.cpu
-    }
-}
-
-/// CPU reserved for the system: agent, gateway and engine take about a tenth of one core under load.
-const CPU_RESERVE: Cpu = Cpu::from_millis(100);
-
-/// Returns the total memory and CPU available to replicas on a node with these facts.
-pub fn for_replicas(facts: &NodeFacts) -> Amounts {
-    Amounts {
-        memory: memory_for_replicas(facts.memory),
-        cpu: facts.cpu.saturating_sub(CPU_RESERVE),
-    }
-}
-
-/// Returns the memory and CPU that one replica of `spec` requests.
-pub fn request(spec: &FunctionSpec) -> Amounts {
-    Amounts {
-        memory: spec.memory_request(),
-        cpu: spec.cpu_request(),
-    }
-}
-
-/// Returns the memory and CPU that were reserved for `replica` when it was placed.
+/// Returns the memory and CPU that were stored with `replica` when it was placed. They may be zero if it was cached.
 pub fn request_of(replica: &Replica) -> Amounts {
     Amounts {
         memory: replica.memory,
@@ -68,8 +20,8 @@ pub fn request_of(replica: &Replica) -> Amounts {
     }
 }
 
-/// Returns the total memory and CPU requested by the replicas and apps on each node. Draining replicas count until they
-/// are gone.
+/// Returns the total amounts stored with the replicas and apps on each node, as a plan's preconditions need them. Use
+/// [`account`] to learn how much is reserved.
 pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
     let mut requested: BTreeMap<NodeId, Amounts> = BTreeMap::new();
     for replica in state.replicas().values() {
@@ -83,31 +35,55 @@ pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
     requested
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::facts;
-
-    fn memory_for_replicas(mib: u32) -> Memory {
-        for_replicas(&facts(1, mib)).memory
+impl State {
+    /// Whether `replica` is in its node's cache. Otherwise it has a reservation.
+    pub fn is_cached(&self, replica: &Replica) -> bool {
+        v0_8::has_cache(self, replica.node) && footprint(self, replica).may_sleep
     }
+}
 
-    #[test]
-    fn memory_is_reserved_for_the_system_on_every_board_size() {
-        assert_eq!(memory_for_replicas(429), Memory::from_mib(279));
-        assert_eq!(memory_for_replicas(924), Memory::from_mib(724));
-        assert_eq!(memory_for_replicas(1850), Memory::from_mib(1594));
-        assert_eq!(memory_for_replicas(8000), Memory::from_mib(7200));
+/// Returns the demands of `replica`. They follow the current settings, so a replica can gain or lose its reservation.
+pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint<'a> {
+    let stored = request_of(replica);
+    let Some(function) = state.function(&replica.function) else {
+        return Footprint {
+            name: &replica.function,
+            request: stored,
+            may_sleep: false,
+            file_bytes: 0,
+            is_leaving: true,
+        };
+    };
+    let spec = function.spec_of(replica.version).unwrap_or(&function.spec);
+    let mut footprint = Footprint::with_files(state, spec, Some(function));
+    footprint.is_leaving = replica.is_draining() || replica.version != function.version;
+    if stored != Amounts::default() || replica.is_draining() || v0_8::unloads(state, replica.node, spec) {
+        footprint.request = stored;
     }
+    footprint
+}
 
-    #[test]
-    fn eleven_default_sized_functions_fit_on_a_1_gb_board() {
-        let each = Memory::from_mib(64).bytes();
-        assert_eq!(memory_for_replicas(924).bytes() / each, 11);
+/// Returns the room on `node`, counting the replicas for which `counts` is true.
+pub(crate) fn room(state: &State, node: NodeId, counts: impl Fn(&Replica) -> bool) -> Room<'_> {
+    let mut room = Room::new(state, node);
+    for (_, replica) in state.replicas_on(node).filter(|(_, replica)| counts(replica)) {
+        room.add(&footprint(state, replica));
     }
+    room
+}
 
-    #[test]
-    fn board_with_less_memory_than_the_system_reserve_has_no_capacity() {
-        assert_eq!(memory_for_replicas(100), Memory::ZERO);
+/// Returns the reservations on `node`, and the use of its cache according to its last report.
+pub fn account(state: &State, reports: &Reports, node: NodeId) -> MemoryAccount {
+    let reported = reports
+        .memory(node)
+        .map(|report| report.account)
+        .unwrap_or_default();
+    // A node that reports its memory counts its draining replicas as busy.
+    let counts = |replica: &Replica| !replica.is_draining() || reports.memory(node).is_none();
+    MemoryAccount {
+        busy: reported.busy,
+        idle: reported.idle,
+        sandboxes: reported.sandboxes,
+        ..room(state, node, counts).account()
     }
 }

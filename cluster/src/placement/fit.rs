@@ -23,7 +23,7 @@ use api::{
 };
 
 use crate::{
-    Action, Command, FunctionAction, Refusal, State,
+    Action, Command, FunctionAction, PlacementAction, Refusal, State,
     access::permissions,
     access::visibility::{Private, may_view_namespace},
     functions::{
@@ -161,6 +161,18 @@ impl Trial<'_> {
             expect: Expect::Any,
         });
         permissions::check(&self.state, self.user, &action).map_err(|denied| denied.message())?;
+        let replicas = self.state.replicas_when_deployed(spec);
+        if self.state.quota_violation(spec, replicas).is_some()
+            && self.state.lasting_quota_violation(spec, replicas).is_none()
+        {
+            let others: Vec<_> = self.state.could_make_way(spec).cloned().collect();
+            for name in others {
+                self.state.apply(Command::by_bramble(
+                    Timestamp::default(),
+                    PlacementAction::scale(name, 0, ""),
+                ));
+            }
+        }
         let outcome = self
             .state
             .apply(Command::by_user(self.user, Timestamp::default(), action));

@@ -6,27 +6,28 @@
 //! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` spreads replicas
 //! evenly across nodes.
 
+mod excess;
 mod rebalance;
 mod rollout;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use api::{FunctionName, NodeId, ReplicaId, leader::sync::Phase, message};
+use api::{FunctionName, NodeId, ReplicaId, memory::MemoryReport, message};
 
 pub use rebalance::Rebalancer;
 
 use crate::{
     NodeAction, PlacementAction,
     functions::{Function, Mobility},
-    nodes::NodePhase,
     placement::{
-        Replica, capacity,
-        guests::{self, Hosts},
+        Replica,
         occupancy::Occupancy,
         schedule::{Draft, Reason},
-        sleep::can_make_room,
         workers::Workers,
     },
     state::{State, action::Action},
@@ -52,6 +53,11 @@ pub struct Observed {
     pub nodes_booting: bool,
     /// The replicas that jobs need.
     pub workers: BTreeMap<FunctionName, Workers>,
+    /// The nodes' reports on their caches and engines.
+    pub memory: BTreeMap<NodeId, Arc<MemoryReport>>,
+    /// Whether to assume that replicas still fit their nodes if the stored amounts do. Checking each one is too slow for
+    /// every plan.
+    pub is_quick: bool,
 }
 
 /// The next actions, and the replicas that could not be placed.
@@ -61,6 +67,8 @@ pub struct Plan {
     pub actions: Vec<Action>,
     /// The functions with a replica that could not be placed, and each node's reason for rejecting the replica.
     pub refusals: BTreeMap<FunctionName, BTreeMap<NodeId, Reason>>,
+    /// The functions that can wake once others make way in their namespace's quota, longest waiting first.
+    pub over_quota: Vec<FunctionName>,
 }
 
 /// Returns the next steps from the current state to the desired one.
@@ -70,27 +78,35 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         plan.actions
             .push(Action::Node(NodeAction::Lead { id: observed.leader }));
     }
+    // Functions with waiting calls have the first claim on free capacity, in the order in which they were called.
+    let mut called: Vec<_> = observed.waiting.keys().collect();
+    called.sort_by_key(|name| observed.waiting[name]);
     // Wake a function and place its replica in the same plan, so that the waiting call is delayed by one Raft commit
     // instead of two.
-    let woken = woken(state, observed);
+    let woken = wake(
+        state,
+        called.iter().copied().chain(observed.workers.keys()),
+        &mut plan.over_quota,
+    );
     for (name, function) in &woken {
         let reason = message!("scaling.woken", "a call is waiting for a replica");
         plan.actions
             .push(PlacementAction::scale(name.clone(), function.wanted, reason).into());
     }
-    let evicted = evicted(state);
     let mut draft = Draft::new(state)
         .with_short_of_memory(observed.short_of_memory.clone())
         .with_failed_cards(observed.failed_cards.clone())
         .with_occupancy(observed.occupancy.clone())
-        .with_nodes_booting(observed.nodes_booting);
+        .with_nodes_booting(observed.nodes_booting)
+        .with_memory(observed.memory.clone());
+    let excess = excess::find(&draft, observed.is_quick);
     // Most functions of a large bramble are asleep or have one healthy replica, and need no rollout.
     let stays = |id: ReplicaId, replica: &Replica, function: &Function| {
         replica.version == function.version
             && state.is_serving(replica)
             && state.node(replica.node).is_some_and(|node| !node.is_evacuating())
             && !observed.failed_cards.contains(&replica.node)
-            && !evicted.contains(&id)
+            && !excess.contains(&id)
             && !observed.workers.contains_key(&replica.function)
             && matches!(Mobility::of(&function.spec), Mobility::Free)
     };
@@ -104,9 +120,6 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
             _ => true,
         }
     };
-    // Functions with waiting calls have the first claim on free capacity, in the order in which they were called.
-    let mut called: Vec<_> = observed.waiting.keys().collect();
-    called.sort_by_key(|name| observed.waiting[name]);
     let called = called
         .into_iter()
         .filter_map(|name| Some((name, woken.get(name).or(state.function(name))?)));
@@ -116,110 +129,57 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .map(|(name, function)| (name, woken.get(name).unwrap_or(function)))
         .filter(|(name, function)| needs_rollout(name, function))
         .filter(|(name, _)| !observed.waiting.contains_key(name));
-    let mut hosts = Hosts::default();
     for (name, function) in called.chain(others) {
         let replicas: Vec<_> = state.replicas_of(name).collect();
         let is_moving = observed.moving.as_ref() == Some(name);
-        let step = rollout::Rollout::new(name, function, &replicas, &evicted, &mut draft).next_step(
+        let is_called = observed.waiting.contains_key(name);
+        let step = rollout::Rollout::new(name, function, &replicas, &excess, &mut draft).next_step(
+            is_called,
             is_moving,
             observed.workers.get(name),
-            &mut hosts,
         );
         plan.actions.extend(step.assign);
         if !step.refusals.is_empty() {
-            if observed.waiting.contains_key(name) && replicas.is_empty() {
-                reserve_room(&mut draft, function, &step.refusals);
-            }
             plan.refusals.insert(name.clone(), step.refusals);
         }
     }
     plan
 }
 
-/// Drains the guest replicas that can no longer run without reserved memory. This check is too slow to run as part of
-/// every plan.
-pub(crate) fn drain_ineligible_guests(state: &State) -> Vec<Action> {
-    let draft = Draft::new(state);
-    guests::ineligible(state)
-        .map(|(id, function)| rollout::assign(&draft, &function.spec.name, function, Vec::new(), [id].into()))
-        .collect()
-}
-
-/// Reserves the capacity that is being freed for `function`, which has a call waiting. Otherwise smaller functions
-/// could take that capacity bit by bit.
-fn reserve_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<NodeId, Reason>) {
-    let possible = refusals
-        .iter()
-        .filter(|(node, reason)| reason.is_temporary() && can_make_room(draft.state, **node, &function.spec));
-    if let Some((node, _)) = possible.max_by_key(|(node, _)| draft.free_memory(**node)) {
-        draft.add(*node, capacity::request(&function.spec));
-    }
-}
-
-/// Returns the sleeping functions that waiting calls and jobs need, each with the replica count that it will have after
-/// waking.
-fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function> {
-    let called = observed
-        .waiting
-        .keys()
-        .chain(observed.workers.keys())
-        .filter_map(|name| state.function(name));
-    called
-        .filter(|function| function.wanted == 0 && state.start_blocker(function).is_none())
-        .map(|function| {
-            let mut woken = function.clone();
-            woken.wanted = function.replicas_when_woken();
-            (function.spec.name.clone(), woken)
-        })
-        .collect()
-}
-
-/// Returns the replicas to evict because they request more than their node's capacity. The newest replicas go first.
-/// This happens when a card moves from a large Pi to a small one, or when an app fails over to its standby node. An old
-/// replica that runs alongside its replacement is ignored until the replacement is ready, and is then evicted first.
-fn evicted(state: &State) -> BTreeSet<ReplicaId> {
-    let mut evicted = BTreeSet::new();
-    let requested = capacity::requested(state);
-    for (node_id, node) in state.nodes() {
-        let room = capacity::for_replicas(&node.facts);
-        let requested = requested.get(node_id).copied().unwrap_or_default();
-        if node.phase == NodePhase::Down || requested.fits(room) {
+/// Returns the sleeping functions among `needed`, each with the replica count that it will have after waking. Those that
+/// have to wait for quota are added to `over_quota` instead.
+fn wake<'a>(
+    state: &State,
+    needed: impl Iterator<Item = &'a FunctionName>,
+    over_quota: &mut Vec<FunctionName>,
+) -> BTreeMap<FunctionName, Function> {
+    let mut woken = BTreeMap::new();
+    let mut scaled = Vec::new();
+    for function in needed.filter_map(|name| state.function(name)) {
+        let name = &function.spec.name;
+        if function.wanted > 0
+            || woken.contains_key(name)
+            || over_quota.contains(name)
+            || state.start_blocker(function).is_some()
+        {
             continue;
         }
-        let mut replicas: Vec<_> = state
-            .replicas_on(*node_id)
-            .filter(|(_, replica)| {
-                !replica.is_draining() && !replica.is_guest() && is_replaced(state, replica) != Some(false)
-            })
-            .collect();
-        replicas.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
-        let app_requests = capacity::Amounts {
-            memory: guests::app_memory(state, *node_id),
-            ..Default::default()
-        };
-        let mut remaining = replicas.iter().fold(app_requests, |sum, (_, replica)| {
-            sum.plus(capacity::request_of(replica))
-        });
-        for (id, replica) in replicas.iter().rev() {
-            if remaining.fits(room) {
-                break;
-            }
-            remaining = remaining.minus(capacity::request_of(replica));
-            evicted.insert(*id);
+        let wanted = function.replicas_when_woken();
+        if state
+            .quota_violation_after(&scaled, &function.spec, wanted)
+            .is_some()
+        {
+            over_quota.push(name.clone());
+        } else {
+            scaled.push((name, wanted));
+            woken.insert(
+                name.clone(),
+                Function {
+                    wanted,
+                    ..function.clone()
+                },
+            );
         }
     }
-    evicted
-}
-
-/// Whether the function's current version is ready on the same node as this older replica. Returns `None` if that node
-/// has no replica of the current version.
-fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
-    let current = state.function(&replica.function)?.version;
-    let is_current = |other: &&Replica| {
-        other.function == replica.function && other.version == current && !other.is_draining()
-    };
-    let on_node = state.replicas_on(replica.node).map(|(_, other)| other);
-    let mut newer = on_node.filter(is_current).peekable();
-    let has_newer = replica.version != current && newer.peek().is_some();
-    has_newer.then(|| newer.all(|other| other.phase == Phase::Ready))
+    woken
 }

@@ -3,30 +3,36 @@
 //! The scheduler picks the best suitable node, and returns the reason for each rejection so that users can see why a
 //! replica does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
+mod ranking;
 mod reason;
 
 use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, BinaryHeap},
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
 };
 
 use api::{
-    FunctionSpec, Memory, NodeId, Platform, ReplicaId,
+    FunctionName, FunctionSpec, Memory, NodeId, Platform, ReplicaId,
     functions::{
         images::{ImageFacts, built_in},
         source::Runtime,
         spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
     },
+    leader::sync::Phase,
+    memory::{EngineHealth, MemoryReport, Residence},
     nodes::facts::EngineKind,
 };
 
+pub(crate) use ranking::Occasion;
 pub use reason::Reason;
 
 use crate::{
     functions::Function,
+    memory::{self, Footprint, Room, v0_8},
     nodes::{Node, NodePhase, reports::Reports},
     placement::{
-        Replica,
+        Placement, Replica,
         capacity::{self, Amounts},
         occupancy::Occupancy,
         packages,
@@ -70,16 +76,18 @@ impl<'a> PlacementRequest<'a> {
     }
 }
 
-/// The key for ranking a node: how many of the function's replicas it runs, its unreserved memory and its id. The
-/// greatest key is the best.
-type Rank = (Reverse<u32>, Memory, Reverse<NodeId>);
-
 /// The state, plus the placements planned so far.
 #[derive(Debug)]
 pub struct Draft<'a> {
     /// The state that the plan is based on.
     pub state: &'a State,
-    requested: BTreeMap<NodeId, Amounts>,
+    stored: BTreeMap<NodeId, Amounts>,
+    /// Each node's room is added up on first use, because most plans place nothing.
+    rooms: BTreeMap<NodeId, OnceCell<Box<Room<'a>>>>,
+    /// Stands in for the room of a node that has been removed.
+    no_room: Room<'a>,
+    is_crowded: OnceCell<bool>,
+    memory: BTreeMap<NodeId, Arc<MemoryReport>>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
     occupancy: BTreeMap<NodeId, Occupancy>,
@@ -91,7 +99,11 @@ impl<'a> Draft<'a> {
     pub fn new(state: &'a State) -> Self {
         Self {
             state,
-            requested: capacity::requested(state),
+            stored: capacity::requested(state),
+            rooms: state.nodes().keys().map(|id| (*id, OnceCell::new())).collect(),
+            no_room: Room::default(),
+            is_crowded: OnceCell::new(),
+            memory: BTreeMap::new(),
             short_of_memory: BTreeSet::new(),
             failed_cards: BTreeSet::new(),
             occupancy: BTreeMap::new(),
@@ -99,11 +111,17 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Creates a draft that avoids the nodes that report a memory shortage or a failed card.
+    /// Creates a draft that avoids the nodes that report a memory shortage, a failed card or a failed engine.
     pub fn from_reports(state: &'a State, reports: &Reports) -> Self {
         Self::new(state)
             .with_short_of_memory(reports.short_of_memory())
             .with_failed_cards(reports.failed_cards())
+            .with_memory(reports.for_plan(state))
+    }
+
+    /// Sets the nodes' reports on their caches and engines.
+    pub fn with_memory(self, memory: BTreeMap<NodeId, Arc<MemoryReport>>) -> Self {
+        Self { memory, ..self }
     }
 
     /// Sets the nodes that take no new replicas because they are short of memory.
@@ -168,112 +186,145 @@ impl<'a> Draft<'a> {
         self.failed_cards.contains(&node)
     }
 
-    /// Returns the total memory and CPU requested on `node`, including by planned replicas.
-    pub fn requested(&self, node: NodeId) -> Amounts {
-        self.requested.get(&node).copied().unwrap_or_default()
+    pub(crate) fn engine(&self, node: NodeId) -> EngineHealth {
+        self.memory
+            .get(&node)
+            .map(|report| report.engine)
+            .unwrap_or_default()
     }
 
-    /// Returns the memory on `node` that is not reserved.
-    pub fn free_memory(&self, node: NodeId) -> Memory {
-        let room = |node: &Node| capacity::for_replicas(&node.facts);
-        let room = self.state.node(node).map(room).unwrap_or_default();
-        room.minus(self.requested(node)).memory
+    pub(crate) fn residence(&self, node: NodeId, replica: ReplicaId) -> Residence {
+        let report = self.memory.get(&node);
+        report
+            .and_then(|report| report.residences.get(&replica).copied())
+            .unwrap_or_default()
     }
 
-    /// Reserves memory and CPU on `node` for one more replica.
-    pub fn add(&mut self, node: NodeId, request: Amounts) {
-        let sum = self.requested.entry(node).or_default();
-        *sum = sum.plus(request);
-        if let Some(occupancy) = self.occupancy.get_mut(&node) {
-            occupancy.unmeasured = occupancy.unmeasured.saturating_add(request.memory);
-        }
+    /// Whether a call is waiting for `replica`, and `node` cannot load it soon.
+    pub(crate) fn is_blocked(&self, node: NodeId, replica: ReplicaId) -> bool {
+        self.memory
+            .get(&node)
+            .is_some_and(|report| report.blocked.contains_key(&replica))
     }
 
-    /// Chooses the node for one more replica. Among suitable nodes, it prefers the one with the fewest replicas of the
-    /// function (`counts`), then the most unreserved memory, then the lowest id, so the result is deterministic.
-    ///
-    /// # Errors
-    /// If no node is suitable, returns each node's reason for rejecting the replica.
-    pub fn schedule(
-        &self,
-        request: PlacementRequest<'_>,
-        counts: &BTreeMap<NodeId, u32>,
-    ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
-        let best = self.pop_suitable(&mut self.ranking(counts), request);
-        best.map(|(_, node)| node).ok_or_else(|| self.refusals(request))
+    /// Whether any replica of the function `name` is blocked on `node`.
+    pub(crate) fn blocks(&self, node: NodeId, name: &FunctionName) -> bool {
+        let blocked = self
+            .memory
+            .get(&node)
+            .into_iter()
+            .flat_map(|report| report.blocked.keys());
+        blocked
+            .filter_map(|id| self.state.replica(*id))
+            .any(|replica| replica.function == *name)
     }
 
-    /// Adds up to `number` replicas and returns their nodes. Makes the same choices as [`Self::schedule`], but ranks
-    /// the nodes only once.
-    pub(crate) fn place(
-        &mut self,
-        request: PlacementRequest<'_>,
-        counts: &BTreeMap<NodeId, u32>,
-        number: usize,
-    ) -> Vec<NodeId> {
-        let (mut ranking, mut chosen) = (self.ranking(counts), Vec::new());
-        while chosen.len() < number
-            && let Some((count, node)) = self.pop_suitable(&mut ranking, request)
-        {
-            self.add(node, capacity::request(request.spec));
-            ranking.push(self.rank(node, count + 1));
-            chosen.push(node);
-        }
-        chosen
+    pub(crate) fn is_crowded(&self) -> bool {
+        *self.is_crowded.get_or_init(|| memory::is_crowded(self.state))
     }
 
-    fn rank(&self, node: NodeId, count: u32) -> Rank {
-        (Reverse(count), self.free_memory(node), Reverse(node))
+    /// Returns [`capacity::requested`] for `node`, including the planned replicas.
+    pub(crate) fn stored(&self, node: NodeId) -> Amounts {
+        self.stored.get(&node).copied().unwrap_or_default()
     }
 
-    fn ranking(&self, counts: &BTreeMap<NodeId, u32>) -> BinaryHeap<Rank> {
-        let rank = |id: &NodeId| self.rank(*id, counts.get(id).copied().unwrap_or(0));
-        self.state.nodes().keys().map(rank).collect()
-    }
-
-    /// Removes nodes from `ranking` until one can take the replica. Returns that node and how many of the function's
-    /// replicas it has.
-    fn pop_suitable(
-        &self,
-        ranking: &mut BinaryHeap<Rank>,
-        request: PlacementRequest<'_>,
-    ) -> Option<(u32, NodeId)> {
-        loop {
-            let (Reverse(count), _, Reverse(id)) = ranking.pop()?;
-            if self.refusal(id, self.state.node(id)?, request).is_none() {
-                return Some((count, id));
+    /// Returns the room on `node`, including the planned replicas. A reservation counts until its replica is gone.
+    pub(crate) fn room(&self, node: NodeId) -> &Room<'a> {
+        let Some(cell) = self.rooms.get(&node) else {
+            return &self.no_room;
+        };
+        let room = cell.get_or_init(|| {
+            let mut room = Room::new(self.state, node);
+            room.busy = self
+                .memory
+                .get(&node)
+                .map(|report| report.account.busy)
+                .unwrap_or_default();
+            for (id, replica) in self.state.replicas_on(node) {
+                let footprint = capacity::footprint(self.state, replica);
+                room.add(&footprint);
+                let is_on_its_way = match self.residence(node, id) {
+                    Residence::Unloaded => replica.phase == Phase::Starting,
+                    Residence::Waiting => !self.is_blocked(node, id),
+                    _ => false,
+                };
+                if is_on_its_way && room.caches(&footprint) {
+                    room.busy = room.busy.saturating_add(footprint.request.memory);
+                }
             }
+            Box::new(room)
+        });
+        room.as_ref()
+    }
+
+    /// Adds one replica of `function` to `node`, and returns its placement.
+    pub fn add(&mut self, node: NodeId, function: &'a Function) -> Placement {
+        let footprint = Footprint::with_files(self.state, &function.spec, Some(function));
+        let unclaimed = self.room(node).capacity.minus(self.stored(node));
+        let mut stored = footprint.request;
+        if let Some(room) = self.rooms.get_mut(&node).and_then(OnceCell::get_mut) {
+            room.add(&footprint);
+            if room.caches(&footprint) {
+                room.busy = room.busy.saturating_add(footprint.request.memory);
+                stored = v0_8::amounts_to_store(footprint.request, unclaimed);
+            }
+        }
+        self.stored.insert(node, self.stored(node).plus(stored));
+        if let Some(occupancy) = self.occupancy.get_mut(&node) {
+            occupancy.unmeasured = occupancy.unmeasured.saturating_add(stored.memory);
+        }
+        Placement {
+            function: function.spec.name.clone(),
+            version: function.version,
+            node,
+            memory: stored.memory,
+            cpu: stored.cpu,
         }
     }
 
     /// Returns the reason for each node that cannot take one more replica.
     pub fn refusals(&self, request: PlacementRequest<'_>) -> BTreeMap<NodeId, Reason> {
-        let nodes = self.state.nodes().iter();
+        let footprint = Footprint::of(self.state, request.spec);
+        let nodes = self.state.nodes().keys();
         nodes
-            .filter_map(|(id, node)| Some((*id, self.refusal(*id, node, request)?)))
+            .filter_map(|id| Some((*id, self.refusal(*id, request, &footprint)?)))
             .collect()
     }
 
-    /// Returns a reason if the node cannot take one more worker for a job. Workers must leave room for one replica that
-    /// is not a worker.
+    /// Returns a reason if the node cannot take one more worker for a job. Workers must be able to load at once, and
+    /// must leave room for one replica that is not a worker.
     pub(crate) fn worker_refusal(&self, id: NodeId, request: PlacementRequest<'_>) -> Option<Reason> {
+        let footprint = Footprint::of(self.state, request.spec);
+        let mut with_spare = footprint.request;
+        with_spare.memory = with_spare.memory.saturating_add(DEFAULT_MEMORY_REQUEST);
+        let room = self.room(id);
+        let mut free = room.limit_for(&footprint);
+        free.memory = free.memory.min(room.available());
+        self.refusal(id, request, &footprint)
+            .or_else(|| no_room(room.capacity, free, with_spare))
+    }
+
+    fn refusal(
+        &self,
+        id: NodeId,
+        request: PlacementRequest<'_>,
+        footprint: &Footprint<'_>,
+    ) -> Option<Reason> {
         let Some(node) = self.state.node(id) else {
             return Some(Reason::Unreachable);
         };
-        let mut with_spare = capacity::request(request.spec);
-        with_spare.memory = with_spare.memory.saturating_add(DEFAULT_MEMORY_REQUEST);
-        self.refusal(id, node, request)
-            .or_else(|| no_room(node, self.requested(id), with_spare))
-    }
-
-    fn refusal(&self, id: NodeId, node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
         closed(node)
             .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
             .or_else(|| unfit(node, request))
             .or_else(|| self.unguarded(node, request.spec))
             .or_else(|| packages::lacking(self.state, node, request.spec))
             .or_else(|| not_found(request))
-            .or_else(|| no_room(node, self.requested(id), capacity::request(request.spec)))
+            .or_else(|| (self.engine(id) == EngineHealth::Down).then_some(Reason::EngineDown))
+            .or_else(|| {
+                let room = self.room(id);
+                no_room(room.capacity, room.limit_for(footprint), footprint.request)
+                    .or_else(|| (!room.has_slot_for(footprint)).then_some(Reason::NoSlot))
+            })
             .or_else(|| {
                 let is_refused = self.is_short_of_memory(id)
                     && !self.replaces(id, request.spec)
@@ -415,10 +466,8 @@ pub(super) fn meets(node: &Node, constraint: &Constraint) -> bool {
     }
 }
 
-/// Returns a reason if `node`, whose replicas already request `requested`, has no room for `wanted` as well.
-pub fn no_room(node: &Node, requested: Amounts, wanted: Amounts) -> Option<Reason> {
-    let total = capacity::for_replicas(&node.facts);
-    let free = total.minus(requested);
+/// Returns a reason if a node that has `free` left of its `total` has no room for `wanted`.
+pub fn no_room(total: Amounts, free: Amounts, wanted: Amounts) -> Option<Reason> {
     if wanted.memory > free.memory {
         return Some(Reason::Memory {
             wanted: wanted.memory,

@@ -1,16 +1,15 @@
 //! Scales idle functions to zero, if their labels, their lesson or the bramble's setting allow it
 //! (docs/reference/openfaas.md, "Sleep"). The next call wakes them.
 //!
-//! The `eviction` module puts functions to sleep early when memory is needed. The agent separately freezes replicas
-//! after a shorter idle time.
+//! The `make_way` module puts functions to sleep early. Each node separately freezes and unloads its cached replicas.
 
-mod eviction;
+mod make_way;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{FunctionName, FunctionSpec, functions::spec::IDLE_LIMIT, leader::sync::Phase, message};
 
-pub(crate) use eviction::{can_make_room, free};
+pub(crate) use make_way::{MakeWay, can_make_room};
 
 use crate::{
     PlacementAction,
@@ -18,9 +17,6 @@ use crate::{
     state::{State, action::Action},
     time::Moment,
 };
-
-/// The idle time after which a function sleeps if other functions need its memory.
-const CROWDED_IDLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// A function's call counts, summed over all gateways.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,23 +55,12 @@ impl State {
     }
 }
 
-/// Returns the action that puts a function to sleep early to free its memory.
-fn evict(name: &FunctionName, idle: Duration) -> Action {
-    let reason = message!(
-        "scaling.idle-and-crowded",
-        "it has not been called for {seconds} s, and other functions need its memory",
-        seconds = idle.as_secs()
-    );
-    PlacementAction::scale(name.clone(), 0, reason).into()
-}
-
 impl IdleTracker {
-    /// Returns the actions that put idle functions to sleep. `is_crowded` is whether other functions lack room.
+    /// Returns the actions that put idle functions to sleep.
     pub fn decide(
         &mut self,
         state: &State,
         calls: &BTreeMap<FunctionName, Calls>,
-        is_crowded: bool,
         now: Moment,
     ) -> Vec<Action> {
         self.0.retain(|name, _| state.function(name).is_some());
@@ -112,8 +97,6 @@ impl IdleTracker {
                 let seconds = idle.as_secs();
                 let reason = message!("scaling.idle", "it has not been called for {seconds} s", seconds);
                 actions.push(PlacementAction::scale(name.clone(), 0, reason).into());
-            } else if is_crowded && idle >= CROWDED_IDLE_LIMIT {
-                actions.push(evict(name, idle));
             }
         }
         actions
@@ -137,19 +120,13 @@ mod tests {
 
     /// Runs the tracker at time `seconds`, with a total of `started` calls. Returns the reason if it puts the function
     /// to sleep.
-    fn decide(
-        idle: &mut IdleTracker,
-        world: &World,
-        seconds: u64,
-        started: u64,
-        is_crowded: bool,
-    ) -> Option<String> {
+    fn decide(idle: &mut IdleTracker, world: &World, seconds: u64, started: u64) -> Option<String> {
         let calls = Calls {
             started,
             in_flight: 0,
         };
         let calls = [(name("env"), calls)].into();
-        let actions = idle.decide(&world.state, &calls, is_crowded, moment(seconds * 1000));
+        let actions = idle.decide(&world.state, &calls, moment(seconds * 1000));
         actions.into_iter().next().map(|action| match action {
             Action::Placement(PlacementAction::ScaleFunction {
                 replicas: 0, reason, ..
@@ -161,41 +138,33 @@ mod tests {
     #[test]
     fn a_function_sleeps_after_the_idle_time_in_its_label() {
         let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
-        assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
-        assert_eq!(decide(&mut idle, &world, 299, 1, false), None);
-        assert_eq!(decide(&mut idle, &world, 300, 2, false), None, "it was called");
-        assert_eq!(decide(&mut idle, &world, 599, 2, false), None);
-        let reason = decide(&mut idle, &world, 600, 2, false).unwrap();
+        assert_eq!(decide(&mut idle, &world, 0, 1), None);
+        assert_eq!(decide(&mut idle, &world, 299, 1), None);
+        assert_eq!(decide(&mut idle, &world, 300, 2), None, "it was called");
+        assert_eq!(decide(&mut idle, &world, 599, 2), None);
+        let reason = decide(&mut idle, &world, 600, 2).unwrap();
         assert_eq!(reason, "it has not been called for 300 s");
-    }
-
-    #[test]
-    fn a_function_sleeps_earlier_if_others_need_its_memory() {
-        let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
-        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
-        let reason = decide(&mut idle, &world, 60, 1, true).unwrap();
-        assert!(reason.ends_with("other functions need its memory"), "{reason}");
     }
 
     #[test]
     fn function_without_a_sleep_label_follows_the_global_sleep_setting() {
         let set = SettingsAction::SetSleep { after_s: Some(60) };
         let (mut idle, world) = (IdleTracker::default(), deployed("env").does(set.clone()));
-        assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
-        assert_eq!(decide(&mut idle, &world, 59, 1, false), None);
-        assert!(decide(&mut idle, &world, 60, 1, false).is_some());
+        assert_eq!(decide(&mut idle, &world, 0, 1), None);
+        assert_eq!(decide(&mut idle, &world, 59, 1), None);
+        assert!(decide(&mut idle, &world, 60, 1).is_some());
 
         let opts_out = r#"env,"labels":{"com.openfaas.scale.zero":"false"}"#;
         let (mut idle, world) = (IdleTracker::default(), deployed(opts_out).does(set));
-        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
-        assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
+        assert_eq!(decide(&mut idle, &world, 0, 1), None);
+        assert_eq!(decide(&mut idle, &world, 1_000_000, 1), None);
     }
 
     #[test]
     fn unlabelled_and_busy_functions_stay_awake() {
         let (mut idle, world) = (IdleTracker::default(), deployed("env"));
-        assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
-        assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
+        assert_eq!(decide(&mut idle, &world, 0, 1), None);
+        assert_eq!(decide(&mut idle, &world, 1_000_000, 1), None);
 
         let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
         let calls = Calls {
@@ -204,7 +173,7 @@ mod tests {
         };
         for seconds in [0, 1_000_000] {
             let calls = [(name("env"), calls)].into();
-            let actions = idle.decide(&world.state, &calls, false, moment(seconds * 1000));
+            let actions = idle.decide(&world.state, &calls, moment(seconds * 1000));
             assert!(actions.is_empty(), "a long call is never interrupted");
         }
     }

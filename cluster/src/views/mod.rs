@@ -236,7 +236,7 @@ pub fn problem(
     wall: Timestamp,
 ) -> Option<Message> {
     let function = state.function(name)?;
-    if state.start_blocker(function).is_some() {
+    if memory.start_blocker(state, function).is_some() {
         return Some(status_for_callers(state, memory, name));
     }
     let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
@@ -256,6 +256,9 @@ pub fn problem(
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
             || !has_passed(function.updated, UPDATE_GRACE_PERIOD, wall);
         let is_soon = refused.iter().any(|(node, reason)| {
+            if *reason == Reason::EngineDown {
+                return memory.reports.may_be_restarting(*node);
+            }
             reason.is_temporary()
                 && (gets_room
                     || can_make_room(state, *node, &function.spec)
@@ -307,7 +310,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
     };
     let mut sentences = Vec::new();
     let wanted = state.wanted(function);
-    if let Some(reason) = state.start_blocker(function) {
+    if let Some(reason) = memory.start_blocker(state, function) {
         sentences.push(message!(
             "status.blocked",
             "It has no replicas: {reason}.",

@@ -2,7 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Revision, message, v1::UpdatePhase};
+use api::{
+    FunctionSpec, Revision,
+    memory::tuning::{PATIENCE, SLOW_STEP},
+    message,
+    v1::UpdatePhase,
+};
 use cluster::{
     AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
     Refusal, State,
@@ -13,6 +18,7 @@ use cluster::{
 };
 use http::StatusCode;
 use raft::ProposeError;
+use tokio::time::{Instant, sleep};
 
 use super::Bramble;
 use crate::http::ApiError;
@@ -37,7 +43,31 @@ impl Bramble {
                 .map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
             state.adjust_for_quota(action)
         };
+        if let Action::Function(
+            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+        ) = &action
+        {
+            self.make_way_for(spec).await;
+        }
         self.propose_as(user, action).await
+    }
+
+    /// Scales idle functions to zero if `spec` needs their quota. Waits briefly for those that are starting or running.
+    async fn make_way_for(&self, spec: &FunctionSpec) {
+        let deadline = Instant::now() + SLOW_STEP;
+        while Instant::now() < deadline {
+            let actions = {
+                let state = self.state();
+                self.memory().make_way_for(&state, spec, self.clock.now())
+            };
+            if let Some(actions) = actions {
+                for action in actions {
+                    self.propose_and_log(action).await;
+                }
+                return;
+            }
+            sleep(PATIENCE).await;
+        }
     }
 
     /// Like [`Self::change`], for callers that were authorised without an account.

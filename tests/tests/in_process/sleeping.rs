@@ -161,3 +161,29 @@ fn default_sleep_setting_applies_to_functions_without_a_label() {
     nodes.advance(Duration::from_secs(40));
     assert_eq!((nodes.frozen(0), nodes.replicas(0)), (0, 2));
 }
+
+#[test]
+fn idle_functions_make_way_within_their_quota() {
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, 1);
+    nodes.change(0, "POST", "/system/namespace/", &json!({"name": "lab"}));
+    nodes.change(
+        0,
+        "PUT",
+        "/api/v1/namespaces/lab",
+        &json!({"quota": {"replicas": 2}}),
+    );
+    let labels = json!({"com.openfaas.scale.zero": "true"});
+    for name in ["a", "b", "c"] {
+        let function = json!({"service": name, "namespace": "lab", "image": "bramble/env", "labels": labels});
+        nodes.change(0, "POST", "/system/functions", &function);
+    }
+    for name in ["a.lab", "b.lab", "c.lab"].repeat(3) {
+        assert!(nodes.invoke(0, name), "{name}");
+    }
+    nodes.wait("the quota to hold", |nodes| {
+        (nodes.replicas(0) == 2).then_some(())
+    });
+}

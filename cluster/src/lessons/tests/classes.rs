@@ -15,7 +15,7 @@ use crate::{
         ClassChange, MAX_DEVICES,
         requests::{Reply, Request, Requests},
     },
-    placement::sandboxes::pools,
+    memory::pools::pools,
     queue::QueuedCall,
     state::versions::Release,
     testing::{World, bramble, moment, name, refused},

@@ -7,9 +7,12 @@ use api::{
     functions::{fit::NodeRoom, spec::MAX_REPLICAS},
 };
 
-use crate::placement::{
-    capacity::{self, Amounts},
-    schedule::{Draft, PlacementRequest, Reason, no_room},
+use crate::{
+    memory::Footprint,
+    placement::{
+        capacity::{self, Amounts},
+        schedule::{Draft, PlacementRequest, Reason, no_room},
+    },
 };
 
 /// Returns the largest replica count for which `fits` is true. `fits` must also be true for all smaller counts.
@@ -36,13 +39,13 @@ fn times(each: Amounts, replicas: u32) -> Amounts {
 /// The capacity of each node after the deployments simulated so far.
 pub(super) struct Nodes<'a> {
     draft: Draft<'a>,
-    requested: BTreeMap<NodeId, Amounts>,
+    reserved: BTreeMap<NodeId, Amounts>,
 }
 
 /// One node's capacity for a function.
 struct NodeCapacity {
     id: NodeId,
-    /// The total memory and CPU that other functions request on the node.
+    /// The total memory and CPU that other functions reserve on the node.
     others: Amounts,
     max_replicas: u32,
     /// The reason why the node accepts no replicas, or no additional ones.
@@ -52,8 +55,8 @@ struct NodeCapacity {
 impl<'a> Nodes<'a> {
     pub(super) fn new(draft: Draft<'a>) -> Self {
         let ids = draft.state.nodes().keys();
-        let requested = ids.map(|id| (*id, draft.requested(*id))).collect();
-        Self { draft, requested }
+        let reserved = ids.map(|id| (*id, draft.room(*id).reserved)).collect();
+        Self { draft, reserved }
     }
 
     /// Returns the room for `request` on each node, sorted by name. `is_unchanged` is whether the function's current
@@ -87,23 +90,28 @@ impl<'a> Nodes<'a> {
         // Fill the smallest nodes first, so that larger nodes take any replicas that are left over.
         nodes.sort_by_key(|node| (node.max_replicas, Reverse(node.id)));
         let mut left = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
+        let footprint = Footprint::of(self.draft.state, request.spec);
         for node in nodes {
             let share = node.max_replicas.min(replicas / left);
-            let taken = times(capacity::request(request.spec), share);
-            self.requested.insert(node.id, node.others.plus(taken));
+            let is_cached = self.draft.room(node.id).caches(&footprint);
+            let taken = times(footprint.request, if is_cached { 0 } else { share });
+            self.reserved.insert(node.id, node.others.plus(taken));
             replicas -= share;
             left -= 1;
         }
     }
 
-    /// Returns, for each node, the function's replica count and the memory and CPU that it requests there. The
-    /// requested amounts include draining replicas.
+    /// Returns, for each node, the function's replica count and the memory and CPU that it reserves there. The
+    /// amounts include draining replicas.
     fn usage(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
         let mut own: BTreeMap<NodeId, (u32, Amounts)> = BTreeMap::new();
         for (_, replica) in self.draft.state.replicas_of(name) {
             let (count, amounts) = own.entry(replica.node).or_default();
             *count += u32::from(!replica.is_draining());
-            *amounts = amounts.plus(capacity::request_of(replica));
+            let footprint = capacity::footprint(self.draft.state, replica);
+            if !self.draft.room(replica.node).caches(&footprint) {
+                *amounts = amounts.plus(footprint.request);
+            }
         }
         own
     }
@@ -112,22 +120,25 @@ impl<'a> Nodes<'a> {
         let (own, each) = (self.usage(&request.spec.name), capacity::request(request.spec));
         let mut refusals = self.draft.refusals(request);
         // Ignore a lack of memory or CPU here, because replacing the function's current replicas frees their capacity.
-        refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
+        // Idle functions give up their slots.
+        refusals.retain(|_, reason| {
+            !matches!(
+                reason,
+                Reason::Memory { .. } | Reason::Cpu { .. } | Reason::NoSlot
+            )
+        });
         let nodes = self.draft.state.nodes().iter();
         let places = nodes.map(|(&id, node)| {
             let (existing, amounts) = own.get(&id).copied().unwrap_or_default();
-            let others = self
-                .requested
-                .get(&id)
-                .copied()
-                .unwrap_or_default()
-                .minus(amounts);
+            let others = self.reserved.get(&id).copied().unwrap_or_default().minus(amounts);
+            let total = self.draft.room(id).capacity;
+            let free = self.draft.room(id).cache_with(others);
             let is_short = self.draft.is_short_of_memory(id);
             let reason = refusals
                 .remove(&id)
-                .or_else(|| no_room(node, others, each))
+                .or_else(|| no_room(total, free, each))
                 .or(is_short.then_some(Reason::ShortOfMemory));
-            let room = || max_fitting(|replicas| no_room(node, others, times(each, replicas)).is_none());
+            let room = || max_fitting(|replicas| times(each, replicas).fits(free));
             let max_replicas = match reason {
                 None => room(),
                 Some(Reason::ShortOfMemory) => room().min(existing),

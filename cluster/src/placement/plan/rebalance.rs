@@ -2,21 +2,27 @@
 //!
 //! The rebalancer makes one move at a time, and only while nothing else changes. It places an extra replica, and once
 //! that replica is ready, the rollout drains the surplus one. Every move either spreads a function more evenly, or
-//! balances free memory without making the spread worse, so rebalancing terminates.
+//! balances memory without making the spread worse, so rebalancing terminates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, leader::sync::Phase};
+use api::{
+    FunctionName, Generation, Memory, NodeId, ReplicaId,
+    leader::sync::Phase,
+    memory::{EngineHealth, Residence},
+};
 
-use super::rollout::{Replicas, assign, choose_to_drain, placement};
+use super::rollout::{Replicas, assign, choose_to_drain};
 use crate::{
     functions::{Function, Mobility},
+    memory::is_much_fuller,
+    nodes::reports::Reports,
     placement::{
-        Replica, capacity, guests,
-        schedule::{self, Draft, PlacementRequest},
+        Replica,
+        schedule::{self, Draft, Occasion, PlacementRequest},
     },
     state::{State, action::Action},
     time::Moment,
@@ -88,15 +94,16 @@ impl Rebalancer {
         self.moving.as_ref().map(|moving| &moving.function)
     }
 
-    /// Returns the next move, if one is due. The `unavailable` nodes accept no new replicas.
-    pub fn decide(&mut self, state: &State, unavailable: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
+    /// Returns the next move, if one is due.
+    pub fn decide(&mut self, state: &State, reports: &Reports, now: Moment) -> Option<Action> {
         if let Some(last) = self.moving.take_if(|last| !last.is_in_progress(state))
             && last.has_succeeded(state)
         {
             self.attempted.remove(&last);
         }
         let mut all = state.replicas().values();
-        let is_busy = self.moving.is_some() || all.any(|replica| replica.is_draining());
+        let is_busy = self.moving.is_some()
+            || all.any(|replica| replica.is_draining() && reports.engine(replica.node) != EngineHealth::Down);
         if is_busy || self.routes != state.routes_revision() {
             (self.routes, self.since) = (state.routes_revision(), now);
         }
@@ -110,8 +117,7 @@ impl Rebalancer {
         }
         self.since = now;
         self.attempted.retain(|attempt| attempt.is_valid(state));
-        let draft = Draft::new(state).with_short_of_memory(unavailable);
-        let next = next(&draft, &self.attempted);
+        let next = next(Draft::from_reports(state, reports), &self.attempted);
         self.found_move = next.is_some();
         let (next, action) = next?;
         self.attempted.insert(next.clone());
@@ -121,10 +127,10 @@ impl Rebalancer {
 }
 
 /// Returns a worthwhile move that is not in `attempted`.
-fn next(draft: &Draft<'_>, attempted: &BTreeSet<Move>) -> Option<(Move, Action)> {
+fn next(mut draft: Draft<'_>, attempted: &BTreeSet<Move>) -> Option<(Move, Action)> {
     let state = draft.state;
     state.functions().iter().find_map(|(name, function)| {
-        let to = better_node(draft, name, function)?;
+        let to = better_node(&draft, name, function)?;
         let next = Move {
             function: name.clone(),
             version: function.version,
@@ -134,8 +140,8 @@ fn next(draft: &Draft<'_>, attempted: &BTreeSet<Move>) -> Option<(Move, Action)>
         if attempted.contains(&next) {
             return None;
         }
-        let place = vec![placement(name, function, to)];
-        Some((next, assign(draft, name, function, place, BTreeSet::new())))
+        let place = vec![draft.add(to, function)];
+        Some((next, assign(&draft, name, function, place, BTreeSet::new())))
     })
 }
 
@@ -158,24 +164,35 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     for (_, replica) in &replicas {
         *counts.entry(replica.node).or_default() += 1;
     }
-    let leaving = choose_to_drain(&replicas, 1, draft);
-    let from = state.replica(*leaving.first()?)?.node;
-    let to = draft.schedule(PlacementRequest::of(function), &counts).ok()?;
+    let leaving = *choose_to_drain(&replicas, 1, true, draft).first()?;
+    let replica = state.replica(leaving)?;
+    let from = replica.node;
+    let to = draft.best_node(PlacementRequest::of(function), &counts, Occasion::Rebalancing)?;
     // No move is needed: a cordoned node keeps its replicas, and the rollout already moves replicas off a node that is
-    // being drained.
-    if schedule::closed(state.node(from)?).is_some() {
+    // being drained. Without its engine, a node could not stop the replica.
+    if schedule::closed(state.node(from)?).is_some() || draft.engine(from) == EngineHealth::Down {
         return None;
     }
 
     let count = |node: NodeId| counts.get(&node).copied().unwrap_or(0);
     let memory = function.spec.memory_request();
-    let target_free = draft.free_memory(to).saturating_sub(memory);
-    let source_free = draft.free_memory(from).saturating_add(memory);
-    let total = capacity::for_replicas(&state.node(to)?.facts).memory;
-    let margin = Memory::from_bytes(total.bytes() / MARGIN_DIVISOR);
-    let spreads = count(from) > count(to) + 1;
-    let relieves = count(from) > count(to) && target_free >= source_free.saturating_add(margin);
-    (spreads || relieves && !guests::belongs_on(state, function, from, to)).then_some(to)
+    let source = draft.room(from).account();
+    let target = draft.room(to).account();
+    let margin = Memory::from_bytes(target.capacity.bytes() / MARGIN_DIVISOR);
+    let evens_out =
+        target.free().saturating_sub(memory) >= source.free().saturating_add(memory).saturating_add(margin);
+    let is_lopsided = is_much_fuller(draft.room(from).load(Memory::ZERO), draft.room(to).load(memory));
+    let relieves = if !state.is_cached(replica) {
+        evens_out
+    } else if draft.residence(from, leaving) == Residence::Busy {
+        false
+    } else if source.shortfall(Memory::ZERO) > Memory::ZERO {
+        memory > Memory::ZERO && (memory <= target.free() || is_lopsided)
+    } else {
+        // A crowded bramble keeps namespaces together on purpose.
+        evens_out && (is_lopsided || !draft.is_crowded())
+    };
+    (count(from) > count(to) + 1 || count(from) > count(to) && relieves).then_some(to)
 }
 
 #[cfg(test)]
@@ -206,7 +223,7 @@ mod tests {
     /// replicas than before.
     fn balanced(mut world: World) -> (World, usize) {
         for moves in 0..200 {
-            let Some((_, action)) = next(&Draft::new(&world.state), &BTreeSet::new()) else {
+            let Some((_, action)) = next(Draft::new(&world.state), &BTreeSet::new()) else {
                 return (world, moves);
             };
             let before = serving(&world);
@@ -254,15 +271,11 @@ mod tests {
     fn rebalancer_does_not_retry_a_failed_move() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = after_outage(world, 2);
+        let reports = Reports::new(moment(0));
         let mut rebalancer = Rebalancer::default();
-        assert_eq!(rebalancer.decide(&world.state, BTreeSet::new(), moment(0)), None);
-        assert_eq!(
-            rebalancer.decide(&world.state, BTreeSet::new(), moment(59_000)),
-            None
-        );
-        let action = rebalancer
-            .decide(&world.state, BTreeSet::new(), moment(60_000))
-            .unwrap();
+        assert_eq!(rebalancer.decide(&world.state, &reports, moment(0)), None);
+        assert_eq!(rebalancer.decide(&world.state, &reports, moment(59_000)), None);
+        let action = rebalancer.decide(&world.state, &reports, moment(60_000)).unwrap();
         let world = world.does(action);
         let next_plan = |world: &World, rebalancer: &Rebalancer| {
             let observed = Observed {
@@ -285,7 +298,7 @@ mod tests {
         assert_eq!(world.spread("env"), [(1, 2)], "the others stay");
         for minute in 2..100 {
             assert_eq!(
-                rebalancer.decide(&world.state, BTreeSet::new(), moment(minute * 60_000)),
+                rebalancer.decide(&world.state, &reports, moment(minute * 60_000)),
                 None
             );
         }
@@ -313,7 +326,7 @@ mod tests {
             });
             let lost = lost.index(nodes.len()) as u128 + 1;
             let (world, _) = balanced(after_outage(world, lost));
-            prop_assert!(next(&Draft::new(&world.state), &BTreeSet::new()).is_none());
+            prop_assert!(next(Draft::new(&world.state), &BTreeSet::new()).is_none());
         }
     }
 }

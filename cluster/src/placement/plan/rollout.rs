@@ -10,17 +10,20 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, leader::sync::Phase};
+use api::{
+    Egress, FunctionName, Memory, NodeId, ReplicaId,
+    leader::sync::Phase,
+    memory::{EngineHealth, Residence},
+};
 
 use crate::{
     PlacementAction,
     functions::{Function, Mobility},
+    memory::Footprint,
     nodes::NodePhase,
     placement::{
-        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
-        guests::Hosts,
-        packages,
-        schedule::{self, Draft, PlacementRequest, Reason},
+        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity, packages,
+        schedule::{self, Draft, Occasion, PlacementRequest, Reason},
         workers::{Workers, max_workers},
     },
     state::action::Action,
@@ -39,7 +42,7 @@ pub(super) struct Rollout<'a, 'd> {
     old: Replicas<'a>,
     /// Replicas on nodes that are down.
     lost: Replicas<'a>,
-    /// The number of draining replicas on nodes that are up. Their capacity will be free soon.
+    /// The number of draining replicas on nodes that can stop them. Their capacity will be free soon.
     draining: usize,
     place: Vec<Placement>,
     drain: BTreeSet<ReplicaId>,
@@ -57,7 +60,7 @@ pub(super) struct RolloutStep {
 impl<'a, 'd> Rollout<'a, 'd> {
     /// Classifies the function's `replicas`. A replica is drained immediately, and replaced as if it were missing, if:
     ///
-    /// - it is in `evicted`,
+    /// - it is in `excess`,
     /// - it is failing on a node that can never run it or whose card has failed,
     /// - it may no longer use its node's devices, or
     /// - its node or network cannot protect it.
@@ -65,7 +68,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         name: &'a FunctionName,
         function: &'a Function,
         replicas: &[(ReplicaId, &'a Replica)],
-        evicted: &BTreeSet<ReplicaId>,
+        excess: &BTreeSet<ReplicaId>,
         draft: &'d mut Draft<'a>,
     ) -> Self {
         let state = draft.state;
@@ -109,8 +112,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
             } else if node.phase == NodePhase::Down {
                 rollout.lost.push((id, replica));
             } else if replica.is_draining() {
-                rollout.draining += 1;
-            } else if evicted.contains(&id) || misplaced() {
+                rollout.draining += usize::from(rollout.draft.engine(replica.node) != EngineHealth::Down);
+            } else if excess.contains(&id) || misplaced() {
                 rollout.draining += 1;
                 rollout.drain.insert(id);
             } else if replica.version == function.version && !must_move {
@@ -125,20 +128,34 @@ impl<'a, 'd> Rollout<'a, 'd> {
     /// Takes the next step. `is_moving` is whether a replica is being moved to another node ([`super::rebalance`]).
     pub(super) fn next_step(
         mut self,
+        is_called: bool,
         is_moving: bool,
         workers: Option<&Workers>,
-        hosts: &mut Hosts<'a>,
     ) -> RolloutStep {
+        let stranded_on = self.replace_stuck(is_called);
         if let Some(workers) = workers {
             self.place_workers(workers);
         }
-        self.place_missing(hosts);
+        self.place_missing(if is_called {
+            Occasion::Called
+        } else {
+            Occasion::Missing
+        });
         if !self.refusals.is_empty() && self.place.is_empty() {
             self.replace_in_place();
         }
         self.drain_forbidden();
         self.drain_surplus(is_moving, workers);
         self.drop_lost();
+        if let Some(node) = stranded_on
+            && is_called
+            && workers.is_none()
+            && self.refusals.is_empty()
+        {
+            // Idle functions or job workers on other nodes may be able to make way.
+            self.refusals = self.draft.refusals(PlacementRequest::of(self.function));
+            self.refusals.remove(&node);
+        }
         let refusals = std::mem::take(&mut self.refusals);
         RolloutStep {
             assign: self.into_assign(),
@@ -148,6 +165,64 @@ impl<'a, 'd> Rollout<'a, 'd> {
 
     fn wanted(&self) -> usize {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns the number of the function's replicas on each node, including the planned ones.
+    fn counts(&self) -> BTreeMap<NodeId, u32> {
+        let existing = self
+            .fresh
+            .iter()
+            .chain(&self.old)
+            .map(|(_, replica)| replica.node);
+        let mut counts = BTreeMap::new();
+        for node in existing.chain(self.place.iter().map(|placement| placement.node)) {
+            *counts.entry(node).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Replaces the replicas that their nodes cannot run, if other nodes can. A replica counts as old only for as long
+    /// as it is stuck, so it stays if it starts work before its replacement is ready.
+    ///
+    /// Returns the node of a stuck replica that no other node can take.
+    fn replace_stuck(&mut self, is_called: bool) -> Option<NodeId> {
+        let draft = &*self.draft;
+        let may_move = is_called && matches!(Mobility::of(&self.function.spec), Mobility::Free);
+        let stuck = self.fresh.extract_if(.., |(id, replica)| {
+            let is_blocked = || draft.is_blocked(replica.node, *id);
+            let blocks_function = || draft.blocks(replica.node, self.name);
+            if draft.engine(replica.node) == EngineHealth::Down {
+                // If calls wait although nothing is blocked, the container has died with the engine.
+                replica.phase != Phase::Ready || is_blocked() || is_called && !blocks_function()
+            } else {
+                let is_queued = || {
+                    replica.phase == Phase::Starting
+                        && draft.residence(replica.node, *id) == Residence::Waiting
+                };
+                may_move && (is_blocked() || is_queued() && blocks_function())
+            }
+        });
+        let stuck: Replicas<'a> = stuck.collect();
+        let mut stranded_on = None;
+        for (id, replica) in stuck {
+            if self.fresh.len() + self.place.len() < self.wanted() {
+                let occasion = match self.draft.engine(replica.node) {
+                    EngineHealth::Down => Occasion::Called,
+                    EngineHealth::Working | EngineHealth::Late => Occasion::Blocked,
+                };
+                let counts = self.counts();
+                let placed = self.draft.place(self.function, &counts, 1, occasion);
+                if placed.is_empty() {
+                    stranded_on = Some(replica.node);
+                    self.fresh.push((id, replica));
+                    self.fresh.sort_by_key(|(id, _)| *id);
+                    continue;
+                }
+                self.place.extend(placed);
+            }
+            self.old.push((id, replica));
+        }
+        stranded_on
     }
 
     /// Places as many job workers as fit. A job can run with fewer workers, so those that do not fit are not reported
@@ -161,18 +236,22 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 .iter()
                 .filter(|(_, replica)| replica.node == *node)
                 .count();
-            for _ in existing..*count as usize {
+            let planned = self
+                .place
+                .iter()
+                .filter(|placement| placement.node == *node)
+                .count();
+            for _ in existing + planned..*count as usize {
                 if self.fresh.len() + self.old.len() + self.place.len() < limit
                     && self.draft.worker_refusal(*node, request).is_none()
                 {
-                    self.draft.add(*node, capacity::request(request.spec));
-                    self.place.push(placement(self.name, self.function, *node));
+                    self.place.push(self.draft.add(*node, self.function));
                 }
             }
         }
     }
 
-    fn place_missing(&mut self, hosts: &mut Hosts<'a>) {
+    fn place_missing(&mut self, occasion: Occasion) {
         let surge = match Mobility::of(&self.function.spec) {
             // A new replica may run alongside the one that it replaces.
             Mobility::Free | Mobility::DeviceBound => usize::from(!self.old.is_empty()),
@@ -183,31 +262,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
         if number == 0 {
             return;
         }
-        if self.wanted() == 1
-            && let Some((node, reserved)) = hosts.place(self.draft, self.function)
-        {
-            self.draft.add(node, reserved);
-            self.place.push(Placement {
-                memory: reserved.memory,
-                cpu: reserved.cpu,
-                ..placement(self.name, self.function, node)
-            });
-            return;
+        let counts = self.counts();
+        let placed = self.draft.place(self.function, &counts, number, occasion);
+        if placed.len() < number {
+            self.refusals = self.draft.refusals(PlacementRequest::of(self.function));
         }
-        let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
-        for (_, replica) in self.fresh.iter().chain(&self.old) {
-            *counts.entry(replica.node).or_default() += 1;
-        }
-        let request = PlacementRequest::of(self.function);
-        let nodes = self.draft.place(request, &counts, number);
-        if nodes.len() < number {
-            self.refusals = self.draft.refusals(request);
-        }
-        self.place.extend(
-            nodes
-                .into_iter()
-                .map(|node| placement(self.name, self.function, node)),
-        );
+        self.place.extend(placed);
     }
 
     /// Replaces old replicas with a new replica on the same node. Does nothing while any replica is draining or a new
@@ -230,21 +290,21 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .into_iter()
             .filter_map(|node| Some((node, self.room_on(node)?)));
         let options: Vec<_> = options.collect();
-        let request = capacity::request(&self.function.spec);
+        let new = Footprint::of(self.draft.state, &self.function.spec);
+        let request = new.request;
+        // A node never loads a cached replica into reserved memory.
+        let can_overlap = |node: NodeId, memory: Memory| {
+            !self.draft.room(node).caches(&new) && self.draft.has_available(node, memory)
+        };
         let is_free = |(node, _): &&(NodeId, _)| {
-            self.draft
-                .has_available(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
+            can_overlap(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
         };
         if let Some((node, _)) = options.iter().find(is_free) {
-            self.draft.add(*node, request);
-            self.place.push(placement(self.name, self.function, *node));
+            self.place.push(self.draft.add(*node, self.function));
             self.refusals.clear();
             return;
         }
-        if options
-            .iter()
-            .any(|(node, _)| self.draft.has_available(*node, request.memory))
-        {
+        if options.iter().any(|(node, _)| can_overlap(*node, request.memory)) {
             // Wait a few seconds, until the memory use of the newest replicas is known.
             self.refusals.clear();
             return;
@@ -274,10 +334,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
             // In these cases, the node would refuse the new replica after the old one had stopped.
             || self.draft.is_short_of_memory(node_id)
             || self.draft.has_failed_card(node_id)
+            || self.draft.engine(node_id) == EngineHealth::Down
         {
             return None;
         }
-        let mut requested = self.draft.requested(node_id);
+        let mut room = self.draft.room(node_id).clone();
+        let new = Footprint::of(state, spec);
         let mut old_replicas: Replicas<'a> = self
             .old
             .iter()
@@ -287,9 +349,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
         old_replicas.sort_by_key(|(id, replica)| (replica.phase == Phase::Ready, Reverse(*id)));
         let mut leaving = Vec::new();
         for (id, replica) in old_replicas {
-            requested = requested.minus(capacity::request_of(replica));
+            room.remove(&capacity::footprint(state, replica));
             leaving.push(id);
-            if schedule::no_room(node, requested, capacity::request(spec)).is_none() {
+            if room.fits(&new) {
                 return Some(leaving);
             }
         }
@@ -327,13 +389,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
     fn drain_surplus(&mut self, is_moving: bool, workers: Option<&Workers>) {
         let wanted = self.wanted();
         let is_starting = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Starting;
-        let arriving = usize::from(is_moving && self.fresh.iter().any(is_starting));
+        let lacks_engine =
+            |(_, replica): &(ReplicaId, &Replica)| self.draft.engine(replica.node) == EngineHealth::Down;
+        let arriving = usize::from(
+            self.fresh.iter().any(is_starting) && (is_moving || self.fresh.iter().any(lacks_engine)),
+        );
         let ready =
             |replicas: &Replicas<'_>| replicas.iter().filter(|(_, r)| r.phase == Phase::Ready).count();
         let too_many = self.fresh.len().saturating_sub(wanted + arriving);
         let mut victims = match workers {
             Some(workers) => workers.surplus(&self.fresh, wanted),
-            None => choose_to_drain(&self.fresh, too_many, self.draft),
+            None => choose_to_drain(&self.fresh, too_many, is_moving, self.draft),
         };
 
         let (old_ready, old_rest): (Replicas<'a>, Replicas<'a>) = self
@@ -341,11 +407,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .iter()
             .partition(|(_, replica)| replica.phase == Phase::Ready);
         let all = self.fresh.len() + self.place.len() + self.old.len();
-        victims.extend(choose_to_drain(&old_rest, all.saturating_sub(wanted), self.draft));
+        victims.extend(choose_to_drain(
+            &old_rest,
+            all.saturating_sub(wanted),
+            false,
+            self.draft,
+        ));
         let serving = ready(&self.fresh) + old_ready.len();
         victims.extend(choose_to_drain(
             &old_ready,
             serving.saturating_sub(wanted),
+            false,
             self.draft,
         ));
         self.fresh.retain(|(id, _)| !victims.contains(id));
@@ -378,17 +450,6 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 }
 
-/// Returns the placement for one more replica of `function` on `node`.
-pub(super) fn placement(name: &FunctionName, function: &Function, node: NodeId) -> Placement {
-    Placement {
-        function: name.clone(),
-        version: function.version,
-        node,
-        memory: function.spec.memory_request(),
-        cpu: function.spec.cpu_request(),
-    }
-}
-
 /// Returns an action that places and drains one function's replicas, with preconditions taken from the state in
 /// `draft`.
 pub(super) fn assign(
@@ -401,8 +462,8 @@ pub(super) fn assign(
     let nodes = place.iter().filter_map(|placement| {
         let node = draft.state.node(placement.node)?;
         let room = capacity::for_replicas(&node.facts);
-        // The requested amount can exceed the node's capacity if a replica starts alongside the one that it replaces.
-        let requested = draft.requested(placement.node);
+        // The stored amounts can exceed the capacity during an update, or when a reservation shrinks the cache.
+        let requested = draft.stored(placement.node);
         let precondition = NodePrecondition {
             epoch: node.epoch,
             memory: room.memory.max(requested.memory),
@@ -421,22 +482,49 @@ pub(super) fn assign(
 }
 
 /// Chooses `number` replicas to drain. It prefers replicas that are not serving, then the node with the most replicas,
-/// then the node with the least free memory, then the newest replica.
-pub(super) fn choose_to_drain(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
+/// then the fullest node, then the newest replica. Busy and loaded replicas in a cache are spared, unless that would
+/// undo the rebalancer's move.
+pub(super) fn choose_to_drain(
+    replicas: &Replicas<'_>,
+    number: usize,
+    is_moving: bool,
+    draft: &Draft<'_>,
+) -> Vec<ReplicaId> {
     if number == 0 {
         return Vec::new();
     }
+    if number >= replicas.len() {
+        return replicas.iter().map(|(id, _)| *id).collect();
+    }
+    let spares_work = !is_moving && replicas.iter().any(|(_, replica)| draft.state.is_cached(replica));
     let mut left = replicas.clone();
     let mut nodes: BTreeMap<NodeId, (u32, Memory)> = BTreeMap::new();
     for (_, replica) in &left {
         let node = nodes.entry(replica.node);
-        node.or_insert_with(|| (0, draft.free_memory(replica.node))).0 += 1;
+        node.or_insert_with(|| (0, draft.room(replica.node).account().free()))
+            .0 += 1;
     }
     let mut chosen = Vec::new();
-    for _ in 0..number.min(left.len()) {
+    for _ in 0..number {
         let best = left.iter().enumerate().min_by_key(|(_, (id, replica))| {
             let (count, free) = nodes.get(&replica.node).copied().unwrap_or_default();
-            (serving_rank(replica.phase), Reverse(count), free, Reverse(*id))
+            let node = replica.node;
+            let can_run = draft.engine(node) != EngineHealth::Down && !draft.is_blocked(node, *id);
+            let residence = if spares_work {
+                draft.residence(node, *id)
+            } else {
+                Residence::Idle
+            };
+            (
+                serving_rank(replica.phase),
+                residence == Residence::Busy,
+                can_run,
+                Reverse(count),
+                residence.holds_memory(),
+                free,
+                Reverse(draft.room(node).load(Memory::ZERO)),
+                Reverse(*id),
+            )
         });
         let Some((index, _)) = best else { break };
         let (id, replica) = left.swap_remove(index);

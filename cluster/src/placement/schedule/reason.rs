@@ -90,6 +90,10 @@ pub enum Reason {
     ShortOfMemory,
     /// The node's card is no longer writable.
     CardFailed,
+    /// The node's engine is hung or not running.
+    EngineDown,
+    /// The node has as many cached replicas, or as many of their files, as it can keep.
+    NoSlot,
 }
 
 impl Reason {
@@ -98,6 +102,7 @@ impl Reason {
         match self {
             Self::Memory { wanted, total, .. } => wanted <= total,
             Self::Cpu { wanted, total, .. } => wanted <= total,
+            Self::NoSlot => true,
             _ => false,
         }
     }
@@ -188,6 +193,14 @@ impl ToMessage for Reason {
             Self::ShortOfMemory => message!(
                 "placement.low-on-memory",
                 "it is low on memory and accepts no new replicas until some is freed"
+            ),
+            Self::EngineDown => message!(
+                "placement.engine-down",
+                "Docker is not responding on it; reboot it if this continues"
+            ),
+            Self::NoSlot => message!(
+                "placement.no-slot",
+                "it has no room for more functions or their files until others go to sleep"
             ),
             Self::CardFailed => message!(
                 "placement.card-failed",

@@ -256,12 +256,13 @@ fn node_low_on_memory_accepts_only_replacement_replicas() {
 #[test]
 fn batch_placement_chooses_the_same_nodes_as_single_placement() {
     let world = bramble().node(1, 200).node(2, 700).node(3, 400).deployed("env");
-    let request = PlacementRequest::of(world.state.functions().values().next().unwrap());
+    let function = world.state.function(&name("env")).unwrap();
+    let request = PlacementRequest::of(function);
     let mut counts = BTreeMap::from([(pi(2), 2)]);
     let mut draft = Draft::new(&world.state);
-    for node in Draft::new(&world.state).place(request, &counts, 1000) {
+    for Placement { node, .. } in Draft::new(&world.state).place(function, &counts, 1000, Occasion::Missing) {
         assert_eq!(draft.schedule(request, &counts), Ok(node));
-        draft.add(node, capacity::request(request.spec));
+        draft.add(node, function);
         *counts.entry(node).or_default() += 1;
     }
     assert!(draft.schedule(request, &counts).is_err(), "all nodes are full");

@@ -34,12 +34,15 @@ impl History {
         }
     }
 
+    /// Checks that the reservations fit. The pupil's replicas are cached, and have none.
     fn check_capacity(&self, id: NodeId) {
         let room = capacity::for_replicas(&self.state.node(id).unwrap().facts);
-        let requested = capacity::requested(&self.state)
-            .get(&id)
-            .copied()
-            .unwrap_or_default();
+        let requested = self
+            .state
+            .replicas_on(id)
+            .filter(|(_, replica)| self.state.pupil(replica.function.namespace()).is_none())
+            .map(|(_, replica)| capacity::request_of(replica))
+            .fold(capacity::Amounts::default(), capacity::Amounts::plus);
         assert!(
             requested.fits(room),
             "{id} has {room:?}, but its replicas request {requested:?}"
@@ -156,12 +159,26 @@ impl History {
             leader: node_id(0),
             ..Observed::default()
         };
+        let reports = cluster::LeaderMemory::new(&self.state, cluster::Moment::default()).reports;
         let refusals = plan(&self.state, &observed).refusals;
         for (name, function) in self.state.functions() {
             let serving = self
                 .state
                 .replicas_of(name)
                 .filter(|(_, replica)| self.state.is_serving(replica));
+            let mut siblings: BTreeMap<NodeId, u64> = BTreeMap::new();
+            for (_, replica) in self.state.replicas_of(name) {
+                if self.state.is_cached(replica)
+                    && self.state.is_serving(replica)
+                    && replica.version == function.version
+                {
+                    *siblings.entry(replica.node).or_default() += function.spec.memory_request().bytes();
+                }
+            }
+            for (node, bytes) in siblings {
+                let cache = capacity::account(&self.state, &reports, node).cache();
+                assert!(bytes <= cache.bytes(), "{name} does not fit the cache of {node}");
+            }
             let versions: Vec<u64> = serving.map(|(_, replica)| replica.version).collect();
             let current = versions
                 .iter()

@@ -5,23 +5,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use api::functions::sandboxes::{Pool, SandboxKind};
+use api::{
+    functions::sandboxes::{Pool, SandboxKind},
+    memory::tuning::{CROWDED_POOL_SIZE, FIT_PER_NODE, LESSON_POOL_SIZES, MANY_FUNCTIONS, POOL_SIZES},
+};
 
-use crate::{placement::guests::is_crowded, state::State};
-
-/// The sizes of a node's sandbox pools, starting with the most widely used kind of sandbox.
-const SIZES: [u8; 4] = [3, 1, 1, 1];
-
-/// The sandbox pool sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
-const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
-
-/// If this many functions use the top-ranked sandbox kind, it gets the larger pool size for lessons, even if no lesson
-/// is open.
-const MANY_FUNCTIONS: usize = 30;
-
-/// The pool size for the top-ranked sandbox kind if more functions use it than fit in memory. Sandboxes are reused only
-/// within a namespace, so each namespace first needs a fresh one from the pool.
-const CROWDED_SIZE: u8 = 16;
+use crate::state::State;
 
 /// Returns the sandbox pools for the source code functions and classes in `state`. Closed classes need none.
 ///
@@ -53,10 +42,10 @@ pub fn pools(state: &State) -> Vec<Pool> {
         let is_expected = has_class && *kind == SandboxKind::for_lessons();
         Reverse((pupils, is_expected, namespaces.len(), *functions))
     });
-    let mut sizes = if has_class { LESSON_SIZES } else { SIZES };
+    let mut sizes = if has_class { LESSON_POOL_SIZES } else { POOL_SIZES };
     match ranked.first().map(|(_, (_, functions))| *functions) {
-        Some(functions) if is_crowded(state, functions) => sizes[0] = CROWDED_SIZE,
-        Some(MANY_FUNCTIONS..) => sizes[0] = LESSON_SIZES[0],
+        Some(functions) if functions > FIT_PER_NODE * state.nodes().len() => sizes[0] = CROWDED_POOL_SIZE,
+        Some(MANY_FUNCTIONS..) => sizes[0] = LESSON_POOL_SIZES[0],
         _ => {}
     }
     ranked

@@ -1,0 +1,207 @@
+//! Adds up the replicas of one node, and decides whether another fits.
+
+use std::collections::BTreeMap;
+
+use api::{
+    FunctionName, FunctionSpec, Memory, NodeId,
+    memory::{
+        MemoryAccount,
+        tuning::{FILES_DIVISOR, KEPT_DIVISOR, KEPT_SHARES, SLOTS},
+    },
+};
+
+use super::{
+    amounts::{self, Amounts},
+    v0_8,
+};
+use crate::{
+    functions::{Function, secrets::SecretName},
+    state::State,
+};
+
+/// A file in memory occupies whole pages.
+const PAGE_BYTES: u64 = 4096;
+
+/// The demands of one replica on its node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Footprint<'a> {
+    pub(crate) name: &'a FunctionName,
+    pub(crate) request: Amounts,
+    pub(crate) may_sleep: bool,
+    /// The size of the code, data and secrets, which stay in memory while the replica is unloaded.
+    pub(crate) file_bytes: u64,
+    /// Whether the replica is draining or outdated. Its successor may then have its place in the cache.
+    pub(crate) is_leaving: bool,
+}
+
+impl<'a> Footprint<'a> {
+    /// Returns the footprint of a new replica of `spec`.
+    pub(crate) fn of(state: &State, spec: &'a FunctionSpec) -> Self {
+        Self::with_files(state, spec, state.function(&spec.name))
+    }
+
+    /// Like [`Self::of`], for callers that have already looked up the function.
+    pub(crate) fn with_files(state: &State, spec: &'a FunctionSpec, function: Option<&Function>) -> Self {
+        let source = function.and_then(|function| function.source.as_ref());
+        let code = source.iter().flat_map(|version| version.source.files.values());
+        let data = source.iter().flat_map(|version| version.data.values());
+        let secret = |name: &String| state.secret(&SecretName::new(spec.name.namespace(), name));
+        let secrets = spec
+            .secrets
+            .iter()
+            .filter_map(secret)
+            .map(|secret| &secret.value.0);
+        let sizes = code
+            .chain(secrets)
+            .map(|text| text.len() as u64)
+            .chain(data.map(|stored| stored.file.bytes));
+        Self {
+            name: &spec.name,
+            request: amounts::request(spec),
+            may_sleep: state.idle_limit(spec).is_some(),
+            file_bytes: sizes.map(|bytes| bytes.max(1).next_multiple_of(PAGE_BYTES)).sum(),
+            is_leaving: false,
+        }
+    }
+}
+
+/// The sums over some cached replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Tally {
+    replicas: u64,
+    file_bytes: u64,
+    request: Amounts,
+}
+
+/// One node's reservations and cached replicas.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Room<'a> {
+    has_cache: bool,
+    pub(crate) capacity: Amounts,
+    apps: Memory,
+    /// The reservations of replicas.
+    pub(crate) reserved: Amounts,
+    /// The part of the cache that running work holds, or is about to.
+    pub(crate) busy: Memory,
+    cached: Tally,
+    pub(super) namespaces: BTreeMap<&'a str, Tally>,
+    functions: BTreeMap<&'a FunctionName, Tally>,
+}
+
+impl<'a> Room<'a> {
+    /// Returns the room on `node` with its apps, but without replicas.
+    pub(crate) fn new(state: &State, node: NodeId) -> Self {
+        let apps = state.apps().reservations().filter(|(home, _)| *home == node);
+        Self {
+            has_cache: v0_8::has_cache(state, node),
+            capacity: state
+                .node(node)
+                .map(|node| amounts::for_replicas(&node.facts))
+                .unwrap_or_default(),
+            apps: apps.map(|(_, memory)| memory).sum(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether `replica` belongs in this node's cache. Otherwise it needs a reservation.
+    pub(crate) fn caches(&self, replica: &Footprint<'_>) -> bool {
+        self.has_cache && replica.may_sleep
+    }
+
+    pub(crate) fn add(&mut self, replica: &Footprint<'a>) {
+        self.count(replica, Amounts::plus, u64::saturating_add);
+    }
+
+    pub(crate) fn remove(&mut self, replica: &Footprint<'a>) {
+        self.count(replica, Amounts::minus, u64::saturating_sub);
+    }
+
+    fn count(
+        &mut self,
+        replica: &Footprint<'a>,
+        amounts: fn(Amounts, Amounts) -> Amounts,
+        numbers: fn(u64, u64) -> u64,
+    ) {
+        if !self.caches(replica) {
+            self.reserved = amounts(self.reserved, replica.request);
+        } else if !replica.is_leaving {
+            let namespace = self.namespaces.entry(replica.name.namespace()).or_default();
+            let function = self.functions.entry(replica.name).or_default();
+            for tally in [&mut self.cached, namespace, function] {
+                tally.replicas = numbers(tally.replicas, 1);
+                tally.file_bytes = numbers(tally.file_bytes, replica.file_bytes);
+                tally.request = amounts(tally.request, replica.request);
+            }
+        }
+    }
+
+    /// Returns the node's account as it would be with every cached replica loaded.
+    pub(crate) fn account(&self) -> MemoryAccount {
+        MemoryAccount {
+            capacity: self.capacity.memory,
+            apps: self.apps,
+            reserved: self.reserved.memory,
+            idle: self.cached.request.memory,
+            ..MemoryAccount::default()
+        }
+    }
+
+    /// Returns the memory that a replica can have without waiting for running work.
+    pub(crate) fn available(&self) -> Memory {
+        MemoryAccount {
+            busy: self.busy,
+            ..self.account()
+        }
+        .available()
+    }
+
+    /// Returns the size that the cache would have if replicas had `reserved` this much.
+    pub(crate) fn cache_with(&self, reserved: Amounts) -> Amounts {
+        let account = MemoryAccount {
+            reserved: reserved.memory,
+            ..self.account()
+        };
+        Amounts {
+            memory: account.cache(),
+            cpu: self.capacity.cpu.saturating_sub(reserved.cpu),
+        }
+    }
+
+    /// Returns the most that `replica` may request. The cached replicas of one function must fit together, because they
+    /// exist to run at the same time.
+    pub(crate) fn limit_for(&self, replica: &Footprint<'_>) -> Amounts {
+        let cache = self.cache_with(self.reserved);
+        match self.functions.get(replica.name) {
+            Some(siblings) if self.caches(replica) => cache.minus(siblings.request),
+            _ => cache,
+        }
+    }
+
+    /// Whether the node can keep `replica` while it is unloaded. If all replicas fit in memory together, their requests
+    /// cover their files.
+    pub(crate) fn has_slot_for(&self, replica: &Footprint<'_>) -> bool {
+        if !self.caches(replica) || replica.is_leaving {
+            return true;
+        }
+        let own = self
+            .namespaces
+            .get(replica.name.namespace())
+            .copied()
+            .unwrap_or_default();
+        let budget = self.capacity.memory.bytes() / FILES_DIVISOR;
+        is_within(SLOTS, self.cached.replicas, own.replicas, 1)
+            && (replica.request.memory <= self.account().free()
+                || is_within(budget, self.cached.file_bytes, own.file_bytes, replica.file_bytes))
+    }
+
+    pub(crate) fn fits(&self, replica: &Footprint<'_>) -> bool {
+        replica.request.fits(self.limit_for(replica)) && self.has_slot_for(replica)
+    }
+}
+
+/// Whether a namespace may have `more` of `limit`, if it has `own` of the amount that is `used`.
+fn is_within(limit: u64, used: u64, own: u64, more: u64) -> bool {
+    let kept = limit / KEPT_DIVISOR;
+    let is_small = own + more <= kept / KEPT_SHARES;
+    more == 0 || used + more <= if is_small { limit } else { limit - kept }
+}

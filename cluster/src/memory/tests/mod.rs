@@ -1,0 +1,153 @@
+//! Runs the leader's passes against nodes that report whatever a test tells them to.
+
+mod fitting;
+mod making_way;
+mod moving;
+
+use std::collections::BTreeMap;
+
+use api::{
+    Memory, ReplicaId, Timestamp,
+    leader::sync::{Phase, SyncRequest},
+    memory::{MemoryReport, Obstacle, Residence},
+};
+
+use super::v0_8;
+use crate::{
+    LeaderMemory,
+    leader::sync::receive,
+    testing::{World, bramble, counters, moment, name, pi, report},
+    views,
+};
+
+/// Returns a bramble of current nodes, each with 724 MiB for replicas.
+fn nodes(count: u128) -> World {
+    (1..=count).fold(bramble(), World::current_node)
+}
+
+fn older_node() -> World {
+    bramble().node_with(1, 924, |facts| facts.version = "0.8.0".into())
+}
+
+fn reserved(function: &str, mib: u32) -> String {
+    format!(r#"{function},"requests":{{"memory":"{mib}Mi"}}"#)
+}
+
+fn cached(function: &str, mib: u32) -> String {
+    reserved(function, mib) + r#","labels":{"com.openfaas.scale.zero":"true"}"#
+}
+
+struct Leader {
+    world: World,
+    memory: LeaderMemory,
+    ms: u64,
+    /// The number of actions so far.
+    writes: usize,
+    reports: BTreeMap<u128, MemoryReport>,
+    /// The warnings of the first node.
+    warnings: Vec<String>,
+    /// The functions whose calls are waiting at a gateway.
+    called: Vec<&'static str>,
+}
+
+impl Leader {
+    fn new(world: World) -> Self {
+        let world = world.settled();
+        let memory = LeaderMemory::new(&world.state, moment(0));
+        Self {
+            world,
+            memory,
+            ms: 0,
+            writes: 0,
+            reports: BTreeMap::new(),
+            warnings: Vec::new(),
+            called: Vec::new(),
+        }
+    }
+
+    fn node(&mut self, number: u128) -> &mut MemoryReport {
+        self.reports.entry(number).or_default()
+    }
+
+    fn replica(&self, function: &str) -> ReplicaId {
+        self.world.state.replicas_of(&name(function)).next().unwrap().0
+    }
+
+    /// Fills the first node with running work, and makes a call to `function` wait there.
+    fn block(&mut self, function: &str) {
+        let replica = self.replica(function);
+        self.node(1).account.busy = Memory::from_mib(700);
+        self.node(1).blocked.insert(replica, Obstacle::Memory);
+    }
+
+    /// Makes `function` run a handler on the first node.
+    fn occupy(&mut self, function: &str) {
+        let replica = self.replica(function);
+        self.node(1).blocked.remove(&replica);
+        self.node(1).residences.insert(replica, Residence::Busy);
+    }
+
+    fn request(&mut self, number: u128) -> SyncRequest {
+        let mut request = report(&self.world.state, number);
+        request.memory = v0_8::has_cache(&self.world.state, pi(number)).then(|| self.node(number).clone());
+        if number == 1 {
+            request.vitals.warnings = self.warnings.iter().map(|text| text.as_str().into()).collect();
+            request
+                .counters
+                .extend(self.called.iter().map(|function| counters(function, 0, 1)));
+        }
+        request
+    }
+
+    /// Runs one pass, all of whose actions must be accepted.
+    fn pass(mut self) -> Self {
+        self.ms += 250;
+        for number in 1..=self.world.state.nodes().len() as u128 {
+            let request = self.request(number);
+            receive(
+                &self.world.state,
+                &mut self.memory,
+                pi(number),
+                &request,
+                moment(self.ms),
+            )
+            .unwrap();
+        }
+        for action in self.memory.pass(&self.world.state, pi(1), moment(self.ms)) {
+            self.world = self.world.does(action);
+            self.writes += 1;
+        }
+        self
+    }
+
+    /// Lets time pass, while replicas start and stop at once.
+    fn run(mut self, seconds: u64) -> Self {
+        for _ in 0..seconds * 4 {
+            self.world = self.world.reported(Phase::Ready);
+            self = self.pass();
+        }
+        self
+    }
+
+    fn deploy(mut self, text: &str) -> Self {
+        self.world = self.world.deployed(text);
+        self
+    }
+
+    /// Returns the functions that have replicas.
+    fn placed(&self) -> Vec<&str> {
+        let replicas = self
+            .world
+            .state
+            .replicas()
+            .values()
+            .filter(|replica| !replica.is_draining());
+        replicas.map(|replica| replica.function.name()).collect()
+    }
+
+    /// Returns the reason with which gateways would give up calls to `function`.
+    fn problem(&self, function: &str) -> Option<String> {
+        let much_later = Timestamp::from_millis(1 << 40);
+        views::problem(&self.world.state, &self.memory, &name(function), much_later).map(String::from)
+    }
+}

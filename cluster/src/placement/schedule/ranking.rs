@@ -1,0 +1,171 @@
+//! Chooses among the nodes that can take a replica.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BinaryHeap},
+};
+
+use api::{NodeId, memory::EngineHealth};
+
+use super::{Draft, PlacementRequest, Reason};
+use crate::{
+    functions::Function,
+    memory::{Footprint, Spread},
+    placement::Placement,
+};
+
+/// The occasion for placing a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The function lacks a replica.
+    Missing,
+    /// A call is waiting, so nodes that can load the replica now are preferred.
+    Called,
+    /// A call is waiting on another node, so only a node that can load the replica now is of use.
+    Blocked,
+    /// The replica evens out the nodes.
+    Rebalancing,
+}
+
+/// The preferences among nodes, most important first. The lowest rank is the best.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_late: bool,
+    delays_call: bool,
+    /// Only the node with the old version tests a cached replica before reporting it as ready.
+    leaves_predecessor: bool,
+    /// The number of the function's replicas on the node.
+    count: u32,
+    /// Whether a reservation would overcommit the node until running work ends.
+    overcommits: bool,
+    spread: Spread,
+    node: NodeId,
+}
+
+/// The nodes that have not been tried yet for a function's next replica.
+struct Ranking<'r> {
+    request: PlacementRequest<'r>,
+    footprint: Footprint<'r>,
+    occasion: Occasion,
+    predecessor: Option<NodeId>,
+    /// The lightest load of a suitable node, if the replica should stay with its namespace.
+    lightest: Option<u64>,
+    nodes: BinaryHeap<Reverse<Rank>>,
+}
+
+impl<'r> Ranking<'r> {
+    fn new(
+        draft: &Draft<'_>,
+        request: PlacementRequest<'r>,
+        counts: &BTreeMap<NodeId, u32>,
+        occasion: Occasion,
+    ) -> Self {
+        let footprint = Footprint::of(draft.state, request.spec);
+        let mut ranking = Self {
+            request,
+            footprint,
+            occasion,
+            predecessor: None,
+            lightest: None,
+            nodes: BinaryHeap::new(),
+        };
+        let nodes = || draft.state.nodes().keys().copied();
+        if footprint.may_sleep && occasion != Occasion::Rebalancing && counts.values().sum::<u32>() <= 1 {
+            ranking.predecessor = counts
+                .keys()
+                .copied()
+                .find(|node| draft.replaces(*node, request.spec));
+            let suitable = nodes().filter(|node| draft.refusal(*node, request, &footprint).is_none());
+            ranking.lightest = suitable
+                .map(|node| draft.room(node).load(footprint.request.memory))
+                .min();
+        }
+        for node in nodes() {
+            ranking.push(draft, node, counts.get(&node).copied().unwrap_or(0));
+        }
+        ranking
+    }
+
+    fn push(&mut self, draft: &Draft<'_>, node: NodeId, count: u32) {
+        let room = draft.room(node);
+        let is_cached = room.caches(&self.footprint);
+        let is_busy = self.footprint.request.memory > room.available();
+        let is_late = draft.engine(node) != EngineHealth::Working;
+        let is_useless = match self.occasion {
+            Occasion::Missing | Occasion::Called => false,
+            Occasion::Blocked => is_late || is_busy || draft.blocks(node, self.footprint.name),
+            Occasion::Rebalancing => is_late,
+        };
+        if !is_useless {
+            self.nodes.push(Reverse(Rank {
+                is_late,
+                delays_call: is_busy && self.occasion == Occasion::Called,
+                leaves_predecessor: !is_cached || is_busy || self.predecessor != Some(node),
+                count,
+                overcommits: is_busy && !is_cached,
+                spread: room.spread(
+                    &self.footprint,
+                    self.lightest,
+                    self.lightest.is_some() && draft.is_crowded(),
+                ),
+                node,
+            }));
+        }
+    }
+
+    /// Removes nodes until one can take the replica.
+    fn pop(&mut self, draft: &Draft<'_>) -> Option<Rank> {
+        loop {
+            let Reverse(rank) = self.nodes.pop()?;
+            if draft.refusal(rank.node, self.request, &self.footprint).is_none() {
+                self.predecessor = None;
+                return Some(rank);
+            }
+        }
+    }
+}
+
+impl<'a> Draft<'a> {
+    /// Chooses the node for one more replica. `counts` is the number of the function's replicas on each node. Ties go
+    /// to the lowest id, so the result is deterministic.
+    ///
+    /// # Errors
+    /// If no node is suitable, returns each node's reason for rejecting the replica.
+    pub fn schedule(
+        &self,
+        request: PlacementRequest<'_>,
+        counts: &BTreeMap<NodeId, u32>,
+    ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
+        self.best_node(request, counts, Occasion::Missing)
+            .ok_or_else(|| self.refusals(request))
+    }
+
+    /// Like [`Self::schedule`], for any occasion.
+    pub(crate) fn best_node(
+        &self,
+        request: PlacementRequest<'_>,
+        counts: &BTreeMap<NodeId, u32>,
+        occasion: Occasion,
+    ) -> Option<NodeId> {
+        Some(Ranking::new(self, request, counts, occasion).pop(self)?.node)
+    }
+
+    /// Adds up to `number` replicas, and ranks the nodes only once.
+    pub(crate) fn place(
+        &mut self,
+        function: &'a Function,
+        counts: &BTreeMap<NodeId, u32>,
+        number: usize,
+        occasion: Occasion,
+    ) -> Vec<Placement> {
+        let mut ranking = Ranking::new(self, PlacementRequest::of(function), counts, occasion);
+        let mut placed = Vec::new();
+        while placed.len() < number
+            && let Some(rank) = ranking.pop(self)
+        {
+            placed.push(self.add(rank.node, function));
+            ranking.push(self, rank.node, rank.count + 1);
+        }
+        placed
+    }
+}
