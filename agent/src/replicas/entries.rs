@@ -19,6 +19,9 @@ use crate::{
     memory::{Class, Entry, Need, Snapshot},
 };
 
+/// The `exec_timeout` that the runtimes' images set for source code.
+const SOURCE_TIME_LIMIT: Duration = Duration::from_secs(10);
+
 /// Scheduling hints that the leader sends with a node's orders.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
@@ -55,7 +58,10 @@ impl Profile {
         };
         Self {
             class: class(desired),
-            time_limit: desired.spec.exec_timeout(),
+            time_limit: desired
+                .spec
+                .exec_timeout()
+                .or(desired.source.and(Some(SOURCE_TIME_LIMIT))),
             namespace: desired.spec.name.namespace().to_owned(),
             request: desired.spec.memory_request(),
             kind: sandbox_kind(desired),

@@ -14,6 +14,7 @@
 //!
 //! Nothing is written to disk. A restarted agent lists the engine's replicas and gets its orders from the leader.
 
+mod adoption;
 pub(crate) mod callers;
 mod entries;
 pub(crate) mod handles;

@@ -66,12 +66,31 @@ fn path(probe: &Probe) -> &str {
     probe.path.as_deref().unwrap_or(DEFAULT_PATH)
 }
 
-async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
+/// Returns the number of handlers that are running at `address`. Only Bramble's watchdog reports it.
+pub(super) async fn running_handlers(address: SocketAddr) -> Option<u32> {
+    let stream = send_get(address, DEFAULT_PATH).await.ok()?;
+    let mut response = String::new();
+    stream
+        .take(MAX_RESPONSE_BYTES as u64)
+        .read_to_string(&mut response)
+        .await
+        .ok()?;
+    let mut headers = response.lines().filter_map(|line| line.split_once(':'));
+    let (_, count) = headers.find(|(name, _)| name.eq_ignore_ascii_case("x-bramble-running"))?;
+    count.trim().parse().ok()
+}
+
+async fn send_get(address: SocketAddr, path: &str) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: {USER_AGENT}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
+    Ok(stream)
+}
+
+async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
+    let mut stream = send_get(address, path).await?;
     let mut head = [0; 12];
     stream.read_exact(&mut head).await?;
     let status = std::str::from_utf8(&head)
@@ -196,6 +215,21 @@ mod tests {
         );
         let request = server.await.unwrap();
         assert!(request.starts_with("GET /_/health HTTP/1.1\r\n") && request.contains("kube-probe"));
+    }
+
+    #[tokio::test]
+    async fn running_handlers_are_known_only_if_the_server_reports_them() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for (header, expected) in [("X-Bramble-Running: 2", Some(2)), ("Content-Length: 0", None)] {
+            let server = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                _ = stream.read(&mut [0; 1024]).await;
+                let response = format!("HTTP/1.1 200 OK\r\n{header}\r\n\r\n");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            };
+            let (count, ()) = tokio::join!(running_handlers(listener.local_addr().unwrap()), server);
+            assert_eq!(count, expected);
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::{
 };
 
 use api::{Message, ReplicaId, ToMessage, functions::spec::Probe, memory::tuning::BUSY_CHECK, message};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::{mpsc, watch},
@@ -27,7 +27,7 @@ use crate::{
     images::listing::ListRequest,
     publish::publish,
     replicas::{
-        ProbeKind, Replicas,
+        ProbeKind, Replicas, adoption,
         handles::{Report, SharedReplicas},
         monitor::Monitor,
         plan::{Now, Step},
@@ -297,7 +297,8 @@ impl<E: Engine> Reconciler<E> {
                     readiness,
                     liveness,
                 );
-                (probed, tokio::spawn(prober).abort_handle())
+                let handlers = adoption::watch_handlers(self.replicas.clone(), replica, address);
+                (probed, tokio::spawn(join(prober, handlers)).abort_handle())
             });
         }
     }

@@ -36,7 +36,7 @@ pub(super) struct TrackedReplica {
     pub(super) is_retired: bool,
     pub(super) has_outdated_runtime: bool,
     /// When the current run was found, if it began before the agent did.
-    adopted_at: Option<Now>,
+    pub(super) adopted_at: Option<Now>,
     unload_retry_at: Now,
     pub(super) freeze_retry_at: Now,
     /// The number of consecutive failures to resume or unload the replica. They are not the function's fault.

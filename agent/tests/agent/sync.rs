@@ -277,6 +277,7 @@ async fn engine_outage_is_reported_to_the_leader() {
         .await;
     let warnings: Vec<_> = request.vitals.warnings.iter().map(api::Message::as_str).collect();
     assert_eq!(warnings, ["the fake engine is not responding: simulated outage"]);
+    assert_eq!(request.memory.unwrap().engine, api::memory::EngineHealth::Down);
     world.engine.set_reachable(true);
     let request = world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert!(request.vitals.warnings.is_empty());
