@@ -38,6 +38,7 @@ use crate::{
         members::Members,
         sync::SyncLoop,
     },
+    logs::Logs,
     machine::{
         clock::MachineClock,
         health_monitor::{self, HealthMonitor},
@@ -47,7 +48,6 @@ use crate::{
     replicas::{
         callers::Callers,
         handles::{OrderSink, Report, SharedReplicas},
-        logs::Logs,
         reconciler::{self, Reconciler},
         renewal, usage,
     },
@@ -159,6 +159,7 @@ impl Agent {
             stick_mounter: Mounter::new(&config.root),
             apps: Apps::new(config.clone(), members.clone(), client.clone(), bulk.clone()),
             app_addresses: Vec::new(),
+            logs: Logs::new(sync_outputs.tails.clone()),
             config,
             members,
             gateway,
@@ -175,7 +176,6 @@ impl Agent {
             image_store,
             image_lister,
             list_requests,
-            logs: Logs::default(),
             runs: Runs::default(),
             vitals: doctor::Vitals::default(),
             callers: Callers::default(),
@@ -297,7 +297,7 @@ impl Agent {
         MachineClock::new(&self.config)
     }
 
-    /// Returns a reader for the logs of this node's replicas.
+    /// Returns a reader for the logs of the functions that have run on this node.
     pub fn logs(&self) -> Logs {
         self.logs.clone()
     }
@@ -374,7 +374,7 @@ impl Agent {
                         .unwrap_or_else(|| DockerImageStore::new(address.clone())),
                     sources: self.image_sources.clone(),
                 });
-                let engine = Arc::new(engine);
+                let engine = Arc::new(engine.with_tails(self.sync_outputs.tails.clone()));
                 self.apps.use_engine(engine.clone());
                 self.run_shared(engine, stop).await;
             }
@@ -389,6 +389,7 @@ impl Agent {
                     run_dir: config.state_dir.join("run"),
                     sandbox: sandbox::with_cpu_group(&CpuGroup::of(config.node), sandbox),
                 });
+                let engine = engine.with_tails(self.sync_outputs.tails.clone());
                 self.run_with(engine, stop).await;
             }
             EngineConfig::Fake(engine) => {

@@ -10,7 +10,8 @@
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `leader` | syncs with the leader, and tracks the bramble's members |
-//! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
+//! | [`replicas`] | plans steps without I/O; executes them, and probes replicas |
+//! | [`logs`] | keeps and serves the end of each function's log |
 //! | [`runs`] | hosts console runs |
 //! | [`apps`] | runs apps, moves their volumes and forwards their ports |
 //! | [`engine`] | runs replicas as containers or processes |
@@ -42,6 +43,7 @@ pub mod engine;
 pub mod files;
 pub mod images;
 mod leader;
+pub mod logs;
 pub mod machine;
 pub mod memory;
 mod publish;

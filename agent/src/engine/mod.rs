@@ -117,8 +117,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Completes when the images may have changed since the last call.
     fn images_changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// Streams the output of `replica`, oldest line first. The stream ends when the replica exits or, if `follow` is
-    /// not set, after the last existing line.
+    /// Streams the existing output of `replica`, oldest line first. Engines add new lines to [`crate::logs::Tails`],
+    /// with the same timestamps.
     ///
     /// # Errors
     /// Fails if the engine cannot be reached or the replica no longer exists.
@@ -127,6 +127,11 @@ pub trait Engine: Send + Sync + 'static {
         replica: ReplicaId,
         selection: LogSelection,
     ) -> impl Future<Output = Result<BoxStream<'static, OutputLine>, EngineError>> + Send;
+
+    /// Returns a notice for the logs of `namespace` if its output was throttled recently.
+    fn log_notice(&self, _namespace: &str) -> Option<String> {
+        None
+    }
 
     /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
@@ -316,7 +321,7 @@ pub struct LogSelection {
     pub tail: Option<u32>,
     /// Only lines since this time.
     pub since: Option<Timestamp>,
-    /// Whether to continue with new lines as they are written.
+    /// Whether to continue with new lines as they are written. Only the logs of containers can be followed.
     pub follow: bool,
 }
 

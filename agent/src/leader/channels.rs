@@ -16,6 +16,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     images::HoldersByDigest,
+    logs::Tails,
     machine::{light::NodeLight, screen_message::ScreenMessage},
     replicas::handles::{OrderSink, Report},
 };
@@ -52,6 +53,7 @@ pub(crate) struct Inputs {
 #[derive(Debug)]
 pub(crate) struct Outputs {
     pub(crate) orders: OrderSink,
+    pub(crate) tails: Tails,
     pub(crate) notice: watch::Sender<LeaderNotice>,
     /// For each image that this node needs, the nodes that have it.
     pub(crate) holders: watch::Sender<HoldersByDigest>,
@@ -66,6 +68,7 @@ impl Outputs {
     pub(crate) fn new(orders: OrderSink) -> Self {
         Self {
             orders,
+            tails: Tails::default(),
             notice: watch::Sender::new(LeaderNotice {
                 last_contact: Instant::now(),
                 modified_by_user: false,

@@ -453,6 +453,8 @@ impl SyncLoop {
 
     /// Applies the leader's orders. Returns `false` if this node rejects them.
     fn apply_orders(&mut self, orders: Orders) -> bool {
+        let has_changes =
+            orders.routes.is_some() || orders.route_changes.is_some() || orders.desired.is_some();
         if let Some(routes) = orders.routes {
             self.routes = Some(routes.revision);
             self.gateway.set_routes(routes);
@@ -460,6 +462,11 @@ impl SyncLoop {
             let revision = changes.revision;
             // If the changes cannot be applied, the next request asks for all routes.
             self.routes = self.gateway.change_routes(changes).then_some(revision);
+        }
+        if has_changes && self.outputs.orders.generation() <= Some(orders.generation) {
+            self.outputs
+                .tails
+                .order(&self.gateway.routes(), orders.desired.as_ref());
         }
         if std::mem::take(&mut self.shows_join_problem) || orders.first_visit_code != self.shown_code {
             if let Some(code) = &orders.first_visit_code {

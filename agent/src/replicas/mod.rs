@@ -20,7 +20,6 @@ mod entries;
 pub(crate) mod handles;
 mod health_check;
 mod history;
-pub mod logs;
 mod monitor;
 pub mod plan;
 pub mod probe;

@@ -3,8 +3,8 @@
 use std::{convert::Infallible, sync::Arc};
 
 use agent::{
-    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort,
-    replicas::logs::Logs, runs::Runs, updates::Updates,
+    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort, logs::Logs,
+    runs::Runs, updates::Updates,
 };
 use anyhow::Result;
 use api::{
@@ -180,7 +180,7 @@ impl NodePort {
 }
 
 impl NodePort {
-    /// Streams the logs of local replicas as JSON lines. Only controllers may request logs, because it is the
+    /// Streams the log of a function as JSON lines. Only controllers may request logs, because it is the
     /// controller that checks the user's permissions.
     async fn stream_logs(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         if !self.gateway.routes().controllers.contains(&peer) {

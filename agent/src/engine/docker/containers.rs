@@ -120,6 +120,7 @@ impl DockerEngine {
     pub(super) async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
         let _change = self.listing.change();
         self.log_shares.detach(id);
+        self.output.flush(id).await;
         // With cgroup v1, a frozen process cannot even be killed.
         _ = self.freezer.set(id, false).await;
         // This also removes the image's anonymous volumes.

@@ -26,7 +26,6 @@ use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::labels::FUNCTION;
-use crate::engine::OutputLine;
 
 /// The number of log bytes that a namespace may write at once after being idle. The combined allowance for all
 /// namespaces is larger, so that one namespace cannot use it up.
@@ -142,20 +141,16 @@ impl LogShares {
         self.readers.lock().remove(id);
     }
 
-    /// Returns a notice for the log of `container` if its namespace was throttled recently.
-    pub(super) fn notice(&self, container: &ContainerSummary) -> Option<OutputLine> {
-        let (namespace, _) = share_of(container)?;
+    /// Returns a notice for the logs of `namespace` if it was throttled recently.
+    pub(super) fn notice(&self, namespace: &str) -> Option<String> {
         let ledger = self.ledger.lock();
-        let account = ledger.namespaces.get(&namespace)?;
+        let account = ledger.namespaces.get(namespace)?;
         account.paused_at.filter(|at| at.elapsed() < NOTICE_DURATION)?;
-        Some(OutputLine {
-            time: crate::engine::ago(Duration::ZERO).to_rfc3339(),
-            text: format!(
-                "bramble: output is being throttled because the namespace {namespace} logs more than its \
-                 share of {} per second. Print less, or ask an admin for a larger share.",
-                Resource::Logs.amount(account.rate)
-            ),
-        })
+        Some(format!(
+            "bramble: output is being throttled because the namespace {namespace} logs more than its \
+             share of {} per second. Print less, or ask an admin for a larger share.",
+            Resource::Logs.amount(account.rate)
+        ))
     }
 }
 

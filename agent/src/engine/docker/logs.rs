@@ -27,8 +27,7 @@ pub(super) fn of(
         )
         .build();
     let lines = docker.logs(id, Some(options));
-    // An error means that the container or Docker is gone, and ends the stream. A client that follows the logs then
-    // lists the replicas again.
+    // An error means that the container or Docker is gone, and ends the stream.
     let lines = lines.take_while(|line| std::future::ready(line.is_ok()));
     let tag = tag.map(|tag| format!("{tag} ")).unwrap_or_default();
     let strip_tag = move |line: LogOutput| {

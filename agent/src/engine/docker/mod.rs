@@ -13,7 +13,7 @@
 //! | `network`, `rules`, `firewall` | open and closed networks |
 //! | `sleep`, `freezer` | idle containers |
 //! | `health_check` | an image's `HEALTHCHECK` |
-//! | `logs`, `log_shares` | container output and its rate limit |
+//! | `logs`, `output`, `log_shares` | reading, keeping and throttling container output |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
 //! | `cgroups` | the location of containers' control groups |
 //! | `apps` | the containers of apps |
@@ -40,6 +40,7 @@ mod listing;
 mod log_shares;
 mod logs;
 mod network;
+mod output;
 mod priority;
 mod probe;
 mod rules;
@@ -77,7 +78,7 @@ use super::{
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
-use crate::images::Sources;
+use crate::{images::Sources, logs::Tails};
 use callers::Callers;
 use cgroups::Cgroups;
 pub use client::connect;
@@ -93,6 +94,7 @@ pub use images::image_store::DockerImageStore;
 use listing::Listing;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
+use output::Feeds;
 pub use probe::{Flaw, NoDocker, Probed, probe};
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
@@ -150,6 +152,7 @@ pub struct DockerEngine {
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
     callers: Callers,
     log_shares: LogShares,
+    output: Feeds,
     networks: AsyncMutex<Networks>,
     closed_interfaces: ClosedInterfaces,
     changed: Arc<Notify>,
@@ -196,9 +199,17 @@ impl DockerEngine {
             callers: Callers::new(cgroups.clone()),
             cgroups,
             log_shares: LogShares::default(),
+            output: Feeds::default(),
             changed: Arc::default(),
             images_changed: Arc::default(),
         }
+    }
+
+    /// Copies the output of replicas into `tails`.
+    #[must_use]
+    pub fn with_tails(mut self, tails: Tails) -> Self {
+        self.output.tails = tails;
+        self
     }
 
     fn connection(&self) -> Result<Connection, EngineError> {
@@ -321,6 +332,8 @@ impl Engine for DockerEngine {
         self.exits.keep_only(&containers);
         self.observe_sandboxes(&containers);
         self.log_shares.watch(&connection.docker, &containers);
+        self.output
+            .watch(&connection.docker, &containers, &self.config.bramble);
         for container in containers {
             list.extend(self.observe_replica(&connection, &container).await?);
         }
@@ -414,9 +427,6 @@ impl Engine for DockerEngine {
     ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
         let connection = self.connection()?;
         let containers = self.containers(&connection.docker, Some(replica)).await?;
-        let notice = containers
-            .first()
-            .and_then(|container| self.log_shares.notice(container));
         let read = |container| {
             let tag = containers::label(container, labels::TAG).map(String::as_str);
             let lines = logs::of(&connection.docker, container.id.as_ref()?, tag, selection);
@@ -424,7 +434,11 @@ impl Engine for DockerEngine {
             Some(lines.take_until(vacated.cancelled_owned()).boxed())
         };
         let lines: Vec<_> = containers.iter().filter_map(read).collect();
-        Ok(stream::iter(notice).chain(stream::select_all(lines)).boxed())
+        Ok(stream::select_all(lines).boxed())
+    }
+
+    fn log_notice(&self, namespace: &str) -> Option<String> {
+        self.log_shares.notice(namespace)
     }
 
     async fn has_lock_file(&self, replica: ReplicaId) -> bool {

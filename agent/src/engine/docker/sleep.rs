@@ -142,6 +142,7 @@ impl DockerEngine {
                 error,
             )
         })?;
+        self.output.resume(id);
         // Rename the container only after starting it, so that the waiting call is not delayed.
         self.rename(connection, container, false).await
     }

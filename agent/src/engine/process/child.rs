@@ -79,6 +79,7 @@ impl ChildProcess {
     pub(super) async fn start(
         spawner: &Spawner,
         mut command: Command,
+        output: Output,
         changed: Arc<Notify>,
     ) -> io::Result<Self> {
         let (reader, writer) = io::pipe()?;
@@ -93,7 +94,6 @@ impl ChildProcess {
             .and_then(|id| i32::try_from(id).ok())
             .and_then(Pid::from_raw);
         let group = pid.ok_or_else(|| io::Error::other("the process has no id"))?;
-        let output = Output::default();
         let reader = Receiver::from_owned_fd(reader.into())?;
         let listener = tokio::spawn(capture_output(reader, output.clone()));
         let input = child.stdin.take();

@@ -42,9 +42,13 @@ use super::{
     OutputLine, PACKAGES, Progress, SOURCE_MAX_OPEN_FILES, State, Step, UNLOAD_GRACE, egress, last_output,
     packages_for,
 };
-use crate::images::builtin::{self, Builtins, Programs};
+use crate::{
+    images::builtin::{self, Builtins, Programs},
+    logs::{Origin, Tails},
+};
 use child::{ChildProcess, Spawner};
 use files::Files;
+use output::Output;
 use sandbox::Settings;
 
 /// The user id of replicas if the node runs as root. OpenFaaS images use the same id.
@@ -80,6 +84,7 @@ pub struct ProcessEngine {
     open: Mutex<Option<OpenState>>,
     replicas: Mutex<BTreeMap<ReplicaId, Replica>>,
     spawner: Spawner,
+    tails: Tails,
     changed: Arc<Notify>,
 }
 
@@ -115,8 +120,16 @@ impl ProcessEngine {
             open: Mutex::default(),
             replicas: Mutex::default(),
             spawner: Spawner::new(),
+            tails: Tails::default(),
             changed: Arc::default(),
         }
+    }
+
+    /// Copies the output of replicas into `tails`.
+    #[must_use]
+    pub fn with_tails(mut self, tails: Tails) -> Self {
+        self.tails = tails;
+        self
     }
 
     fn opened(&self) -> Result<OpenState, EngineError> {
@@ -300,7 +313,9 @@ impl ProcessEngine {
             }
             command.envs(packages.map(|home| ("packages_path", home)));
         }
-        let running = ChildProcess::start(&self.spawner, command, self.changed.clone())
+        let version = desired.version;
+        let output = Output::new(self.tails.writer(&spec.name, Origin { replica, version }));
+        let running = ChildProcess::start(&self.spawner, command, output, self.changed.clone())
             .await
             .map_err(failed(message!(
                 "engine.start-process",
@@ -533,7 +548,7 @@ impl Engine for ProcessEngine {
         let lines = replicas
             .get(&replica)
             .map(|replica| replica.running.output().read(selection));
-        Ok(lines.unwrap_or_else(|| stream::empty().boxed()))
+        Ok(stream::iter(lines.unwrap_or_default()).boxed())
     }
 
     async fn has_lock_file(&self, replica: ReplicaId) -> bool {

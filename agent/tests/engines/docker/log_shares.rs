@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use agent::engine::{Engine, LogSelection};
-use futures_util::StreamExt;
+use agent::engine::Engine;
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 
 use super::{
@@ -34,12 +33,8 @@ fn log_flood_is_throttled_and_the_container_can_still_stop() {
             )
         });
         wait::until_async("a notice in its log", async || {
-            let wanted = LogSelection {
-                tail: Some(1),
-                ..LogSelection::default()
-            };
-            let first = world.engine.logs(R1, wanted).await.unwrap().next().await;
-            first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second"))
+            let notice = world.engine.log_notice("openfaas-fn");
+            notice.is_some_and(|text| text.contains("more than its share of 16Ki per second"))
         })
         .await;
         // Without throttling, the call would finish well within this time.

@@ -38,6 +38,9 @@ impl DockerEngine {
         else {
             return Ok(false);
         };
+        let tag = assignment.labels.get(TAG).map(String::as_str);
+        self.output
+            .add(&connection.docker, &sandbox.container, labels, tag);
         let home = self.sandboxes.home.clone();
         let assigned = spawn_blocking(move || {
             let _starts_when_closed = pipe;

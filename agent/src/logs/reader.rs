@@ -1,0 +1,346 @@
+//! Answers a controller's request for a function's log.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use api::{
+    ReplicaId,
+    functions::logs::{LogLine, LogsRequest, RECENT},
+};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, join_all},
+    stream::{self, BoxStream},
+};
+use jiff::Timestamp;
+use tokio::{
+    sync::{mpsc, watch},
+    time::timeout,
+};
+
+use super::{Line, Origin, Tails, merge::Merge, store::FUNCTION_BYTES};
+use crate::engine::{Engine, LogSelection, OutputLine, ago};
+
+/// The number of lines buffered for a slow client.
+const BUFFERED_LINES: usize = 64;
+
+/// How long the engine may stay silent before a request is answered from the tail alone.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
+
+const GAP: &str = "bramble: some lines are missing here, because a Pi keeps only the end of each log";
+const ENGINE_SILENT: &str =
+    "bramble: Docker is not responding, so this log shows only the lines that the Pi has in memory";
+
+type Output = BoxStream<'static, OutputLine>;
+
+/// The part of [`Engine`] that logs need, as a trait object.
+trait Source: Send + Sync {
+    fn history(&self, replica: ReplicaId, selection: LogSelection) -> BoxFuture<'_, Option<Output>>;
+    fn responds(&self) -> BoxFuture<'_, bool>;
+    fn notice(&self, namespace: &str) -> Option<String>;
+}
+
+impl<E: Engine> Source for E {
+    fn history(&self, replica: ReplicaId, selection: LogSelection) -> BoxFuture<'_, Option<Output>> {
+        async move { self.logs(replica, selection).await.ok() }.boxed()
+    }
+
+    fn responds(&self) -> BoxFuture<'_, bool> {
+        async move { self.ping().await.is_ok() }.boxed()
+    }
+
+    fn notice(&self, namespace: &str) -> Option<String> {
+        self.log_notice(namespace)
+    }
+}
+
+/// Serves the logs of the functions that have run on this node. Clones share them.
+#[derive(Clone)]
+pub struct Logs {
+    tails: Tails,
+    engine: Arc<OnceLock<Arc<dyn Source>>>,
+}
+
+impl fmt::Debug for Logs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Logs").finish_non_exhaustive()
+    }
+}
+
+impl Logs {
+    /// Serves the lines in `tails`.
+    pub fn new(tails: Tails) -> Self {
+        Self {
+            tails,
+            engine: Arc::default(),
+        }
+    }
+
+    /// Also serves the longer history that `engine` has of its replicas.
+    pub(crate) fn read_from(&self, engine: Arc<impl Engine>) {
+        _ = self.engine.set(engine);
+    }
+
+    /// Streams the requested lines. In follow mode, the stream has every line from now on, or marks the gap.
+    pub fn read(&self, mut request: LogsRequest) -> BoxStream<'static, LogLine> {
+        if request.tail.is_none() && request.since.is_none() {
+            request.since = Some(ago(RECENT));
+        }
+        let since = i64::try_from(request.since.unwrap_or_default().millis()).ok();
+        let since = since.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let limit = request.tail.and_then(|tail| usize::try_from(tail).ok());
+        let changes = self.tails.subscribe(&request.function);
+        let (kept, cursor) = self.tails.lock().recent(&request);
+        let (sender, mut lines) = mpsc::channel(BUFFERED_LINES);
+        let mut reader = Reader {
+            logs: self.clone(),
+            merge: Merge::new(Timestamp::now(), since.unwrap_or(Timestamp::MAX), limit),
+            request,
+            sender: sender.clone(),
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                () = reader.run(kept, cursor, changes) => {}
+                () = sender.closed() => {}
+            }
+            reader.logs.tails.lock().trim(&reader.request.function);
+        });
+        stream::poll_fn(move |context| lines.poll_recv(context)).boxed()
+    }
+}
+
+/// The engine's history of one replica.
+struct History {
+    first_lines: Vec<Line>,
+    /// The remaining lines, if the history is longer than a tail. They are streamed to limit memory use.
+    rest: Option<Output>,
+}
+
+struct Reader {
+    logs: Logs,
+    request: LogsRequest,
+    merge: Merge,
+    sender: mpsc::Sender<LogLine>,
+}
+
+impl Reader {
+    async fn run(&mut self, kept: Vec<Line>, mut cursor: u64, mut changes: watch::Receiver<()>) {
+        if self.request.tail != Some(0) {
+            self.send_earlier(kept).await;
+        }
+        if !self.request.follow {
+            return;
+        }
+        loop {
+            let lines = self.logs.tails.lock().read(&self.request, &mut cursor);
+            if lines.is_empty() && changes.changed().await.is_err() {
+                return;
+            }
+            self.send_admitted(lines).await;
+        }
+    }
+
+    async fn send_earlier(&mut self, kept: Vec<Line>) {
+        let origins = self.logs.tails.lock().writers(&self.request);
+        let mut fetches = Vec::new();
+        for origin in &origins {
+            fetches.push(self.fetch(*origin));
+        }
+        let histories = join_all(fetches).await;
+        let mut is_silent = origins.is_empty() && self.is_engine_silent().await;
+        let mut by_origin = BTreeMap::<Origin, Vec<Line>>::new();
+        for line in kept {
+            by_origin.entry(line.origin).or_default().push(line);
+        }
+        let mut lines = Vec::new();
+        let mut unfinished = Vec::new();
+        for (&origin, history) in origins.iter().zip(histories) {
+            let Some(History {
+                mut first_lines,
+                rest,
+            }) = history
+            else {
+                is_silent = true;
+                continue;
+            };
+            let kept = by_origin.remove(&origin).unwrap_or_default();
+            if let Some(rest) = rest {
+                self.merge.cut_off(&first_lines[0]);
+                let start = first_lines[0].time;
+                let (mut earlier, kept): (Vec<_>, Vec<_>) =
+                    kept.into_iter().partition(|line| line.time < start);
+                first_lines.retain(|line| self.merge.record(line));
+                earlier.retain(|line| self.merge.admits(line, Timestamp::now()));
+                lines.append(&mut earlier);
+                lines.append(&mut first_lines);
+                unfinished.push((origin, rest, kept));
+            } else {
+                lines.extend(self.merge.combine(kept, first_lines));
+            }
+        }
+        for kept in by_origin.into_values() {
+            lines.extend(self.merge.combine(kept, Vec::new()));
+        }
+        lines.sort_by_key(|line| line.time);
+        for line in lines {
+            self.send(&line).await;
+        }
+        for (origin, rest, kept) in unfinished {
+            is_silent = is_silent || self.send_rest(origin, rest).await.is_none();
+            self.send_admitted(kept).await;
+        }
+        let notice = match self.logs.engine.get() {
+            _ if is_silent => Some(ENGINE_SILENT.to_owned()),
+            Some(engine) if !origins.is_empty() => engine.notice(self.request.function.namespace()),
+            _ => None,
+        };
+        if let Some(notice) = notice {
+            let replica = origins.last().map(|origin| origin.replica);
+            self.send_text(replica, Timestamp::now(), &notice).await;
+        }
+    }
+
+    /// Starts to read a replica's history. Returns `None` if the engine does not respond.
+    async fn fetch(&self, origin: Origin) -> Option<History> {
+        let selection = LogSelection {
+            tail: self.request.tail,
+            since: self.request.since,
+            follow: false,
+        };
+        let mut output = match self.logs.engine.get() {
+            Some(engine) => timeout(ENGINE_TIMEOUT, engine.history(origin.replica, selection))
+                .await
+                .ok()??,
+            None => stream::empty().boxed(),
+        };
+        let mut first_lines = Vec::new();
+        let mut bytes = 0;
+        while bytes <= FUNCTION_BYTES
+            && let Some(line) = timeout(ENGINE_TIMEOUT, output.next()).await.ok()?
+        {
+            let line = Line::from_engine(origin, &line);
+            bytes += line.bytes();
+            first_lines.push(line);
+        }
+        let rest = (bytes > FUNCTION_BYTES).then_some(output);
+        Some(History { first_lines, rest })
+    }
+
+    /// Sends the rest of a long history. Returns `None` if the engine stops responding.
+    async fn send_rest(&mut self, origin: Origin, mut rest: Output) -> Option<()> {
+        while let Some(line) = timeout(ENGINE_TIMEOUT, rest.next()).await.ok()? {
+            let line = Line::from_engine(origin, &line);
+            if self.merge.record(&line) {
+                self.send(&line).await;
+            }
+        }
+        Some(())
+    }
+
+    /// Whether the function has a replica here, and the engine does not respond.
+    async fn is_engine_silent(&self) -> bool {
+        let is_ordered = self.logs.tails.lock().is_ordered(&self.request);
+        match self.logs.engine.get() {
+            Some(engine) if is_ordered => timeout(ENGINE_TIMEOUT, engine.responds()).await != Ok(true),
+            _ => false,
+        }
+    }
+
+    async fn send_admitted(&self, lines: Vec<Line>) {
+        for line in lines {
+            if self.merge.admits(&line, Timestamp::now()) {
+                self.send(&line).await;
+            }
+        }
+    }
+
+    async fn send(&self, line: &Line) {
+        let text = line.text.as_deref().unwrap_or(GAP);
+        self.send_text(Some(line.origin.replica), line.time, text).await;
+    }
+
+    async fn send_text(&self, replica: Option<ReplicaId>, time: Timestamp, text: &str) {
+        let line = self.request.line(replica, format!("{time:.9}"), text.to_owned());
+        // If the client has left, this task is about to be cancelled.
+        _ = self.sender.send(line).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::FunctionName;
+
+    use super::*;
+
+    /// An engine whose history has this many lines, or that hangs.
+    struct Stub(Option<i64>);
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    impl Source for Stub {
+        fn history(&self, _: ReplicaId, _: LogSelection) -> BoxFuture<'_, Option<Output>> {
+            let line = |number: i64| OutputLine {
+                time: at(number).to_string(),
+                text: number.to_string(),
+            };
+            match self.0 {
+                Some(count) => std::future::ready(Some(stream::iter(0..count).map(line).boxed())).boxed(),
+                None => std::future::pending().boxed(),
+            }
+        }
+
+        fn responds(&self) -> BoxFuture<'_, bool> {
+            std::future::pending().boxed()
+        }
+
+        fn notice(&self, _: &str) -> Option<String> {
+            None
+        }
+    }
+
+    /// Writes `count` lines, and reads the log.
+    async fn read(engine: Stub, count: i64) -> Vec<String> {
+        let logs = Logs::new(Tails::default());
+        _ = logs.engine.set(Arc::new(engine));
+        let function = FunctionName::new("env", "").unwrap();
+        let writer = logs.tails.writer(
+            &function,
+            Origin {
+                replica: ReplicaId(1),
+                version: 1,
+            },
+        );
+        for number in 0..count {
+            writer.write(at(number), &number.to_string());
+        }
+        let request = LogsRequest {
+            function,
+            instance: None,
+            tail: None,
+            since: Some(api::Timestamp::default()),
+            follow: false,
+            identity: None,
+        };
+        logs.read(request).map(|line| line.text).collect().await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_engine_is_named_after_the_kept_lines() {
+        assert_eq!(read(Stub(None), 2).await, ["0", "1", ENGINE_SILENT]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn existing_replica_has_more_history_than_the_tail() {
+        let all: Vec<_> = (0..5000).map(|number| number.to_string()).collect();
+        assert_eq!(read(Stub(Some(4990)), 5000).await, all);
+        let kept = read(Stub(Some(0)), 5000).await;
+        assert_eq!(kept[0], GAP);
+        assert!(all.ends_with(&kept[1..]) && kept.len() > 1000);
+    }
+}
