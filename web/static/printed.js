@@ -24,8 +24,8 @@ const RETRY_MS = 1000;
 const SLOW_MS = 2000;
 /** By default, the log starts five minutes ago. Calls that took longer than this request it by number of lines. */
 const LONG_CALL_MS = 240_000;
-/** The watchdog's notice that it has limited the log. */
-const DROPPED = /^[\d/]+ [\d:]+ \d+ lines were dropped/;
+/** The watchdog's or the node's notice that the log is incomplete. */
+const DROPPED = /^([\d/]+ [\d:]+ \d+ lines were dropped|bramble: some lines)/;
 
 /** Returns a new id for a call. */
 export const newRunId = () => Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -172,7 +172,10 @@ fn format_line(message: &Message, format: Format, out: &Out, colours: &mut HashM
             "timestamp=\"{timestamp}\" name=\"{name}\" namespace=\"{namespace}\" instance=\"{instance}\" text=\"{text}\""
         );
     }
-    let source = format!("{} ({instance})", connect::format_name(name, namespace));
+    let mut source = connect::format_name(name, namespace);
+    if !instance.is_empty() {
+        source = format!("{source} ({instance})");
+    }
     let next_colour = colours.len();
     let colour = *colours.entry(instance.clone()).or_insert(next_colour);
     if out.has_colour() {

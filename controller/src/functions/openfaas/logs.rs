@@ -1,58 +1,30 @@
-//! Collects the logs of a function's replicas from their nodes (docs/reference/openfaas.md).
+//! Serves a function's log (docs/reference/openfaas.md).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io,
-    time::{Duration, Instant},
-};
+use std::io;
 
-use api::{
-    FunctionName, NodeId, ReplicaId, Timestamp, ToMessage,
-    encoding::versioned::encode,
-    functions::logs::{LOGS_PATH, LogsRequest, MAX_LINE_BYTES},
-    message,
-};
+use api::{FunctionName, ReplicaId, Timestamp, ToMessage, functions::logs::LogsRequest, message};
 use axum::{
     Extension,
     body::{Body, Bytes},
     extract::{RawQuery, State},
     response::{IntoResponse, Response},
 };
-use cluster::{
-    access::{
-        permissions::Permission::ViewFunctions,
-        visibility::{Private, may_view_function},
-    },
-    nodes::NodePhase,
+use cluster::access::{
+    permissions::Permission::ViewFunctions,
+    visibility::{Private, may_view_function},
 };
-use futures_util::{
-    Stream, StreamExt, TryStreamExt,
-    stream::{self, BoxStream, SelectAll},
-};
-use http::{HeaderMap, Request, StatusCode, header};
-use http_body_util::BodyExt;
+use futures_util::{StreamExt, stream};
+use http::{HeaderMap, StatusCode, header};
 use schemars::JsonSchema;
-use serde::Deserialize;
-use tokio::time::{Interval, MissedTickBehavior, interval, sleep_until};
-use tokio_util::{
-    codec::{FramedRead, LinesCodec},
-    io::StreamReader,
-};
-use transport::{Client, Peer};
+use transport::Client;
 
-use super::log_order::ReorderBuffer;
+use super::log_collector::LogCollector;
 use crate::{
     access::{Permits, auth::Auth},
     functions::Functions,
     http::{ApiError, Route, SignedIn, Tag, get},
     leader::Bramble,
 };
-
-/// The maximum length of a JSON line, which allows for a fully escaped log line and the other fields.
-const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
-
-/// How often a log stream in follow mode checks for nodes that have joined or come back online.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The maximum number of open log streams, for one user and in total. Each client stream needs its own stream from
 /// every node.
@@ -172,6 +144,7 @@ async fn logs(
         })?;
     let closing = bramble.closing.clone();
     let (mut states, function) = (bramble.raft.watch(), request.function.clone());
+    let collector = LogCollector::open(bramble, bulk, user.clone(), request).await;
     let ended = async move {
         let _permit = permit;
         tokio::select! {
@@ -180,7 +153,6 @@ async fn logs(
             _ = states.wait_for(|state| !may_view_function(state, &user, &function)) => {}
         }
     };
-    let collector = LogCollector::new(bramble, bulk, request);
     let lines = stream::unfold(collector, |mut collector| async {
         let line = collector.next().await?;
         Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), collector))
@@ -190,147 +162,6 @@ async fn logs(
         Body::from_stream(lines.take_until(ended)),
     )
         .into_response())
-}
-
-/// Collects the lines of all nodes.
-struct LogCollector {
-    bramble: Bramble,
-    bulk: Client,
-    request: LogsRequest,
-    streams: SelectAll<BoxStream<'static, NodeLines>>,
-    /// The nodes whose logs have been requested. In follow mode, a node is removed when its stream ends, so that the
-    /// stream is reopened.
-    requested: BTreeSet<NodeId>,
-    /// The time of the last line received from each node, by the node's own clock.
-    last_timestamps: BTreeMap<NodeId, Timestamp>,
-    /// Lines that are held back in case another replica sends earlier ones.
-    buffer: ReorderBuffer,
-    check_interval: Interval,
-    is_first_check: bool,
-}
-
-/// An item from a node's stream.
-enum NodeLines {
-    Line(NodeId, String),
-    End(NodeId),
-}
-
-/// The timestamp field of a JSON log line, parsed for sorting.
-#[derive(Deserialize)]
-struct LineTimestamp<'a> {
-    timestamp: &'a str,
-}
-
-impl LogCollector {
-    fn new(bramble: Bramble, bulk: Client, request: LogsRequest) -> Self {
-        let mut check_interval = interval(CHECK_INTERVAL);
-        check_interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut collector = Self {
-            bramble,
-            bulk,
-            request,
-            streams: SelectAll::new(),
-            requested: BTreeSet::new(),
-            last_timestamps: BTreeMap::new(),
-            buffer: ReorderBuffer::default(),
-            check_interval,
-            is_first_check: true,
-        };
-        collector.open_streams();
-        collector
-    }
-
-    /// Opens a log stream from every running node that does not have one yet. Nodes without a replica are included,
-    /// because the function may move there later, or they may still hold the logs of a failed replica.
-    fn open_streams(&mut self) {
-        let state = self.bramble.state();
-        let up = state
-            .nodes()
-            .iter()
-            .filter(|(_, node)| node.phase == NodePhase::Up);
-        for (id, node) in up {
-            if !self.requested.insert(*id) {
-                continue;
-            }
-            let mut request = self.request.clone();
-            if !self.is_first_check {
-                // Skip lines that were received already.
-                let after = |last: &Timestamp| last.after(Duration::from_millis(1));
-                let resume_at = self.last_timestamps.get(id).map(after);
-                request.since = resume_at.or(request.since);
-                // Drop the `tail` limit for streams that open later. The exception is `tail = 0` (new lines only),
-                // which still applies to a node that has sent no lines yet.
-                request.tail = request.tail.filter(|tail| *tail == 0 && resume_at.is_none());
-            }
-            let peer = Peer {
-                id: *id,
-                address: node.facts.address,
-            };
-            let (bulk, body) = (self.bulk.clone(), Bytes::from(encode(&request)));
-            let id = *id;
-            let lines = stream::once(async move { fetch_lines(&bulk, peer, body).await })
-                .flatten()
-                .map(move |line| NodeLines::Line(id, line));
-            self.streams
-                .push(lines.chain(stream::iter([NodeLines::End(id)])).boxed());
-        }
-        self.is_first_check = false;
-    }
-
-    /// Returns the next line, or `None` after the last one.
-    async fn next(&mut self) -> Option<String> {
-        let follows = self.request.follow;
-        loop {
-            let due = self.buffer.due().filter(|_| follows);
-            if self.buffer.is_full() || due.is_some_and(|due| due <= Instant::now()) {
-                return self.buffer.pop();
-            }
-            let item = tokio::select! {
-                Some(item) = self.streams.next(), if !self.streams.is_empty() => item,
-                () = sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => continue,
-                _ = self.check_interval.tick(), if follows => {
-                    self.open_streams();
-                    continue;
-                }
-                // All streams have ended.
-                else => return self.buffer.pop(),
-            };
-            match item {
-                NodeLines::Line(id, line) => {
-                    let written = serde_json::from_str(&line).ok();
-                    let written = written
-                        .and_then(|LineTimestamp { timestamp }| Timestamp::from_rfc3339(timestamp))
-                        .or(self.last_timestamps.get(&id).copied())
-                        .unwrap_or_default();
-                    self.last_timestamps.insert(id, written);
-                    self.buffer.push(line, written, Instant::now());
-                }
-                // The stream is reopened as soon as the node is up.
-                NodeLines::End(id) if self.request.follow => _ = self.requested.remove(&id),
-                NodeLines::End(_) => {}
-            }
-        }
-    }
-}
-
-/// Returns one node's lines, or none if it does not respond.
-async fn fetch_lines(bulk: &Client, peer: Peer, body: Bytes) -> impl Stream<Item = String> + use<> {
-    let request = Request::post(LOGS_PATH).body(transport::Body::from(body));
-    let response = match request {
-        Ok(request) => bulk.request(peer, request).await.ok(),
-        Err(_) => None,
-    };
-    let response = response.filter(|response| response.status().is_success());
-    let lines = response.map(|response| {
-        let bytes = response.into_body().into_data_stream().map_err(io::Error::other);
-        let codec = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
-        FramedRead::new(StreamReader::new(bytes), codec)
-    });
-    // An error ends only this node's stream.
-    let lines = stream::iter(lines)
-        .flatten()
-        .take_while(|line| std::future::ready(line.is_ok()));
-    lines.filter_map(|line| std::future::ready(line.ok()))
 }
 
 /// Describes the query for OpenAPI. [`read`] parses it, with the same rules as OpenFaaS.

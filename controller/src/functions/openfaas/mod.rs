@@ -2,6 +2,7 @@
 
 pub(crate) mod functions;
 pub(crate) mod info;
+mod log_collector;
 mod log_order;
 pub(crate) mod logs;
 pub(crate) mod secrets;
