@@ -139,7 +139,9 @@ impl Work {
     }
 
     pub(crate) fn stop_calling(&self) {
-        self.calling.fetch_sub(1, SeqCst);
+        if self.calling.fetch_sub(1, SeqCst) == 1 {
+            self.delays.stop_calling();
+        }
     }
 }
 

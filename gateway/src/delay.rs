@@ -6,12 +6,11 @@ use std::{
 };
 
 use api::{
-    Message, MessageId,
+    FunctionName, Message, MessageId,
     memory::{Obstacle, tuning::IN_USE},
     message,
 };
 use bytes::Bytes;
-use http::StatusCode;
 use http1::{Headers, Name, name::CONTENT_LENGTH};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -49,7 +48,7 @@ impl Delay {
                  try again later, or add a Pi",
                 function,
                 node,
-                seconds = self.seconds()
+                seconds = seconds(self.waited)
             ),
             Obstacle::Memory => message!(
                 "gateway.overloaded-memory",
@@ -78,17 +77,17 @@ impl Delay {
     fn timeout_message(&self) -> Message {
         let function = self.function.as_str();
         let node = self.node.as_str();
-        let seconds = self.seconds();
+        let seconds = seconds(self.waited);
         match self.obstacle {
             Obstacle::Starts => message!(
-                "gateway.stopped-starts",
+                "gateway.timeout-starts",
                 "the function ran out of time after waiting {seconds} s for the processor to start {function}. Try \
                  again, or raise exec_timeout.",
                 function,
                 seconds
             ),
             Obstacle::Memory | Obstacle::Callers => message!(
-                "gateway.stopped-memory",
+                "gateway.timeout-memory",
                 "the function ran out of time after waiting {seconds} s for {function}, because {node} had no memory \
                  free. Run fewer functions at once, or add a Pi.",
                 function,
@@ -96,7 +95,7 @@ impl Delay {
                 seconds
             ),
             Obstacle::Engine => message!(
-                "gateway.stopped-engine",
+                "gateway.timeout-engine",
                 "the function ran out of time after waiting {seconds} s for {function}, because Docker was not \
                  responding on {node}. Restart that Pi if this continues.",
                 function,
@@ -104,35 +103,6 @@ impl Delay {
                 seconds
             ),
         }
-    }
-
-    fn seconds(&self) -> f32 {
-        (self.waited.as_secs_f32() * 10.0).round() / 10.0
-    }
-
-    /// Replaces a runtime's explanation of a timeout, if this delay was a tenth or more of the `elapsed` time. The
-    /// response remains the function's own error, so the same people may see it.
-    pub(crate) fn explain_timeout(&self, response: &mut BoxedResponse, elapsed: Duration) {
-        let headers = &mut response.headers;
-        if response.status != StatusCode::GATEWAY_TIMEOUT
-            || !headers.contains(FUNCTION_ERROR_I18N)
-            || self.waited < elapsed / 10
-        {
-            return;
-        }
-        let message = self.timeout_message();
-        let text = match headers
-            .get(FUNCTION_ERROR)
-            .and_then(|place| str::from_utf8(place).ok()?.rsplit_once(':'))
-        {
-            Some((file, line)) => format!("{file}, line {line}: {message}\n"),
-            None => format!("{message}\n"),
-        };
-        if let Some(id) = message.id().and_then(MessageId::to_header) {
-            headers.insert(FUNCTION_ERROR_I18N, id.as_str());
-        }
-        headers.remove(&[CONTENT_LENGTH]);
-        response.body = Bytes::from(text).into();
     }
 
     /// Adds this delay to a response. If that already has one, the longer of the two provides the reason.
@@ -179,11 +149,25 @@ impl Delay {
     }
 }
 
+/// Rounds to tenths of a second.
+fn seconds(time: Duration) -> f32 {
+    (time.as_secs_f32() * 10.0).round() / 10.0
+}
+
 /// The time that one replica's nested calls have waited. Waits that overlap count once.
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     total_ms: AtomicU64,
     recent: Mutex<Option<Recent>>,
+    calling: Mutex<Option<Calling>>,
+}
+
+/// The latest period in which a replica always had a nested call open.
+#[derive(Debug)]
+struct Calling {
+    callee: FunctionName,
+    since: Instant,
+    until: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -194,6 +178,72 @@ struct Recent {
 }
 
 impl Delays {
+    pub(crate) fn start_calling(&self, callee: &FunctionName) {
+        let mut calling = self.calling.lock();
+        if calling.as_ref().is_none_or(|calling| calling.until.is_some()) {
+            *calling = Some(Calling {
+                callee: callee.clone(),
+                since: Instant::now(),
+                until: None,
+            });
+        }
+    }
+
+    pub(crate) fn stop_calling(&self) {
+        if let Some(calling) = &mut *self.calling.lock() {
+            calling.until.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Returns the reason why a call timed out after `elapsed`, if its nested calls are to blame. That is so if they
+    /// waited for loads for a tenth of the time, or were open for half of it.
+    fn timeout_reason(&self, earlier_ms: u64, elapsed: Duration) -> Option<Message> {
+        if let Some(delay) = self
+            .since(earlier_ms)
+            .filter(|delay| delay.waited >= elapsed / 10)
+        {
+            return Some(delay.timeout_message());
+        }
+        let calling = self.calling.lock();
+        let Calling { callee, since, until } = calling.as_ref()?;
+        let open = since
+            .elapsed()
+            .min(elapsed)
+            .saturating_sub(until.map_or(Duration::ZERO, |until| until.elapsed()));
+        (open > elapsed / 2).then(|| {
+            message!(
+                "gateway.timeout-calling",
+                "the function ran out of time after waiting {seconds} s for {function}. Find out why {function} is \
+                 slow, or raise exec_timeout.",
+                function = callee.name(),
+                seconds = seconds(open)
+            )
+})
+    }
+
+    /// Corrects a runtime's explanation of a timeout. The response remains the function's own error, so the same people
+    /// may see it.
+    #[cold]
+    pub(crate) fn explain_timeout(&self, response: &mut BoxedResponse, earlier_ms: u64, elapsed: Duration) {
+        let headers = &mut response.headers;
+        let id = headers.get(FUNCTION_ERROR_I18N);
+        let Some(message) = id.and_then(|_| self.timeout_reason(earlier_ms, elapsed)) else {
+            return;
+        };
+        let text = match headers
+            .get(FUNCTION_ERROR)
+            .and_then(|place| str::from_utf8(place).ok()?.rsplit_once(':'))
+        {
+            Some((file, line)) => format!("{file}, line {line}: {message}\n"),
+            None => format!("{message}\n"),
+        };
+        if let Some(id) = message.id().and_then(MessageId::to_header) {
+            headers.insert(FUNCTION_ERROR_I18N, id.as_str());
+        }
+        headers.remove(&[CONTENT_LENGTH]);
+        response.body = Bytes::from(text).into();
+    }
+
     /// Records a wait that began at `since`. It can be recorded again as it grows.
     pub(crate) fn record(&self, since: Instant, delay: &Delay) {
         let end = Instant::now().min(since + delay.waited);

@@ -15,7 +15,7 @@ use crate::{
     activity::LocalCall,
     delay::DELAY,
     gateway::Inner,
-    headers::{self, I18N, REFUSED, TIMELINE},
+    headers::{self, I18N, JOB, REFUSED, TIMELINE},
     journey::Journey,
     loading::NotLoaded,
     local::{HEAD_LIMIT, Local, LocalError},
@@ -117,11 +117,13 @@ impl Inner {
             return Err(AttemptError::Busy);
         }
         self.rewrite_response_headers(&mut response);
-        if let Some(delay) = delays.since(earlier_ms) {
-            delay.explain_timeout(&mut response, sent.elapsed().unwrap_or_default());
-            if outgoing.depth() > 0 {
-                delay.add_to(&mut response.headers);
-            }
+        if response.status == StatusCode::GATEWAY_TIMEOUT {
+            delays.explain_timeout(&mut response, earlier_ms, sent.elapsed().unwrap_or_default());
+        }
+        if outgoing.depth() > 0
+            && let Some(delay) = delays.since(earlier_ms)
+        {
+            delay.add_to(&mut response.headers);
         }
         report_delay(outgoing, &mut response);
         response.body.attach_local_call(local_call);
@@ -141,10 +143,16 @@ impl Inner {
             .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
         let function = function.ok_or(NotLoaded::Gone)?;
         let started = Instant::now();
-        let journey: &mut Box<Journey> = outgoing.journey.get_or_insert_default();
+        let journey = outgoing.journey.get_or_insert_default();
         let result = self.queue_for_load(target, &function, journey).await;
         headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
-        result
+        match (result, &journey.delay) {
+            // A job's coordinator chooses the next worker itself.
+            (Err(NotLoaded::Moved), Some(delay)) if outgoing.headers.contains(JOB) => {
+                Err(self.give_up(delay))
+            }
+            (result, _) => result,
+        }
     }
 
     /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.

@@ -18,7 +18,7 @@ use crate::{
     choose::choose,
     deliver::report_delay,
     gateway::Inner,
-    headers::{JOB, NODE, REFUSED, TIMELINE},
+    headers::{NODE, REFUSED, TIMELINE},
     journey::Journey,
     path, protection,
     remote::Remote,
@@ -91,8 +91,7 @@ impl Inner {
                 break;
             };
             let mut outcome = self.deliver(&target, None, rest_at, outgoing).await;
-            // A job's coordinator chooses the next worker itself.
-            while matches!(outcome, Err(AttemptError::Moved)) && !outgoing.headers.contains(JOB) {
+            while matches!(outcome, Err(AttemptError::Moved)) {
                 outcome = Box::pin(self.pass_on(name_at, rest_at, outgoing)).await;
             }
             let function = &outgoing.target.as_str()[name_at..rest_at];

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Caller, Gateway, NestedCall,
+    Caller, Delay, Gateway, NestedCall,
     counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     private_errors::{replacement, reveals_error},
@@ -83,6 +83,8 @@ pub struct JobCalls {
     pub hides_errors: bool,
     /// The name of the caller that the leader authorised, if the function was protected.
     pub admitted: Option<String>,
+    /// The reason for the latest response, if that was a refusal because the worker could not be loaded.
+    pub blocked: Mutex<Option<Delay>>,
 }
 
 /// A function's response to one job item.
@@ -178,7 +180,7 @@ impl Gateway {
         let mut call = Call::start(entry.counts.clone());
         call.assign_to(&target.load);
         let exchange = async {
-            let sent = match &target.location {
+            let mut sent = match &target.location {
                 ReplicaLocation::Local(_) => {
                     inner
                         .deliver(target, Some(&entry.function), 0, &mut outgoing)
@@ -190,6 +192,13 @@ impl Gateway {
                         .await
                 }
             };
+            if let Ok(response) = &mut sent {
+                *job.blocked.lock() = if headers::is_busy(response) {
+                    Delay::take(&mut response.headers)
+                } else {
+                    None
+                };
+            }
             match sent {
                 Ok(response) if job.hides_errors && reveals_error(response.status, &response.headers) => {
                     Ok(ItemResponse {

@@ -151,11 +151,7 @@ impl Inner {
             match next_move(&call) {
                 Move::Stay => {}
                 Move::Leave => break Err(NotLoaded::Moved),
-                Move::Fail => {
-                    let mut response = responses::not_loaded(&delay);
-                    delay.add_to(&mut response.headers);
-                    break Err(self.failure(response));
-                }
+                Move::Fail => break Err(self.give_up(&delay)),
             }
             if !std::mem::replace(&mut has_waited, true) {
                 self.signals.agent.notify_one();
@@ -253,6 +249,13 @@ impl Inner {
                 None => responses::too_many_starts(function),
             },
         )
+    }
+
+    /// Fails a call with the reason for its `delay`.
+    pub(crate) fn give_up(&self, delay: &Delay) -> NotLoaded {
+        let mut response = responses::not_loaded(delay);
+        delay.add_to(&mut response.headers);
+        self.failure(response)
     }
 
     fn failure(&self, mut response: BoxedResponse) -> NotLoaded {

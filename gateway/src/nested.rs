@@ -68,6 +68,7 @@ impl Gateway {
 impl Inner {
     /// Marks a call to `callee` as nested, and limits its waiting to the time that its caller has left.
     pub(crate) async fn nest(&self, nested: Arc<NestedCall>, callee: &Entry, outgoing: &mut Outgoing) {
+        nested.caller.load.work.delays.start_calling(&callee.function);
         let may_wait =
             callee.targets.is_empty() || callee.targets.iter().any(|target| target.loaded().is_none());
         let left = match headers::time_left(&outgoing.headers) {

@@ -10,6 +10,7 @@ use cluster::{
     runs::{check_access, choose},
     views::problem,
 };
+use gateway::Delay;
 use http::StatusCode;
 use tokio::time::{sleep, timeout};
 
@@ -39,6 +40,7 @@ impl Runs {
         run: NewRun,
         check: Option<&CheckRun>,
     ) -> Result<StartedRun, ApiError> {
+        let mut delay: Option<Delay> = None;
         let attempts = async {
             let (mut demand, mut pause) = (None, PAUSES.0);
             loop {
@@ -50,7 +52,9 @@ impl Runs {
                         .map_err(ApiError::into_parts)
                     {
                         // Retrying is safe, because either the program has not started or its Pi is gone.
-                        Err((StatusCode::TOO_EARLY | StatusCode::GONE, _)) => {}
+                        Err((StatusCode::TOO_EARLY | StatusCode::GONE, _)) => {
+                            delay = self.delay(place, function).or(delay.take())
+                        }
                         result => {
                             return result.map_err(|(status, text)| ApiError::with_status(status, text));
                         }
@@ -61,11 +65,32 @@ impl Runs {
                 pause = (pause * 5 / 4).min(PAUSES.1);
             }
         };
-        timeout(REPLICA_TIMEOUT, attempts).await.unwrap_or_else(|_| {
+        let started = timeout(REPLICA_TIMEOUT, attempts).await;
+        started.unwrap_or_else(|_| {
+            if let Some(delay) = delay {
+                return Err(ApiError::unavailable(delay.message()));
+            }
             Err(ApiError::unavailable(message!(
                 "runs.no-replica",
                 "the function did not become ready within a minute; check its status, and try again"
             )))
+        })
+    }
+
+    /// Returns the reason why a replica cannot be loaded, if its node has reported one.
+    fn delay(&self, (replica, node): (ReplicaId, NodeId), function: &FunctionName) -> Option<Delay> {
+        let obstacle = *self
+            .bramble
+            .memory()
+            .reports
+            .memory(node)?
+            .blocked
+            .get(&replica)?;
+        Some(Delay {
+            obstacle,
+            waited: REPLICA_TIMEOUT,
+            function: function.name().to_owned(),
+            node: self.bramble.state().node_name(node),
         })
     }
 

@@ -421,7 +421,7 @@ impl Replica {
         .await;
     }
 
-    /// Lets one response to `/held` finish.
+    /// Lets one response to `/held` or `/timeout` finish.
     pub(crate) fn release(&self) {
         self.released.notify_one();
     }
@@ -507,6 +507,11 @@ async fn function(
     match path.as_str() {
         "/echo" => *response.body_mut() = request.into_body().map_err(Into::into).boxed_unsync(),
         "/hang" => std::future::pending().await,
+        "/timeout" => {
+            released.notified().await;
+            *response.status_mut() = StatusCode::GATEWAY_TIMEOUT;
+            *response.body_mut() = full("Check for an infinite loop.");
+        }
         "/slow" => {
             tokio::time::sleep(Duration::from_millis(50)).await;
             *response.body_mut() = full(name);

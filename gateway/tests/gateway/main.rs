@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
+mod abandoned;
 mod arrival;
 mod browser;
 #[path = "../common/mod.rs"]
@@ -12,6 +13,8 @@ mod failures;
 mod framing;
 mod invoke;
 mod limits;
+mod nested;
+mod obstacles;
 mod protection;
 mod serial;
 mod timeline;

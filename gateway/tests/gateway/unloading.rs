@@ -11,11 +11,11 @@ use tokio::task::JoinSet;
 
 use crate::common::{Bramble, ChannelBody, Replica, fetch, name, send};
 
-fn get(path: &str) -> Request<Bytes> {
+pub(crate) fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).unwrap()
 }
 
-fn add_unloaded(bramble: &mut Bramble, function: &str, id: u64, node: usize) {
+pub(crate) fn add_unloaded(bramble: &mut Bramble, function: &str, id: u64, node: usize) {
     bramble.stop(id, node);
     bramble.route(function, id, node);
 }
@@ -55,6 +55,7 @@ async fn job_items_and_console_runs_wake_a_stopped_replica() {
             caller: Caller::new(replica.address, false),
             id: "job".to_owned(),
             nested: None,
+            blocked: None.into(),
             task: None,
             source: None,
             deadline: None,
@@ -152,7 +153,7 @@ async fn overloaded_gateway_rejects_only_calls_that_need_a_cold_start() {
 }
 
 /// Calls `count` functions at once through the first node. Each call returns its status and duration.
-fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Duration)> {
+pub(crate) fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Duration)> {
     let mut calls = JoinSet::new();
     for id in 0..count {
         if is_placed {

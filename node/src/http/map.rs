@@ -94,6 +94,7 @@ pub(crate) async fn start(
         function: ticket.function.to_string(),
         caller: Caller::new(client, parts.extensions.get::<OverHttps>().is_some()),
         nested: gateway.nested_call(client.ip(), start.caller.as_ref()),
+        blocked: None.into(),
         id: ticket.id.clone(),
         source: ticket.source,
         deadline,

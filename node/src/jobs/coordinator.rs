@@ -264,6 +264,9 @@ impl Coordinator {
             );
             return Err(JobFailure::new(410, message));
         } else if self.last_progress.elapsed() >= NO_WORKER_TIMEOUT {
+            if let Some(delay) = &*self.calls.blocked.lock() {
+                return Err(JobFailure::new(503, delay.message()));
+            }
             let message = message!(
                 "jobs.no-worker",
                 "no worker accepted an item for {seconds} s; check the function's status and its max_inflight variable",
