@@ -7,6 +7,7 @@ mod images;
 mod leftovers;
 mod log_shares;
 mod networks;
+mod output;
 mod registry;
 mod root;
 mod sleeping;

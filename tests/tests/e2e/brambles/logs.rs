@@ -237,6 +237,54 @@ fn log_stream_includes_a_node_that_comes_back_online() {
     assert_eq!(instances.len(), 6, "all replicas are followed: {instances:?}");
 }
 
+/// A handler that prints its request's body, and crashes on request.
+const PRINTER: &str = r#"
+import os
+
+def handle(event, context):
+    word = event.body.decode()
+    print("word:" + word, flush=True)
+    if word == "crash":
+        os._exit(1)
+"#;
+
+#[test]
+fn log_survives_a_crash_and_scaling_to_zero_but_not_removal() {
+    let demo = Demo::builder().nodes(2).start();
+    let client = demo.client();
+    let deploy = || {
+        demo.deploy(
+            json!({"service": "talk", "source": {"runtime": "python", "files": {"handler.py": PRINTER}}}),
+        );
+        demo.wait_for_ready("talk", 1);
+    };
+    let word_in = |line: &Value| Some(line["text"].as_str()?.split_once("word:")?.1.to_owned());
+    let words = || Vec::from_iter(lines(&client, "tail=1000").iter().filter_map(word_in));
+    deploy();
+    let following = client.follow("/system/logs?name=talk&follow=true&history=false");
+    let say = |word: &'static str| {
+        client.post("/function/talk", word);
+        let line = following.find(|line| line.contains("word:")).unwrap();
+        assert_eq!(word_in(&serde_json::from_str(&line).unwrap()).unwrap(), word);
+    };
+    for word in ["first", "crash", "last"] {
+        say(word);
+        demo.scale("talk", 0);
+        demo.wait("the replica to be gone", || {
+            demo.function("talk")["placements"]
+                .as_array()
+                .is_none_or(Vec::is_empty)
+        });
+    }
+    assert_eq!(words(), ["first", "crash", "last"]);
+
+    let removed = client.try_send("DELETE", "/system/functions", r#"{"functionName":"talk"}"#);
+    assert!(removed.unwrap().status.is_success());
+    deploy();
+    say("namesake");
+    assert_eq!(words(), ["namesake"]);
+}
+
 fn signing_out_closes_the_log_stream(demo: &Demo) {
     log_word(demo, "before");
     let client = Client::new(&demo.portal).with_session("admin", &demo.password);
