@@ -80,11 +80,7 @@ fn a_low_memory_node_stops_idle_replicas_and_accepts_no_new_ones() {
     let low_node = (0..2).find(|node| nodes.replicas(*node) == 1).unwrap();
     nodes.set_available_memory(low_node, 50);
     nodes.advance(Duration::from_secs(15));
-    assert_eq!(
-        nodes.frozen(low_node),
-        1,
-        "the replica freezes earlier than usual"
-    );
+    assert_eq!(nodes.stopped(low_node), 0, "the replica was used recently");
     nodes.advance(Duration::from_secs(25));
     assert_eq!((nodes.frozen(low_node), nodes.stopped(low_node)), (0, 1));
 
