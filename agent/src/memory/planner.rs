@@ -348,21 +348,18 @@ impl<'a> Planner<'a> {
     /// Resumes the frozen replicas that are needed, and says why the other called replicas are not running.
     fn attend_to_calls(&mut self) {
         for entry in &self.node.entries {
-            match entry.residence {
-                Residence::Frozen if !entry.is_idle() => self.plan.thaw.push(entry.replica),
-                Residence::Waiting | Residence::Loading | Residence::Unloading
-                    if entry.need == Need::Call =>
-                {
-                    let obstacle = self.plan.obstacles.entry(entry.replica).or_default();
-                    if self.node.engine != EngineHealth::Working {
-                        *obstacle = Obstacle::Engine;
-                    }
-                    let obstacle = *obstacle;
-                    if obstacle != Obstacle::Starts && self.is_past(entry.since + PATIENCE) {
-                        self.plan.blocked.insert(entry.replica, obstacle);
-                    }
+            if entry.residence == Residence::Frozen && !entry.is_idle() {
+                self.plan.thaw.push(entry.replica);
+            }
+            if entry.need == Need::Call && entry.residence != Residence::Busy {
+                let obstacle = self.plan.obstacles.entry(entry.replica).or_default();
+                if self.node.engine != EngineHealth::Working {
+                    *obstacle = Obstacle::Engine;
                 }
-                _ => {}
+                let obstacle = *obstacle;
+                if obstacle != Obstacle::Starts && self.is_past(entry.since + PATIENCE) {
+                    self.plan.blocked.insert(entry.replica, obstacle);
+                }
             }
         }
     }
