@@ -1,0 +1,230 @@
+//! Imitates Docker with its sandboxes. Its containers are the truth about a Pi's memory.
+
+use std::collections::BTreeMap;
+
+use agent::engine::{ExitInfo, SandboxStock, StartPolicy, Step, fake::FakeEngine};
+use api::{
+    ReplicaId,
+    functions::sandboxes::SandboxKind,
+    leader::sync::DesiredReplica,
+    memory::tuning::{POOL_RESERVE_DIVISOR, SLOW_STEP},
+};
+
+use crate::{
+    script::{Condition, Ms, index_of},
+    world::millis,
+};
+
+/// The time to create a container.
+pub(crate) const CREATE: Ms = 600;
+
+/// The time to stop a container.
+const STOP: Ms = 200;
+
+/// The time to assign, clean, freeze or thaw a container.
+const CHANGE: Ms = 30;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Life {
+    Starting,
+    Serving,
+    Frozen,
+    Stopping,
+}
+
+/// A container that holds a replica's memory.
+#[derive(Debug)]
+pub(crate) struct Container {
+    pub(crate) function: usize,
+    pub(crate) life: Life,
+    /// The kind of sandbox and its namespace, as long as it can be recycled.
+    sandbox: Option<(SandboxKind, String)>,
+}
+
+struct Vacant {
+    kind: SandboxKind,
+    namespace: Option<String>,
+    since: Ms,
+}
+
+#[derive(Default)]
+pub(crate) struct Engine {
+    pub(crate) condition: Condition,
+    pub(crate) containers: BTreeMap<ReplicaId, Container>,
+    /// When each replica last gave up its container.
+    pub(crate) stopped_at: BTreeMap<ReplicaId, Ms>,
+    pub(crate) listing: FakeEngine,
+    pub(crate) policy: StartPolicy,
+    vacant: Vec<Vacant>,
+    creating: Option<SandboxKind>,
+}
+
+impl Engine {
+    pub(crate) fn works(&self) -> bool {
+        matches!(self.condition, Condition::Healthy | Condition::Slow)
+    }
+
+    pub(crate) fn life(&self, replica: ReplicaId) -> Option<Life> {
+        self.containers.get(&replica).map(|container| container.life)
+    }
+
+    pub(crate) fn set_life(&mut self, replica: ReplicaId, life: Life) {
+        self.containers
+            .entry(replica)
+            .and_modify(|container| container.life = life);
+    }
+
+    pub(crate) fn stock(&self) -> SandboxStock {
+        let occupied = self
+            .containers
+            .iter()
+            .filter(|(_, container)| container.sandbox.is_some());
+        SandboxStock {
+            vacant: self
+                .vacant
+                .iter()
+                .map(|vacant| (vacant.kind.clone(), vacant.namespace.clone()))
+                .collect(),
+            occupied: occupied.map(|(replica, _)| (*replica, true)).collect(),
+        }
+    }
+
+    /// Whether a stop would kill the replica's processes at once, to recycle its sandbox.
+    pub(crate) fn recycles(&self, replica: ReplicaId) -> bool {
+        self.policy.retired.contains(&replica)
+            && self
+                .containers
+                .get(&replica)
+                .is_some_and(|container| container.sandbox.is_some())
+    }
+
+    /// Begins `step`, and returns a name for it and its duration.
+    pub(crate) fn begin(&mut self, step: &Step) -> (&'static str, Ms) {
+        let replica = step.replica();
+        let (name, ms) = match step {
+            _ if self.condition == Condition::Dead => ("failed step", 1),
+            Step::Start { desired, .. } => self.start(replica, desired),
+            Step::Freeze { .. } | Step::Thaw { .. } => (step.name(), CHANGE),
+            Step::Stop { .. } if self.recycles(replica) => {
+                self.set_life(replica, Life::Stopping);
+                ("cleaning", CHANGE)
+            }
+            Step::Stop { .. } | Step::Unload { .. } => {
+                self.set_life(replica, Life::Stopping);
+                self.containers
+                    .entry(replica)
+                    .and_modify(|container| container.sandbox = None);
+                (step.name(), STOP)
+            }
+        };
+        (
+            name,
+            if self.condition == Condition::Slow {
+                ms * 4
+            } else {
+                ms
+            },
+        )
+    }
+
+    fn start(&mut self, replica: ReplicaId, desired: &DesiredReplica) -> (&'static str, Ms) {
+        let namespace = desired.spec.name.namespace();
+        let kind = SandboxKind::of(&desired.spec, desired.egress.clone());
+        let is_urgent = self.policy.urgent.contains(&replica);
+        let found = kind.as_ref().and_then(|kind| {
+            let reserve = if is_urgent {
+                0
+            } else {
+                self.target(kind) / usize::from(POOL_RESERVE_DIVISOR)
+            };
+            self.find(kind, Some(namespace), 0)
+                .or(self.find(kind, None, reserve))
+        });
+        let container = Container {
+            function: index_of(&desired.spec.name),
+            life: Life::Starting,
+            sandbox: kind.map(|kind| (kind, namespace.to_owned())),
+        };
+        self.containers.insert(replica, container);
+        match found.map(|index| self.vacant.remove(index).namespace) {
+            Some(Some(_)) => ("recycled sandbox", CHANGE),
+            Some(None) => ("unused sandbox", CHANGE),
+            None if is_urgent => ("container for a call", CREATE),
+            None => ("container", CREATE),
+        }
+    }
+
+    pub(crate) fn finish(&mut self, step: &Step, now: Ms) {
+        let replica = step.replica();
+        self.listing.run(step);
+        match step {
+            Step::Start { .. } => {}
+            Step::Freeze { .. } => self.set_life(replica, Life::Frozen),
+            Step::Thaw { .. } => self.set_life(replica, Life::Serving),
+            Step::Stop { .. } | Step::Unload { .. } => {
+                self.stopped_at.insert(replica, now);
+                if let Some((kind, namespace)) =
+                    self.containers.remove(&replica).and_then(|gone| gone.sandbox)
+                {
+                    self.vacant.push(Vacant {
+                        kind,
+                        namespace: Some(namespace),
+                        since: now,
+                    });
+                }
+            }
+        }
+    }
+
+    pub(crate) fn kill_all(&mut self) {
+        self.vacant.clear();
+        self.creating = None;
+        for replica in std::mem::take(&mut self.containers).into_keys() {
+            self.listing.kill(replica, ExitInfo::default());
+        }
+    }
+
+    fn target(&self, kind: &SandboxKind) -> usize {
+        let pool = self.policy.pools.iter().find(|pool| pool.kind == *kind);
+        pool.map_or(0, |pool| pool.size.into())
+    }
+
+    /// Returns the index of a matching vacant sandbox, if there are more than `skip`.
+    fn find(&self, kind: &SandboxKind, namespace: Option<&str>, skip: usize) -> Option<usize> {
+        let matches = |vacant: &Vacant| vacant.namespace.as_deref() == namespace && vacant.kind == *kind;
+        (0..self.vacant.len())
+            .filter(|index| matches(&self.vacant[*index]))
+            .nth(skip)
+    }
+
+    pub(crate) fn expire_recycled(&mut self, now: Ms) {
+        self.vacant
+            .retain(|vacant| vacant.namespace.is_none() || now < vacant.since + millis(SLOW_STEP));
+    }
+
+    /// Removes surplus sandboxes, and returns whether it has begun to create a missing one.
+    pub(crate) fn tend_pools(&mut self) -> bool {
+        while let Some(index) = self
+            .vacant
+            .iter()
+            .find_map(|vacant| self.find(&vacant.kind, None, self.target(&vacant.kind)))
+        {
+            self.vacant.remove(index);
+        }
+        if !self.policy.refill || self.creating.is_some() {
+            return false;
+        }
+        let mut pools = self.policy.pools.iter().filter(|pool| pool.size > 0);
+        let missing = pools.find(|pool| self.find(&pool.kind, None, usize::from(pool.size) - 1).is_none());
+        self.creating = missing.map(|pool| pool.kind.clone());
+        self.creating.is_some()
+    }
+
+    pub(crate) fn add_sandbox(&mut self) {
+        self.vacant.extend(self.creating.take().map(|kind| Vacant {
+            kind,
+            namespace: None,
+            since: 0,
+        }));
+    }
+}

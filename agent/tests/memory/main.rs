@@ -1,0 +1,84 @@
+//! Simulates how functions share the memory of a few Pis (docs/internals/simulation.md).
+//!
+//! The leader, the agent's [`agent::Replicas`] and [`gateway::policy`] make the decisions. Time, engines, handlers and
+//! the tasks that connect them are simulated.
+
+#![expect(clippy::unwrap_used, reason = "a failing test should panic where it fails")]
+
+mod calls;
+mod engine;
+mod jobs;
+mod leader;
+mod oracle;
+mod pi;
+mod random;
+mod scenarios;
+mod script;
+mod world;
+
+use std::{collections::BTreeMap, env, fmt::Write};
+
+use world::World;
+
+/// The number of histories in the gate.
+const SEEDS: u64 = 32;
+
+/// The events without which the histories would prove little.
+const EXPECTED: [&str; 18] = [
+    "abandoned handler",
+    "app",
+    "console",
+    "dead engine",
+    "freeze",
+    "hung engine",
+    "job item",
+    "moved call",
+    "nested call",
+    "overdraft",
+    "recycled sandbox",
+    "redeployment",
+    "reserved start",
+    "slow engine",
+    "steady call",
+    "thaw",
+    "unload",
+    "unused sandbox",
+];
+
+fn number(variable: &str) -> Option<u64> {
+    env::var(variable).ok().map(|text| text.parse().unwrap())
+}
+
+#[test]
+fn invariants_hold_in_random_histories() {
+    let first = number("BRAMBLE_SIM_SEED");
+    let count = number("BRAMBLE_SIM_SEEDS").unwrap_or(first.map_or(SEEDS, |_| 1));
+    let mut failures: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut counts: BTreeMap<_, u32> = BTreeMap::new();
+    for seed in (0..count).map(|offset| first.unwrap_or(0) + offset) {
+        let outcome = World::run(random::script(seed));
+        if let Some(violation) = outcome.violation {
+            let line = format!("  seed {seed} {}", violation.details);
+            failures.entry(violation.kind).or_default().push(line);
+        }
+        for (event, times) in outcome.counts {
+            *counts.entry(event).or_default() += times;
+        }
+    }
+    eprintln!("{counts:?}");
+
+    let mut report = String::new();
+    for (kind, lines) in failures {
+        writeln!(report, "{kind}:\n{}", lines.join("\n")).unwrap();
+    }
+    assert!(
+        report.is_empty(),
+        "{report}To replay a history, set BRAMBLE_SIM_SEED and BRAMBLE_SIM_TRACE=1."
+    );
+    for event in EXPECTED {
+        assert!(
+            count < SEEDS || counts.contains_key(event),
+            "no history has this event: {event}"
+        );
+    }
+}

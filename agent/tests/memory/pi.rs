@@ -1,0 +1,313 @@
+//! Drives a Pi's [`Replicas`] as the reconciler does: only after events, and when a pass is due.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    time::Duration,
+};
+
+use agent::{Replicas, engine::Step, replicas::ProbeKind};
+use api::{
+    Memory, NodeFacts, NodeId, ReplicaId,
+    leader::sync::{Phase, Routes, SyncRequest},
+    memory::{
+        EngineHealth,
+        tuning::{BUSY_CHECK, ENGINE_LATE},
+    },
+    nodes::facts::memory_for_replicas,
+};
+
+use crate::{
+    calls::Usage,
+    engine::{CREATE, Engine, Life},
+    leader::LATENCY,
+    script::{Condition, Ms, PI_ZERO},
+    world::{Event, Slot, TICK, World, millis},
+};
+
+/// The time from a program's start until it responds.
+const BOOT: Ms = 50;
+
+/// The time between routine measurements of memory.
+const MEASUREMENT_INTERVAL: Ms = 3000;
+
+pub(crate) struct Pi {
+    pub(crate) id: NodeId,
+    pub(crate) facts: NodeFacts,
+    pub(crate) capacity_mib: u32,
+    pub(crate) app_mib: u32,
+    pub(crate) replicas: Replicas,
+    pub(crate) engine: Engine,
+    /// When the engine's condition last changed.
+    pub(crate) condition_since: Ms,
+
+    pub(crate) routes: Routes,
+    pub(crate) addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
+    pub(crate) usage: BTreeMap<ReplicaId, Usage>,
+    /// The number of calls to each function that have entered at this gateway.
+    pub(crate) started: BTreeMap<usize, u64>,
+    pub(crate) watches_activity: bool,
+
+    /// The sync request that the leader is holding open.
+    pub(crate) request: Option<SyncRequest>,
+    pub(crate) urgent: BTreeSet<ReplicaId>,
+    pub(crate) next_sync: Slot,
+    news: News,
+
+    next_pass: Slot,
+    tasks: BTreeMap<ReplicaId, (u64, Step)>,
+    probed: BTreeMap<ReplicaId, (SocketAddr, String)>,
+    pinged_at: Option<Ms>,
+}
+
+/// The parts of a report whose changes are sent at once.
+#[derive(Default)]
+struct News {
+    phases: Vec<(ReplicaId, Phase)>,
+    engine: EngineHealth,
+    blocked: BTreeSet<ReplicaId>,
+}
+
+impl Pi {
+    pub(crate) fn new(index: usize, capacity_mib: u32) -> Self {
+        let memory = Memory::from_mib(capacity_mib + if capacity_mib == PI_ZERO { 150 } else { 200 });
+        assert_eq!(memory_for_replicas(memory), Memory::from_mib(capacity_mib));
+        let mut replicas = Replicas::new(memory);
+        replicas.observe(BTreeMap::new(), Duration::ZERO);
+        Self {
+            id: NodeId::from_number(index as u128 + 1),
+            facts: NodeFacts {
+                name: format!("pi{index}"),
+                address: format!("10.0.0.{}:7443", index + 1).parse().unwrap(),
+                memory,
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                ..fixtures::facts()
+            },
+            capacity_mib,
+            app_mib: 0,
+            replicas,
+            engine: Engine::default(),
+            condition_since: 0,
+            routes: Routes::default(),
+            addresses: BTreeMap::new(),
+            usage: BTreeMap::new(),
+            started: BTreeMap::new(),
+            watches_activity: false,
+            request: None,
+            urgent: BTreeSet::new(),
+            next_sync: Slot::default(),
+            news: News::default(),
+            next_pass: Slot::default(),
+            tasks: BTreeMap::new(),
+            probed: BTreeMap::new(),
+            pinged_at: None,
+        }
+    }
+
+    /// Returns whether the leader must hear from this Pi at once.
+    fn update_news(&mut self, now: Duration) -> bool {
+        let memory = self.replicas.memory_report();
+        let reports = self.replicas.report(now).unwrap_or_default();
+        let news = News {
+            phases: reports
+                .iter()
+                .map(|(replica, report)| (*replica, report.phase))
+                .collect(),
+            engine: memory.engine,
+            blocked: memory.blocked.into_keys().collect(),
+        };
+        let is_urgent = news.phases != self.news.phases
+            || news.engine != self.news.engine
+            || !news.blocked.is_subset(&self.news.blocked);
+        self.news = news;
+        is_urgent
+    }
+}
+
+impl World {
+    pub(crate) fn pi_of(&self, node: NodeId) -> usize {
+        self.pis.iter().position(|pi| pi.id == node).unwrap()
+    }
+
+    pub(crate) fn wake(&mut self, pi: usize) {
+        self.reconcile_within(pi, 2);
+    }
+
+    fn reconcile_within(&mut self, pi: usize, delay: Ms) {
+        self.pis[pi].next_pass = self.within(self.pis[pi].next_pass, delay, Event::Reconcile(pi));
+    }
+
+    pub(crate) fn reconcile(&mut self, index: usize) {
+        let now = self.time();
+        let activity = self.activity(index);
+        let pi = &mut self.pis[index];
+        pi.replicas.set_activity(&activity, now);
+        pi.replicas.set_sandboxes(pi.engine.stock());
+        let steps = pi.replicas.steps_with(now, |replica| {
+            activity.get(&replica).is_none_or(|calls| calls.in_flight == 0)
+        });
+        if pi.replicas.has_listing() {
+            pi.addresses = pi.replicas.addresses();
+        }
+        pi.watches_activity = pi.replicas.watches_activity();
+        if let Some(policy) = pi.replicas.start_policy() {
+            pi.engine.policy = policy;
+        }
+        if pi.update_news(now) {
+            self.sync_within(index, LATENCY);
+        }
+        steps.into_iter().for_each(|step| self.begin_step(index, step));
+        if self.pis[index].engine.works() && self.pis[index].engine.tend_pools() {
+            self.count("container for a pool");
+            self.changed_at = self.now;
+            self.after(CREATE, Event::SandboxCreated(index));
+        }
+        self.start_probes(index);
+        if let Some(due) = self.pis[index].replicas.due(now) {
+            self.reconcile_within(index, millis(due - now));
+        }
+        self.advance_calls();
+    }
+
+    fn begin_step(&mut self, pi: usize, step: Step) {
+        let replica = step.replica();
+        self.check_step(pi, &step);
+        let (name, ms) = self.pis[pi].engine.begin(&step);
+        let function = self.pis[pi]
+            .engine
+            .containers
+            .get(&replica)
+            .map(|container| container.function);
+        self.trace(format_args!(
+            "pi{pi} {} {replica} of {function:?}: {name}",
+            step.name()
+        ));
+        self.count(name);
+        self.changed_at = self.now;
+        let task = self.next_id();
+        self.pis[pi].tasks.insert(replica, (task, step));
+        self.after(ms, Event::StepEnds { pi, replica, task });
+    }
+
+    pub(crate) fn end_step(&mut self, index: usize, replica: ReplicaId, task: u64) {
+        let now = self.time();
+        let has_handlers = self.handlers(replica).next().is_some();
+        let pi = &mut self.pis[index];
+        if pi.tasks.get(&replica).is_none_or(|(current, _)| *current != task) {
+            return;
+        }
+        if pi.engine.condition == Condition::Hung
+            || has_handlers && pi.engine.life(replica) == Some(Life::Stopping)
+        {
+            self.after(
+                TICK,
+                Event::StepEnds {
+                    pi: index,
+                    replica,
+                    task,
+                },
+            );
+            return;
+        }
+        let (_, step) = pi.tasks.remove(&replica).unwrap();
+        if pi.engine.works() {
+            pi.engine.finish(&step, self.now);
+            pi.replicas.finish_step(&step, Ok(()), now);
+            pi.replicas.observe(pi.engine.listing.list(), now);
+        } else {
+            pi.replicas
+                .finish_step(&step, Err("Docker is not running".into()), now);
+        }
+        self.wake(index);
+    }
+
+    fn start_probes(&mut self, pi: usize) {
+        let running = self.pis[pi].replicas.running();
+        for (&replica, target) in &running {
+            if self.pis[pi].probed.get(&replica) != Some(target) {
+                self.after(
+                    BOOT,
+                    Event::Responds {
+                        pi,
+                        replica,
+                        run: target.1.clone(),
+                    },
+                );
+            }
+        }
+        self.pis[pi].probed = running;
+    }
+
+    pub(crate) fn probe(&mut self, index: usize, replica: ReplicaId, run: &str) {
+        let now = self.time();
+        let pi = &mut self.pis[index];
+        if pi.probed.get(&replica).is_some_and(|(_, current)| current == run)
+            && matches!(pi.engine.life(replica), Some(Life::Starting | Life::Serving))
+            && !self.script.functions[pi.engine.containers[&replica].function].is_broken
+        {
+            pi.engine.set_life(replica, Life::Serving);
+            pi.replicas
+                .record_probe(replica, run, ProbeKind::Both, Ok(()), now);
+            self.wake(index);
+        }
+    }
+
+    pub(crate) fn tick_pi(&mut self, index: usize) {
+        let pi = &mut self.pis[index];
+        pi.engine.expire_recycled(self.now);
+        let is_needed = self.now.is_multiple_of(millis(BUSY_CHECK)) && pi.replicas.needs_measurement();
+        if is_needed || self.now.is_multiple_of(MEASUREMENT_INTERVAL) {
+            let measured = pi.engine.containers.iter().map(|(replica, container)| {
+                (
+                    *replica,
+                    Memory::from_mib(self.script.functions[container.function].used_mib),
+                )
+            });
+            pi.replicas.set_measured(&measured.collect());
+        }
+        if pi.engine.condition == Condition::Hung
+            && pi.pinged_at.is_none()
+            && self.now >= pi.condition_since + millis(pi.replicas.ping_interval())
+        {
+            pi.pinged_at = Some(self.now);
+            self.after(millis(ENGINE_LATE), Event::Ping(index));
+        }
+        if is_needed {
+            self.wake(index);
+        }
+    }
+
+    /// Tells the agent about a ping that is overdue.
+    pub(crate) fn ping(&mut self, index: usize) {
+        let pi = &mut self.pis[index];
+        pi.replicas.record_ping(pi.pinged_at.map(Duration::from_millis));
+        self.wake(index);
+    }
+
+    pub(crate) fn set_condition(&mut self, index: usize, condition: Condition) {
+        let now = self.time();
+        let pi = &mut self.pis[index];
+        pi.engine.condition = condition;
+        pi.condition_since = self.now;
+        if pi.engine.works() {
+            pi.pinged_at = None;
+            pi.replicas.record_ping(None);
+            pi.replicas.observe(pi.engine.listing.list(), now);
+        }
+        match condition {
+            Condition::Healthy => {}
+            Condition::Slow => self.count("slow engine"),
+            Condition::Hung => return self.count("hung engine"),
+            Condition::Dead => {
+                pi.engine.kill_all();
+                pi.replicas.mark_engine_lost();
+                for (replica, (task, _)) in pi.tasks.clone() {
+                    self.end_step(index, replica, task);
+                }
+                self.kill_handlers(index);
+                self.count("dead engine");
+            }
+        }
+        self.wake(index);
+    }
+}
