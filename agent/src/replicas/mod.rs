@@ -269,11 +269,10 @@ impl Replicas {
                 tracked.profile.class
             };
         }
-        // Forget replicas that no longer exist, have no step or call in progress, and are not in the leader's orders.
+        // Forget replicas that no longer exist, have no step in progress, and are not in the leader's orders.
         self.tracked.retain(|replica, tracked| {
             tracked.actual.seen.is_some()
                 || tracked.actual.busy.is_some()
-                || tracked.is_awaited()
                 || wanted.replicas.contains_key(replica)
         });
     }

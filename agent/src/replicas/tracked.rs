@@ -138,16 +138,11 @@ impl TrackedReplica {
         self.unload_retry_at.max(handlers_end.unwrap_or_default())
     }
 
-    /// Whether calls are waiting for the replica to load. If it is unwanted, they leave once the routes name another.
-    pub(super) fn is_awaited(&self) -> bool {
-        self.history.is_presumed_ready() && self.actual.in_flight > 0
-    }
-
-    /// Whether the gateway should accept calls for the replica.
+    /// Whether the gateway should accept calls for the replica. Once it stops, waiting calls ask for another replica.
     pub(super) fn takes_calls(&self) -> bool {
         let is_stopping = self.actual.unwanted_since.is_some() && self.residence() == Residence::Unloading;
         let will_load = self.actual.unwanted_since.is_none() && self.history.is_presumed_ready();
-        self.is_awaited() || will_load || !is_stopping && self.address().is_some()
+        will_load || !is_stopping && self.address().is_some()
     }
 
     /// Whether the replica should respond to probes.
