@@ -188,7 +188,7 @@ impl<'a> Planner<'a> {
 
     fn load_cached(&mut self) {
         for entry in queue(self.node) {
-            let allowance = self.allowance(entry);
+            let allowance = self.allowance(entry).max(self.overlap(entry));
             let fits = match entry.need {
                 Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
                 _ => self.account.shortfall(entry.request) <= self.account.idle.saturating_add(allowance),
@@ -210,8 +210,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Returns the amount by which `entry` may exceed the capacity. Only a nested call may, because its callers cannot
-    /// free their memory before it has run. They lend it what they have requested but do not use.
+    /// Returns the amount by which a nested call may exceed the capacity, because its callers cannot free their memory
+    /// before it has run. They lend it what they have requested but do not use.
     ///
     /// A part is kept for other namespaces, and a part for the deepest call, so that some chain can always continue.
     fn allowance(&self, entry: &Entry<'_>) -> Memory {
@@ -236,6 +236,23 @@ impl<'a> Planner<'a> {
             .map(|other| if other.namespace == entry.namespace { 2 } else { 3 })
             .min();
         Memory::from_bytes(whole.bytes() / 4 * quarters.unwrap_or(4))
+    }
+
+    /// Returns the amount by which `entry` and a working replica of another version exceed the cache. They may run
+    /// together, or steady calls would prevent an update, and a version that never gets ready would block the old one.
+    fn overlap(&self, entry: &Entry<'_>) -> Memory {
+        let cache = self.account.cache();
+        let twin = self.working.iter().find(|other| {
+            other.version != entry.version
+                && other.function == entry.function
+                && other.namespace == entry.namespace
+        });
+        match twin {
+            Some(twin) if twin.class == Class::Cached && entry.request <= cache => {
+                twin.request.saturating_add(entry.request).saturating_sub(cache)
+            }
+            _ => Memory::ZERO,
+        }
     }
 
     /// Whether `entry` must let its namespace's work drain, to make room for a larger replica of another namespace.

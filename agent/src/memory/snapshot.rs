@@ -40,6 +40,10 @@ pub struct Entry<'a> {
     pub replica: ReplicaId,
     /// The namespace of its function.
     pub namespace: &'a str,
+    /// The name of its function.
+    pub function: &'a str,
+    /// The version of its function.
+    pub version: u64,
     /// Its claim to memory.
     pub class: Class,
     /// Its state.

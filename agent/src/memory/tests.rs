@@ -30,6 +30,8 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
     Entry {
         replica: ReplicaId(id),
         namespace: "anna",
+        function: "hello",
+        version: 1,
         class: Class::Cached,
         residence,
         since: ago(10),

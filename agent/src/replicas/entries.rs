@@ -9,7 +9,7 @@ use api::{
     Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
-    memory::{MemoryAccount, MemoryReport, Residence, tuning::SETTLE},
+    memory::{MemoryReport, Residence, tuning::SETTLE},
 };
 use gateway::Activity;
 
@@ -42,34 +42,34 @@ pub(super) struct Profile {
     /// The time limit of a call, if it is known.
     pub(super) time_limit: Option<Duration>,
     namespace: String,
+    function: String,
+    version: u64,
     request: Memory,
     kind: Option<SandboxKind>,
     is_image: bool,
-    /// If this node also has an older version of the function, the part of the cache that it needs.
-    predecessor: Option<Memory>,
+    /// Whether this node also has an older version of the function.
+    has_predecessor: bool,
 }
 
 impl Profile {
     /// `oldest` is the oldest version of the same function in the orders.
     pub(super) fn new(desired: &DesiredReplica, oldest: &DesiredReplica) -> Self {
-        let class = |order: &DesiredReplica| match order.spec.idle_limit(None) {
-            Some(_) => Class::Cached,
-            None => Class::Reserved,
-        };
         Self {
-            class: class(desired),
+            class: match desired.spec.idle_limit(None) {
+                Some(_) => Class::Cached,
+                None => Class::Reserved,
+            },
             time_limit: desired
                 .spec
                 .exec_timeout()
                 .or(desired.source.and(Some(SOURCE_TIME_LIMIT))),
             namespace: desired.spec.name.namespace().to_owned(),
+            function: desired.spec.name.name().to_owned(),
+            version: desired.version,
             request: desired.spec.memory_request(),
             kind: sandbox_kind(desired),
             is_image: desired.source.is_none(),
-            predecessor: (oldest.version < desired.version).then(|| match class(oldest) {
-                Class::Cached => oldest.spec.memory_request(),
-                _ => Memory::ZERO,
-            }),
+            has_predecessor: oldest.version < desired.version,
         }
     }
 }
@@ -126,25 +126,21 @@ impl TrackedReplica {
 
     /// Whether reporting the replica as ready without running it could hide a failure, or end a version that works.
     fn must_prove_itself(&self) -> bool {
-        self.history.has_failed() || self.profile.predecessor.is_some()
+        self.history.has_failed() || self.profile.has_predecessor
     }
 
-    fn entry(&self, replica: ReplicaId, cache: Memory, now: Now) -> Entry<'_> {
+    fn entry(&self, replica: ReplicaId, now: Now) -> Entry<'_> {
         let profile = &self.profile;
         let is_presumed_ready = self.history.is_presumed_ready();
-        let request = match (self.class, profile.predecessor, &self.actual.seen) {
-            // The leader overcommits a node that has no room for both versions during an update.
-            (Class::Cached, Some(older), _) if !is_presumed_ready => {
-                profile.request.min(cache.saturating_sub(older))
-            }
-            (class, _, Some(seen)) if class == Class::Leaving || profile.request == Memory::ZERO => {
-                seen.memory
-            }
+        let request = match &self.actual.seen {
+            Some(seen) if self.class == Class::Leaving || profile.request == Memory::ZERO => seen.memory,
             _ => profile.request,
         };
         Entry {
             replica,
             namespace: &profile.namespace,
+            function: &profile.function,
+            version: profile.version,
             class: self.class,
             residence: self.residence(),
             since: self.since(),
@@ -222,17 +218,6 @@ impl Replicas {
     }
 
     pub(super) fn snapshot(&self, now: Now) -> Snapshot<'_> {
-        let reserved = self
-            .tracked
-            .values()
-            .filter(|tracked| tracked.class == Class::Reserved);
-        let reservations = MemoryAccount {
-            capacity: self.capacity,
-            apps: self.advice.app_memory,
-            reserved: reserved.map(|tracked| tracked.profile.request).sum(),
-            ..MemoryAccount::default()
-        };
-        let cache = reservations.cache();
         Snapshot {
             now,
             capacity: self.capacity,
@@ -245,7 +230,7 @@ impl Replicas {
             entries: self
                 .tracked
                 .iter()
-                .map(|(replica, tracked)| tracked.entry(*replica, cache, now))
+                .map(|(replica, tracked)| tracked.entry(*replica, now))
                 .collect(),
         }
     }
