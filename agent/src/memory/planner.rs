@@ -255,7 +255,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether `entry` must let its namespace's work drain, to make room for a larger replica of another namespace.
+    /// Whether `entry` must let its namespace's work drain, to make room for a larger replica. That is done for the
+    /// namespace's own nested calls, and for a namespace that has much less memory.
     fn must_yield(&self, entry: &Entry<'_>) -> bool {
         let held = |namespace| {
             total(
@@ -269,7 +270,8 @@ impl<'a> Planner<'a> {
             && self.starved.iter().any(|other| {
                 other.request > entry.request
                     && other.request <= self.account.cache()
-                    && held(entry.namespace) > held(other.namespace).saturating_add(other.request)
+                    && (other.depth > 0 && other.namespace == entry.namespace
+                        || held(entry.namespace) > held(other.namespace).saturating_add(other.request))
             })
     }
 
@@ -323,8 +325,11 @@ impl<'a> Planner<'a> {
     /// Gives up one nested call if every working replica is waiting for one. Its callers then free their memory.
     fn break_deadlock(&mut self) {
         let nested = self.starved.iter().rfind(|entry| entry.depth > 0).copied();
+        let is_answering =
+            |other: &Entry<'_>| other.residence == Residence::Busy && other.depth > 0 && !other.is_calling;
         if let Some(entry) = nested
             && self.working.iter().all(|other| other.is_calling)
+            && !self.node.entries.iter().any(is_answering)
             && self.is_past(entry.since + MEASURED_AFTER)
         {
             self.plan.obstacles.insert(entry.replica, Obstacle::Callers);
@@ -332,6 +337,10 @@ impl<'a> Planner<'a> {
     }
 
     fn freeze_idle(&mut self) {
+        if !self.working.is_empty() {
+            // The end of a call does not cause a plan.
+            self.is_past(self.node.now + FREEZE_AFTER);
+        }
         for entry in std::mem::take(&mut self.idle) {
             let idle_since = entry.since.max(entry.used_at.unwrap_or_default());
             if entry.residence == Residence::Idle && self.is_past(idle_since + FREEZE_AFTER) {
