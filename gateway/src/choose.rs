@@ -50,7 +50,15 @@ fn less_busy(
         ReplicaLocation::Local(None) => 2,
     };
     let rank = |target: &Target| (target.load.known_in_flight(), distance(target));
-    Some(if rank(second) < rank(first) { second } else { first })
+    let better = if rank(second) < rank(first) { second } else { first };
+    if matches!(better.location, ReplicaLocation::Local(None)) {
+        // Loading it might unload an idle replica of the same function.
+        let idle = targets
+            .iter()
+            .find(|target| usable(target) && rank(target) == (0, 0));
+        return idle.or(Some(better));
+    }
+    Some(better)
 }
 
 #[cfg(test)]
@@ -127,6 +135,18 @@ mod tests {
         assert_eq!(chosen(&targets, None, 0), Some(2));
         let _call = start_call(&targets[1].load);
         assert_eq!(chosen(&targets, None, 0), Some(1));
+    }
+
+    #[test]
+    fn no_replica_is_loaded_while_a_local_one_is_idle() {
+        let unloaded = |replica| Target {
+            location: ReplicaLocation::Local(None),
+            ..remote_target(replica)
+        };
+        let targets = [unloaded(1), unloaded(2), local_target(3)];
+        for _ in 0..50 {
+            assert_eq!(chosen(&targets, None, 0), Some(3));
+        }
     }
 
     #[test]
