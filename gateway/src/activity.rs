@@ -82,7 +82,7 @@ impl Moment {
     /// Returns the time in microseconds. It is never 0, which stands for "never".
     fn now() -> u64 {
         static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
-        let time = EPOCH.elapsed();
+        let time = tokio::time::Instant::now().duration_since((*EPOCH).into());
         time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()) + 1
     }
 
