@@ -3,18 +3,21 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, LazyLock, OnceLock, Weak,
+        Arc, OnceLock, Weak,
         atomic::{
             AtomicBool, AtomicU32, AtomicU64,
             Ordering::{Relaxed, SeqCst},
         },
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use api::ReplicaId;
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 use crate::{Gateway, abandoned, counters::ReplicaLoad, delay::Delays, gateway::Inner, limiter::Turn};
 
@@ -75,20 +78,34 @@ impl Signals {
 }
 
 /// An instant that can be recorded without a lock.
-#[derive(Debug, Default)]
-pub(crate) struct Moment(AtomicU64);
+#[derive(Debug)]
+pub(crate) struct Moment {
+    epoch: Instant,
+    /// One more than the microseconds since the epoch, or 0 for "never".
+    micros: AtomicU64,
+}
+
+impl Default for Moment {
+    fn default() -> Self {
+        Self {
+            epoch: Instant::now(),
+            micros: AtomicU64::new(0),
+        }
+    }
+}
 
 impl Moment {
-    /// Returns the time in microseconds. It is never 0, which stands for "never".
-    fn now() -> u64 {
-        static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
-        let time = tokio::time::Instant::now().duration_since((*EPOCH).into());
-        time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()) + 1
+    fn set(&self, now: Instant) {
+        let time = now - self.epoch;
+        self.micros.store(
+            time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()) + 1,
+            Relaxed,
+        );
     }
 
     pub(crate) fn elapsed(&self) -> Option<Duration> {
-        let at = self.0.load(Relaxed);
-        (at > 0).then(|| Duration::from_micros(Self::now().saturating_sub(at)))
+        let micros = self.micros.load(Relaxed).checked_sub(1)?;
+        Some((self.epoch + Duration::from_micros(micros)).elapsed())
     }
 }
 
@@ -106,7 +123,7 @@ pub(crate) struct Work {
     pub(crate) last_sent: Moment,
     last_finished: Moment,
     /// When a client last left, if its handler may still be running.
-    pub(crate) abandoned_at: Mutex<Option<tokio::time::Instant>>,
+    pub(crate) abandoned_at: Mutex<Option<Instant>>,
     pub(crate) delays: Delays,
 }
 
@@ -190,11 +207,11 @@ impl LocalCall {
     }
 
     /// Records that the request is being sent to the replica, and returns the time.
-    pub(crate) fn run(&mut self) -> Moment {
-        let now = Moment::now();
+    pub(crate) fn run(&mut self) -> Instant {
+        let now = Instant::now();
         self.stage = Stage::Running;
-        self.load.work.last_sent.0.store(now, Relaxed);
-        Moment(now.into())
+        self.load.work.last_sent.set(now);
+        now
     }
 
     /// Records that the request has not reached the replica after all.
@@ -216,7 +233,7 @@ impl Drop for LocalCall {
             Stage::Running => {
                 abandoned::keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished))
             }
-            Stage::Finished => work.last_finished.0.store(Moment::now(), Relaxed),
+            Stage::Finished => work.last_finished.set(Instant::now()),
         }
         if self.depth > 0 {
             work.depths.lock().retain(|depth, calls| {

@@ -118,7 +118,7 @@ impl Inner {
         }
         self.rewrite_response_headers(&mut response);
         if response.status == StatusCode::GATEWAY_TIMEOUT {
-            delays.explain_timeout(&mut response, earlier_ms, sent.elapsed().unwrap_or_default());
+            delays.explain_timeout(&mut response, earlier_ms, sent.elapsed());
         }
         if outgoing.depth() > 0
             && let Some(delay) = delays.since(earlier_ms)
@@ -138,6 +138,7 @@ impl Inner {
         outgoing: &mut Outgoing,
     ) -> Result<Arc<Local>, NotLoaded> {
         outgoing.enter(Step::Wake);
+        let is_hop = function.is_none();
         let function = function
             .cloned()
             .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
@@ -150,6 +151,12 @@ impl Inner {
             // A job's coordinator chooses the next worker itself.
             (Err(NotLoaded::Moved), Some(delay)) if outgoing.headers.contains(JOB) => {
                 Err(self.give_up(delay))
+            }
+            // The sending gateway no longer has a long body, so the call must continue from here.
+            (Err(NotLoaded::Gone), _)
+                if is_hop && !outgoing.source.is_short() && !outgoing.headers.contains(JOB) =>
+            {
+                Err(NotLoaded::Moved)
             }
             (result, _) => result,
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use http::{Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
+use tokio::time::timeout_at;
 use tracing::debug;
 use transport::Peer;
 
@@ -16,6 +17,7 @@ use api::{NodeId, ReplicaId};
 use crate::{
     Body, Gateway,
     choose::choose,
+    counters::Demand,
     deliver::report_delay,
     gateway::Inner,
     headers::{NODE, REFUSED, TIMELINE},
@@ -124,7 +126,15 @@ impl Inner {
         outgoing: &mut Outgoing,
     ) -> Result<BoxedResponse, AttemptError> {
         let path = outgoing.target.as_str();
-        let entry = self.table.load().find(&path[name_at..rest_at]).cloned();
+        let find = || self.table.load().find(&path[name_at..rest_at]).cloned();
+        if let Some(entry) = find().filter(|entry| entry.targets.is_empty())
+            && let Some(deadline) = outgoing.journey.as_ref().and_then(|journey| journey.deadline)
+        {
+            let _demand = Demand::new(entry.counts.clone());
+            self.wake.notify_one();
+            _ = timeout_at(deadline, self.routed(&entry)).await;
+        }
+        let entry = find();
         // The function may have become protected while the call was waiting.
         let entry =
             entry.filter(|entry| entry.policy.is_none() || path.starts_with(path::CHECKED_HOP_PREFIX));

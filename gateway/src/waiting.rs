@@ -146,7 +146,8 @@ impl Inner {
         result
     }
 
-    async fn routed(&self, entry: &Entry) {
+    /// Waits until the function has a replica or is removed, without a time limit.
+    pub(crate) async fn routed(&self, entry: &Entry) {
         let name = entry.function.to_string();
         let is_unchanged =
             |current: &Arc<Entry>| current.targets.is_empty() && Arc::ptr_eq(&current.counts, &entry.counts);

@@ -57,6 +57,23 @@ async fn waiting_call_takes_its_long_body_to_the_replacement() {
 }
 
 #[tokio::test]
+async fn forwarded_call_with_a_long_body_outlasts_its_replica() {
+    let mut bramble = Bramble::start(2).await;
+    add_unloaded(&mut bramble, "word", 1, 1);
+    let body = Bytes::from(vec![7; 1 << 20]);
+    let request = Request::post("/function/word/echo").body(body.clone()).unwrap();
+    let call = tokio::spawn(fetch(bramble.nodes[0].public, request));
+    until_in_flight(&bramble, 1, 1, 1).await;
+    bramble.unroute("word", 1);
+    bramble.nodes[1].gateway.set_local(&[].into());
+    bramble.nodes[1].gateway.woken().await;
+
+    let replica = Replica::start("new").await;
+    bramble.place("word", 2, 0, replica.address);
+    assert!(call.await.unwrap().body == body);
+}
+
+#[tokio::test]
 async fn blocked_call_tries_each_replica_once_and_keeps_waiting() {
     for obstacle in [Obstacle::Memory, Obstacle::Engine] {
         let mut bramble = Bramble::start(4).await;
