@@ -11,6 +11,7 @@ use api::{
     message,
 };
 use bytes::Bytes;
+use http::StatusCode;
 use http1::{Headers, Name, name::CONTENT_LENGTH};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -22,6 +23,10 @@ use crate::{
 
 /// The response header that takes a [`Delay`] back to the client's gateway. Functions cannot set it.
 pub(crate) const DELAY: Name = Name::new("x-bramble-delay");
+
+/// A replica whose open nested calls get this much deeper is calling itself through others. It is two rounds of two
+/// functions.
+const RECURSIVE_DESCENT: u8 = 4;
 
 /// One call's wait for a function to load.
 #[derive(Clone, Debug)]
@@ -168,6 +173,8 @@ struct Calling {
     callee: FunctionName,
     since: Instant,
     until: Option<Instant>,
+    first_depth: u8,
+    is_recursive: bool,
 }
 
 #[derive(Debug)]
@@ -178,15 +185,25 @@ struct Recent {
 }
 
 impl Delays {
-    pub(crate) fn start_calling(&self, callee: &FunctionName) {
+    pub(crate) fn start_calling(&self, callee: &FunctionName, depth: u8, is_itself: bool) {
         let mut calling = self.calling.lock();
-        if calling.as_ref().is_none_or(|calling| calling.until.is_some()) {
-            *calling = Some(Calling {
-                callee: callee.clone(),
-                since: Instant::now(),
-                until: None,
-            });
-        }
+        calling.take_if(|calling| calling.until.is_some());
+        let calling = calling.get_or_insert_with(|| Calling {
+            callee: callee.clone(),
+            since: Instant::now(),
+            until: None,
+            first_depth: depth,
+            is_recursive: false,
+        });
+        let descent = depth.saturating_sub(calling.first_depth);
+        calling.is_recursive |= descent >= RECURSIVE_DESCENT || (is_itself && descent > 0);
+    }
+
+    /// Whether the replica was part of a recursion at any time within the last `period`.
+    pub(crate) fn was_recursive(&self, period: Duration) -> bool {
+        self.calling.lock().as_ref().is_some_and(|calling| {
+            calling.is_recursive && calling.until.is_none_or(|until| until.elapsed() < period)
+        })
     }
 
     pub(crate) fn stop_calling(&self) {
@@ -205,12 +222,25 @@ impl Delays {
             return Some(delay.timeout_message());
         }
         let calling = self.calling.lock();
-        let Calling { callee, since, until } = calling.as_ref()?;
+        let Calling {
+            callee,
+            since,
+            until,
+            is_recursive,
+            ..
+        } = calling.as_ref()?;
         let open = since
             .elapsed()
             .min(elapsed)
             .saturating_sub(until.map_or(Duration::ZERO, |until| until.elapsed()));
         (open > elapsed / 2).then(|| {
+            if *is_recursive {
+                return message!(
+                    "gateway.timeout-recursion",
+                    "the function ran out of time because it calls itself, directly or through others. Check that the \
+                     recursion ends, or raise exec_timeout."
+                );
+            }
             message!(
                 "gateway.timeout-calling",
                 "the function ran out of time after waiting {seconds} s for {function}. Find out why {function} is \
@@ -218,16 +248,29 @@ impl Delays {
                 function = callee.name(),
                 seconds = seconds(open)
             )
-})
+        })
     }
 
-    /// Corrects a runtime's explanation of a timeout. The response remains the function's own error, so the same people
-    /// may see it.
+    /// Corrects a runtime's explanation of a timeout or a crash. The response remains the function's own error, so the
+    /// same people may see it.
     #[cold]
-    pub(crate) fn explain_timeout(&self, response: &mut BoxedResponse, earlier_ms: u64, elapsed: Duration) {
+    pub(crate) fn explain_failure(&self, response: &mut BoxedResponse, earlier_ms: u64, elapsed: Duration) {
         let headers = &mut response.headers;
         let id = headers.get(FUNCTION_ERROR_I18N);
-        let Some(message) = id.and_then(|_| self.timeout_reason(earlier_ms, elapsed)) else {
+        let message = match id {
+            Some(_) if response.status == StatusCode::GATEWAY_TIMEOUT => {
+                self.timeout_reason(earlier_ms, elapsed)
+            }
+            Some(id) if id.starts_with(br#"{"id":"watchdog.exited""#) && self.was_recursive(elapsed) => {
+                Some(message!(
+                    "gateway.exited-in-recursion",
+                    "the function calls itself, and has exited, probably for lack of memory. Check that the recursion \
+                 ends, or make fewer calls at once."
+                ))
+            }
+            _ => None,
+        };
+        let Some(message) = message else {
             return;
         };
         let text = match headers

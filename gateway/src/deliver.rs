@@ -117,8 +117,8 @@ impl Inner {
             return Err(AttemptError::Busy);
         }
         self.rewrite_response_headers(&mut response);
-        if response.status == StatusCode::GATEWAY_TIMEOUT {
-            delays.explain_timeout(&mut response, earlier_ms, sent.elapsed());
+        if response.status.is_server_error() {
+            delays.explain_failure(&mut response, earlier_ms, sent.elapsed());
         }
         if outgoing.depth() > 0
             && let Some(delay) = delays.since(earlier_ms)

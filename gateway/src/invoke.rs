@@ -230,7 +230,11 @@ impl Inner {
         let mut call = Call::start(entry.counts.clone());
         let max_calls = self.config.max_calls;
         let mut response = if call.concurrent_calls() > max_calls {
-            responses::too_many_calls(entry.function.name(), max_calls)
+            if nested.is_some_and(|nested| nested.caller.load.work.delays.was_recursive(Duration::ZERO)) {
+                responses::too_many_recursive_calls(entry.function.name(), max_calls)
+            } else {
+                responses::too_many_calls(entry.function.name(), max_calls)
+            }
         } else {
             let rest_at = outgoing.target.as_str().len() - called.rest.len();
             if let Some(nested) = nested {

@@ -68,7 +68,11 @@ impl Gateway {
 impl Inner {
     /// Marks a call to `callee` as nested, and limits its waiting to the time that its caller has left.
     pub(crate) async fn nest(&self, nested: Arc<NestedCall>, callee: &Entry, outgoing: &mut Outgoing) {
-        nested.caller.load.work.delays.start_calling(&callee.function);
+        let load = &nested.caller.load;
+        let is_itself = load.function.get() == Some(&callee.function);
+        load.work
+            .delays
+            .start_calling(&callee.function, nested.depth, is_itself);
         let may_wait =
             callee.targets.is_empty() || callee.targets.iter().any(|target| target.loaded().is_none());
         let left = match headers::time_left(&outgoing.headers) {

@@ -236,6 +236,17 @@ pub(crate) fn too_many_calls(function: &str, limit: u32) -> BoxedResponse {
     ))
 }
 
+/// Like [`too_many_calls`], for a caller that is part of a recursion.
+pub(crate) fn too_many_recursive_calls(function: &str, limit: u32) -> BoxedResponse {
+    retry_later(&message!(
+        "gateway.too-many-recursive-calls",
+        "{function} has reached its limit of {limit} calls at once, because a function calls itself; check that the \
+         recursion ends",
+        function,
+        limit
+    ))
+}
+
 /// Returns 429 when all replicas stayed busy until the timeout.
 pub(crate) fn all_busy(function: &str, limit: Duration) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
