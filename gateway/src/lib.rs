@@ -85,3 +85,4 @@ pub use runs::RunCall;
 pub use sandbox::sandbox_data;
 pub use threads::Threads;
 pub use timeline::{HelperStep, Step};
+pub use waiting::STATUS_SUFFIX;

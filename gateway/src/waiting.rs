@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use api::{
     Message, MessageId, NodeId,
     leader::sync::PROBLEM_PREFIX,
-    memory::{Obstacle, tuning::SLOW_STEP},
+    memory::{
+        Obstacle,
+        tuning::{PATIENCE, SLOW_STEP},
+    },
 };
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
@@ -23,6 +26,10 @@ use crate::{
     responses::{self, BoxedResponse},
     table::Entry,
 };
+
+/// Follows a function's name, to ask the leader for its status even if the problem may soon pass. A leader of release
+/// 0.8 reports nothing.
+pub const STATUS_SUFFIX: &str = "/status";
 
 /// The delay before asking the leader whether the function can run. Most replicas are ready sooner.
 const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
@@ -134,16 +141,22 @@ impl Inner {
         let started = Instant::now();
         let function = &entry.function;
         self.request_replica(call);
-        let result = tokio::select! {
+        let routed = tokio::select! {
             biased;
-            routed = timeout_at(deadline, self.routed(entry)) => routed.map_err(|_| {
-                responses::no_replica(&function.to_string(), Duration::from_secs(started.elapsed().as_secs().max(1)))
-            }),
-            problem = self.problem(entry) => Err(responses::cannot_run(function.name(), &problem)),
+            routed = timeout_at(deadline, self.routed(entry)) => routed,
+            problem = self.problem(entry) => return Err(responses::cannot_run(function.name(), &problem)),
         };
+        if routed.is_err() {
+            let waited = Duration::from_secs(started.elapsed().as_secs().max(1));
+            let path = format!("{PROBLEM_PREFIX}{function}{STATUS_SUFFIX}");
+            return Err(match timeout(PATIENCE / 2, self.query_leader(&path)).await {
+                Ok(Some(status)) => responses::cannot_run(function.name(), &status),
+                _ => responses::no_replica(&function.to_string(), waited),
+            });
+        }
         let delay = self.delay(function, Obstacle::Starts, started.elapsed());
         nested.caller.load.work.delays.record(started, &delay);
-        result
+        Ok(())
     }
 
     /// Waits until the function has a replica or is removed, without a time limit.

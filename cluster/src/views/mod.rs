@@ -281,7 +281,7 @@ const PUBLIC_MESSAGE_IDS: [&str; 5] = [
 ];
 
 /// Describes a function's status for anyone who calls it.
-fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
+pub fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
     let mut sentences = sentences(state, memory, name);
     let all = sentences.len();
     if is_private_function(state, name) {

@@ -83,9 +83,18 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
         return StatusCode::NOT_FOUND.into_response();
     }
     let wall = bramble.clock.wall();
-    let function = request.rest.parse().ok();
     let (state, memory) = (bramble.state(), bramble.memory());
-    let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, wall));
+    let problem = match request.rest.strip_suffix(gateway::STATUS_SUFFIX) {
+        Some(name) => name
+            .parse()
+            .ok()
+            .map(|name| cluster::views::status_for_callers(&state, &memory, &name)),
+        None => request
+            .rest
+            .parse()
+            .ok()
+            .and_then(|name| cluster::views::problem(&state, &memory, &name, wall)),
+    };
     problem.map_or_else(
         || StatusCode::NO_CONTENT.into_response(),
         |problem| PlainText(problem).into_response(),
