@@ -79,7 +79,7 @@ impl Delay {
     }
 
     /// Returns the error for a caller that has run out of time.
-    fn timeout_message(&self) -> Message {
+    pub(crate) fn timeout_message(&self) -> Message {
         let function = self.function.as_str();
         let node = self.node.as_str();
         let seconds = seconds(self.waited);

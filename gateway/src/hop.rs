@@ -143,13 +143,21 @@ impl Inner {
         let target = journey
             .choose(&entry.targets, None, self.now_ms())
             .ok_or(AttemptError::Refused)?;
-        match &target.location {
+        let outcome = match &target.location {
             ReplicaLocation::Local(_) => self.deliver(target, None, rest_at, outgoing).await,
             ReplicaLocation::Remote(remote) => {
                 self.forward_to_node(remote, target, &entry, rest_at, outgoing)
                     .await
             }
+        };
+        if matches!(outcome, Err(AttemptError::Refused)) {
+            let tried = &mut outgoing.journey.get_or_insert_default().tried;
+            tried.push(target.replica);
+            if entry.targets.iter().any(|other| !tried.contains(&other.replica)) {
+                return Err(AttemptError::Moved);
+            }
         }
+        outcome
     }
 
     /// Returns the requested replica if it is local, or else another local replica of the same function.

@@ -318,7 +318,16 @@ impl Inner {
                 timeout_unless_progressing(is_progressing, response, limit).await
             };
             let Some(outcome) = outcome else {
-                return responses::timed_out(entry.function.name(), limit);
+                return match outgoing
+                    .journey
+                    .as_ref()
+                    .and_then(|journey| journey.delay.as_ref())
+                {
+                    Some(delay) if delay.waited > limit / 2 => {
+                        responses::platform_error(StatusCode::GATEWAY_TIMEOUT, &delay.timeout_message())
+                    }
+                    _ => responses::timed_out(entry.function.name(), limit),
+                };
             };
             if let Some(failure) = self.classify_failure(&outcome, &entry, min_timeout) {
                 let attempt = Attempt {

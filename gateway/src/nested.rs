@@ -7,6 +7,7 @@ use std::{
 };
 
 use api::FunctionName;
+use http1::Name;
 use tokio::time::Instant;
 
 use crate::{
@@ -20,6 +21,9 @@ use crate::{
 
 /// The time that a watchdog adds to the deadline that it passes to nested calls.
 const WATCHDOG_MARGIN: Duration = Duration::from_secs(1);
+
+/// The length of a chain of `bramble.call`s. Any client can send it, so it may only lower a depth.
+const CLAIMED_DEPTH: Name = Name::new("x-bramble-depth");
 
 /// A guard for a nested call or a job. Its caller counts as calling until the guard is dropped.
 #[derive(Debug)]
@@ -70,9 +74,12 @@ impl Inner {
     pub(crate) async fn nest(&self, nested: Arc<NestedCall>, callee: &Entry, outgoing: &mut Outgoing) {
         let load = &nested.caller.load;
         let is_itself = load.function.get() == Some(&callee.function);
-        load.work
-            .delays
-            .start_calling(&callee.function, nested.depth, is_itself);
+        // Otherwise, overlapping calls that each call their own function once would look like one ever longer chain.
+        let depth = match headers::number::<u8>(&outgoing.headers, CLAIMED_DEPTH) {
+            Some(claimed) if is_itself => claimed.clamp(1, nested.depth),
+            _ => nested.depth,
+        };
+        load.work.delays.start_calling(&callee.function, depth, is_itself);
         let may_wait =
             callee.targets.is_empty() || callee.targets.iter().any(|target| target.loaded().is_none());
         let left = match headers::time_left(&outgoing.headers) {
@@ -85,7 +92,7 @@ impl Inner {
             journey.deadline =
                 Some(Instant::now() + load_limit(callee.wait_limit(self.config.wait_limit), left));
         }
-        journey.depth = nested.depth;
+        journey.depth = depth;
         journey.nested = Some(nested);
     }
 
