@@ -187,7 +187,7 @@ impl<'a> Planner<'a> {
     }
 
     fn load_cached(&mut self) {
-        for entry in queue(self.node) {
+        for entry in queue(self.node, self.account.available()) {
             let allowance = self.allowance(entry).max(self.overlap(entry));
             let fits = match entry.need {
                 Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
@@ -322,15 +322,24 @@ impl<'a> Planner<'a> {
         self.node.is_short || !has_own && !self.node.could_stay_loaded(entry, self.account.cache())
     }
 
-    /// Gives up one nested call if every working replica is waiting for one. Its callers then free their memory.
+    /// Gives up one nested call if every working replica is waiting for one, and no work has begun or ended for a
+    /// while. Its callers then free their memory.
     fn break_deadlock(&mut self) {
         let nested = self.starved.iter().rfind(|entry| entry.depth > 0).copied();
         let is_answering =
             |other: &Entry<'_>| other.residence == Residence::Busy && other.depth > 0 && !other.is_calling;
+        let progress = self
+            .node
+            .entries
+            .iter()
+            .filter_map(|other| match other.residence {
+                Residence::Busy => Some(other.since),
+                _ => other.used_at,
+            });
         if let Some(entry) = nested
             && self.working.iter().all(|other| other.is_calling)
             && !self.node.entries.iter().any(is_answering)
-            && self.is_past(entry.since + MEASURED_AFTER)
+            && self.is_past(progress.fold(entry.since, Duration::max) + MEASURED_AFTER)
         {
             self.plan.obstacles.insert(entry.replica, Obstacle::Callers);
         }
@@ -404,7 +413,7 @@ struct Turn {
 }
 
 /// Returns the waiting replicas of the cache, in the order of their turns.
-fn queue<'a>(node: &'a Snapshot<'a>) -> Vec<&'a Entry<'a>> {
+fn queue<'a>(node: &'a Snapshot<'a>, available: Memory) -> Vec<&'a Entry<'a>> {
     let cached = || node.entries.iter().filter(|entry| entry.class == Class::Cached);
     let mut waiting: Vec<_> = cached()
         .filter(|entry| entry.residence == Residence::Waiting)
@@ -418,7 +427,6 @@ fn queue<'a>(node: &'a Snapshot<'a>) -> Vec<&'a Entry<'a>> {
             let siblings = cached().filter(|other| other.namespace == entry.namespace);
             (0, siblings.filter_map(|other| other.loaded_at).max())
         });
-        *round += 1;
         let turn = Turn {
             need: entry.need,
             is_outer: entry.depth == 0,
@@ -427,6 +435,8 @@ fn queue<'a>(node: &'a Snapshot<'a>) -> Vec<&'a Entry<'a>> {
             since: entry.since,
         };
         turns.push((turn, entry));
+        // A replica that has no room does not use up its namespace's turn.
+        *round += usize::from(entry.depth > 0 || entry.request <= available);
     }
     turns.sort_by(|(one, _), (other, _)| one.cmp(other));
     turns.into_iter().map(|(_, entry)| entry).collect()
