@@ -8,8 +8,8 @@ use api::{
     memory::{
         EngineHealth, MemoryAccount, Obstacle, Residence,
         tuning::{
-            CONCURRENT_LOADS, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, POPULAR_CALLS, SETTLE,
-            SLOW_STEP,
+            CONCURRENT_LOADS, ENGINE_HUNG, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, POPULAR_CALLS,
+            SETTLE, SLOW_STEP,
         },
     },
 };
@@ -25,7 +25,7 @@ use super::{
 pub struct Plan {
     /// The waiting replicas that may start.
     pub load: Vec<ReplicaId>,
-    /// The idle replicas that give up their memory or their sandbox.
+    /// The replicas without calls that give up their memory or their sandbox.
     pub unload: Vec<ReplicaId>,
     /// The replicas to freeze.
     pub freeze: Vec<ReplicaId>,
@@ -188,12 +188,7 @@ impl<'a> Planner<'a> {
 
     fn load_cached(&mut self) {
         for entry in queue(self.node, self.account.available()) {
-            let allowance = self.allowance(entry).max(self.overlap(entry));
-            let fits = match entry.need {
-                Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
-                _ => self.account.shortfall(entry.request) <= self.account.idle.saturating_add(allowance),
-            };
-            if !fits || self.must_yield(entry) {
+            if !self.find_room(entry) || self.must_yield(entry) {
                 if entry.is_new && entry.need != Need::Trial {
                     self.plan.defer.push(entry.replica);
                 }
@@ -208,6 +203,46 @@ impl<'a> Planner<'a> {
                 self.plan.defer.push(entry.replica);
             }
         }
+    }
+
+    /// Whether `entry` fits once the replicas that must give way to it are unloaded.
+    fn find_room(&mut self, entry: &Entry<'_>) -> bool {
+        let allowance = self.allowance(entry).max(self.overlap(entry));
+        let missing = self.account.shortfall(entry.request).saturating_sub(allowance);
+        match entry.need {
+            Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
+            // Replicas that never get ready must not keep unloading each other.
+            Need::Trial if entry.loaded_at.is_some() => {
+                missing
+                    <= total(
+                        self.idle
+                            .iter()
+                            .copied()
+                            .filter(|other| other.need != Need::Trial),
+                    )
+            }
+            Need::Trial => missing <= self.account.idle,
+            Need::Call => missing <= self.account.idle || self.give_up_slow_loads(missing),
+        }
+    }
+
+    /// Treats the slow loads that no call waits for as idle, if the idle memory then covers what is `missing`.
+    fn give_up_slow_loads(&mut self, missing: Memory) -> bool {
+        let (slow, working): (Vec<_>, Vec<_>) = self.working.clone().into_iter().partition(|other| {
+            other.class == Class::Cached
+                && other.residence == Residence::Loading
+                && other.need != Need::Call
+                && self.is_past(other.since + SLOW_STEP)
+        });
+        let held = total(slow.iter().copied());
+        let helps = missing <= self.account.idle.saturating_add(held);
+        if helps {
+            self.account.busy = self.account.busy.saturating_sub(held);
+            self.account.idle = self.account.idle.saturating_add(held);
+            self.working = working;
+            self.idle.extend(slow);
+        }
+        helps
     }
 
     /// Returns the amount by which a nested call may exceed the capacity, because its callers cannot free their memory
@@ -392,7 +427,15 @@ impl<'a> Planner<'a> {
                     *obstacle = Obstacle::Engine;
                 }
                 let obstacle = *obstacle;
-                if obstacle != Obstacle::Starts && self.is_past(entry.since + PATIENCE) {
+                let is_blocked = if obstacle == Obstacle::Starts {
+                    // An engine can answer pings while its steps hang. A first load may be a download, so it never moves.
+                    matches!(entry.residence, Residence::Loading | Residence::Unloading)
+                        && entry.used_at.is_some()
+                        && self.is_past(entry.since + ENGINE_HUNG)
+                } else {
+                    self.is_past(entry.since + PATIENCE)
+                };
+                if is_blocked {
                     self.plan.blocked.insert(entry.replica, obstacle);
                 }
             }

@@ -127,6 +127,16 @@ fn large_nested_call_runs_only_if_its_callers_have_memory_to_lend() {
 }
 
 #[test]
+fn stuck_reload_is_reported_although_the_engine_answers() {
+    let mut node = node(vec![entry(1, Residence::Loading, 24)]);
+    node.entries[0].need = Need::Call;
+    assert_eq!(plan(&node).blocked, [(ReplicaId(1), Obstacle::Starts)].into());
+
+    node.entries[0].used_at = None;
+    assert!(plan(&node).blocked.is_empty());
+}
+
+#[test]
 fn namespaces_take_turns() {
     let mut node = node((1..10).map(|id| entry(id, Waiting, 24)).collect());
     node.entries.push(Entry {

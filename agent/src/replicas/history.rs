@@ -120,6 +120,12 @@ impl History {
         self.exit_excused = true;
     }
 
+    /// Records that a start is being given up for a call to another replica, which is not a failure.
+    pub(super) fn record_cancelled_start(&mut self) {
+        self.just_started = false;
+        self.exit_counted = true;
+    }
+
     /// Records that the replica is giving up its memory. If it is not ready, its run has failed.
     pub(super) fn record_unload(&mut self, actual: &mut Actual, now: Now) {
         if self.is_ready() {

@@ -126,7 +126,7 @@ impl Replicas {
     fn hold_planned(&mut self, hold: HoldCalls<'_>, now: Now) -> bool {
         self.plan.unload.iter().chain(&self.plan.freeze).all(|replica| {
             let tracked = self.tracked.get_mut(replica);
-            tracked.is_none_or(|tracked| tracked.hold(*replica, hold, now))
+            tracked.is_none_or(|tracked| tracked.address().is_none() || tracked.hold(*replica, hold, now))
         })
     }
 
@@ -135,7 +135,9 @@ impl Replicas {
         let plan = &self.plan;
         self.short_of_room.clear();
         for (&replica, tracked) in &mut self.tracked {
-            if tracked.actual.busy.is_some() {
+            let cancels_start =
+                matches!(tracked.actual.busy, Some(Busy::Starting(_))) && plan.unload.contains(&replica);
+            if tracked.actual.busy.is_some() && !cancels_start {
                 continue;
             }
             let is_restart = tracked.residence() == Residence::Loading && tracked.actual.address().is_none();

@@ -86,7 +86,11 @@ impl TrackedReplica {
 
     /// Records that `step` has begun to unload this idle replica, and returns it.
     pub(super) fn begin_unload(&mut self, step: Step, now: Now) -> Step {
-        self.history.record_unload(&mut self.actual, now);
+        if self.residence() == Residence::Loading {
+            self.history.record_cancelled_start();
+        } else {
+            self.history.record_unload(&mut self.actual, now);
+        }
         self.actual.busy = Some(Busy::Unloading);
         self.is_retired = true;
         self.enter_step(&step, now);
