@@ -245,7 +245,9 @@ impl<'a> Draft<'a> {
                 room.add(&footprint);
                 let is_on_its_way = match self.residence(node, id) {
                     Residence::Unloaded => replica.phase == Phase::Starting,
-                    Residence::Waiting => !self.is_blocked(node, id),
+                    Residence::Waiting => {
+                        !self.is_blocked(node, id) && footprint.request.memory <= room.available()
+                    }
                     _ => false,
                 };
                 if is_on_its_way && room.caches(&footprint) {

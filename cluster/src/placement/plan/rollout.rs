@@ -212,6 +212,14 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 };
                 let counts = self.counts();
                 let placed = self.draft.place(self.function, &counts, 1, occasion);
+                if placed.is_empty()
+                    && self.has_replica_with_room()
+                    && self.draft.is_blocked(replica.node, id)
+                {
+                    // Its calls have tried the other replicas, and return to them only if this one goes.
+                    self.drain.insert(id);
+                    continue;
+                }
                 if placed.is_empty() {
                     stranded_on = Some(replica.node);
                     self.fresh.push((id, replica));
@@ -223,6 +231,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
             self.old.push((id, replica));
         }
         stranded_on
+    }
+
+    /// Whether one of the function's cached replicas is on a node that could load it now.
+    fn has_replica_with_room(&self) -> bool {
+        self.fresh.iter().any(|(_, replica)| {
+            replica.phase == Phase::Ready
+                && self.draft.state.is_cached(replica)
+                && self.draft.engine(replica.node) == EngineHealth::Working
+                && !self.draft.blocks(replica.node, self.name)
+                && self.function.spec.memory_request() <= self.draft.room(replica.node).available()
+        })
     }
 
     /// Places as many job workers as fit. A job can run with fewer workers, so those that do not fit are not reported
