@@ -20,14 +20,11 @@ use crate::{
 const STARTUP_DELAY: Duration = Duration::from_secs(20);
 
 /// The pause after each replica is replaced, so that the replicas do not all restart at once.
-const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE: Duration = Duration::from_secs(5);
 
 /// The interval between checks of the same replica. It is long, because each failed attempt to replace the replica may
 /// write to the SD card.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
-
-/// The number of pauses between searches for unchecked replicas, and the most that one replacement delays the next.
-const PAUSES: u32 = 5;
 
 impl TrackedReplica {
     /// Whether the replica should be unloaded as soon as it is idle.
@@ -51,12 +48,6 @@ impl Replicas {
             tracked.has_outdated_runtime = true;
         }
     }
-
-    fn is_renewing(&self, replica: ReplicaId) -> bool {
-        self.tracked
-            .get(&replica)
-            .is_some_and(|tracked| tracked.awaits_renewal() || tracked.actual.busy.is_some())
-    }
 }
 
 /// Marks outdated replicas one at a time. Never returns.
@@ -76,7 +67,7 @@ pub(crate) async fn run(engine: Arc<impl Engine>, shared: SharedReplicas) {
             }
             checked.insert(replica);
         }
-        sleep(PAUSES * PAUSE).await;
+        sleep(PAUSE).await;
     }
 }
 
@@ -89,12 +80,7 @@ async fn renew(engine: &impl Engine, shared: &SharedReplicas, replica: ReplicaId
         info!(%replica, function = %desired.spec.name, "replacing a replica whose runtime is outdated");
         shared.lock().mark_outdated(replica);
         shared.wake_reconciler();
-        for _ in 0..PAUSES {
-            sleep(PAUSE).await;
-            if !shared.lock().is_renewing(replica) {
-                break;
-            }
-        }
+        sleep(PAUSE).await;
     }
     Ok(())
 }

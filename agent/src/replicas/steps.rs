@@ -116,9 +116,7 @@ impl Replicas {
         self.is_overdrawn = account.busy > Memory::ZERO && account.shortfall(Memory::ZERO) > Memory::ZERO;
         self.plan.freeze.retain(|replica| {
             let tracked = &self.tracked[replica];
-            self.engine == EngineHealth::Working
-                && tracked.history.is_ready()
-                && now >= tracked.freeze_retry_at
+            self.engine == EngineHealth::Working && tracked.history.is_ready() && !tracked.cannot_freeze
         });
     }
 
@@ -250,7 +248,6 @@ impl Replicas {
                 actual.busy.is_some().then(|| tracked.since() + SLOW_STEP),
                 Some(actual.retry_at),
                 Some(tracked.busy_until()),
-                Some(tracked.freeze_retry_at),
                 draining.map(|seen| drained_at(actual, seen.grace, now)),
                 actual.address().and(history.ready_deadline()),
                 history

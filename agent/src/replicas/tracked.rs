@@ -2,10 +2,7 @@
 
 use std::net::SocketAddr;
 
-use api::{
-    Memory, Message,
-    memory::{Residence, tuning::FREEZE_RETRY},
-};
+use api::{Memory, Message, memory::Residence};
 
 use super::{
     entries::{Demand, Profile},
@@ -38,7 +35,8 @@ pub(super) struct TrackedReplica {
     /// When the current run was found, if it began before the agent did.
     pub(super) adopted_at: Option<Now>,
     unload_retry_at: Now,
-    pub(super) freeze_retry_at: Now,
+    /// Whether a freeze has failed. Nothing waits for one, so it is not tried again until the replica or engine restarts.
+    pub(super) cannot_freeze: bool,
     /// The number of consecutive failures to resume or unload the replica. They are not the function's fault.
     setbacks: u32,
 }
@@ -52,6 +50,7 @@ impl TrackedReplica {
         }
         self.actual.busy.take_if(|busy| *busy == Busy::Settling);
         self.is_retired &= self.actual.busy.is_some();
+        self.cannot_freeze &= !after_gap;
         if after_gap && let Some(seen) = &observed {
             match seen.state {
                 State::Running { .. } if !self.residence().holds_memory() => self.adopted_at = Some(now),
@@ -74,6 +73,7 @@ impl TrackedReplica {
                 self.loaded_at = Some(now);
                 self.measured = None;
                 self.adopted_at = None;
+                self.cannot_freeze = false;
                 self.has_outdated_runtime = false;
                 Busy::Starting(Message::default())
             }
@@ -102,7 +102,7 @@ impl TrackedReplica {
         let was_unloading = self.actual.busy.take() == Some(Busy::Unloading);
         match (step, result) {
             (Step::Freeze { .. }, Ok(())) => self.actual.set_frozen(true),
-            (Step::Freeze { .. }, Err(_)) => self.freeze_retry_at = now + FREEZE_RETRY,
+            (Step::Freeze { .. }, Err(_)) => self.cannot_freeze = true,
             (Step::Thaw { .. }, Ok(())) => {
                 self.actual.set_frozen(false);
                 self.setbacks = 0;

@@ -68,9 +68,6 @@ pub const BUSY_CHECK: Duration = Duration::from_millis(250);
 /// The time between pings while nothing is waiting. Each one costs an idle Pi some processor time.
 pub const IDLE_CHECK: Duration = Duration::from_secs(10);
 
-/// The delay after a failed freeze. Nothing waits for a freeze, and each failure writes a warning to the card.
-pub const FREEZE_RETRY: Duration = Duration::from_secs(600);
-
 /// An engine that takes this long to answer a ping is late. Waiting calls can then still move within two seconds.
 pub const ENGINE_LATE: Duration = Duration::from_secs(1);
 
