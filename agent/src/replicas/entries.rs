@@ -114,10 +114,9 @@ impl TrackedReplica {
     }
 
     pub(super) fn need(&self) -> Need {
-        let is_unproven = !self.history.is_ready() && !self.history.is_presumed_ready();
         if self.actual.in_flight > 0 || self.runs.claims > 0 || self.demand.expects_call {
             Need::Call
-        } else if is_unproven && (self.profile.is_image || self.must_prove_itself()) {
+        } else if self.must_prove_itself() || self.profile.is_image && self.history.is_unproven() {
             Need::Trial
         } else {
             Need::Nothing
@@ -126,7 +125,7 @@ impl TrackedReplica {
 
     /// Whether reporting the replica as ready without running it could hide a failure, or end a version that works.
     fn must_prove_itself(&self) -> bool {
-        self.history.has_failed() || self.profile.has_predecessor
+        self.history.is_unproven() && (self.history.has_failed() || self.profile.has_predecessor)
     }
 
     fn entry(&self, replica: ReplicaId, now: Now) -> Entry<'_> {

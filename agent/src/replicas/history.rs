@@ -57,6 +57,8 @@ pub(super) struct History {
     ready_since: Option<Now>,
     /// Whether the replica has been ready since its last start. Updated only when a probe fails.
     was_ready: bool,
+    /// Whether the latest run became ready, even if it has crashed since.
+    has_worked: bool,
     /// The number of consecutive readiness probes that have passed.
     successes: u32,
     /// Consecutive failures of each probe.
@@ -113,6 +115,11 @@ impl History {
         !self.is_ready() && !self.was_ready && now < self.run_since + READY_TIMEOUT
     }
 
+    /// Returns whether there is no reason yet to expect that the replica responds once it is loaded.
+    pub(super) fn is_unproven(&self) -> bool {
+        !self.has_worked && !self.is_ready() && !self.is_presumed_ready
+    }
+
     pub(super) fn presume_ready(&mut self) {
         self.reset_probes();
         self.is_presumed_ready = true;
@@ -133,6 +140,7 @@ impl History {
             self.run_since = now;
             self.presume_ready();
         } else {
+            self.has_worked = false;
             self.record_failure(
                 reasons::not_ready(READY_TIMEOUT, &self.last_probe_error),
                 actual,
@@ -296,6 +304,7 @@ impl History {
         }
         actual.routable |= self.is_presumed_ready;
         self.step_excused = false;
+        self.has_worked = false;
         self.run_since = now;
         self.reset_probes();
     }
@@ -319,6 +328,7 @@ impl History {
                     if self.ready_since.is_some() || self.successes >= readiness.successes {
                         self.is_presumed_ready = false;
                         self.outages = 0;
+                        self.has_worked = true;
                         self.ready_since.get_or_insert(now);
                         self.reset_failures_if_stable(now);
                         actual.routable = true;

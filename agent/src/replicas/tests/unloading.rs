@@ -186,3 +186,16 @@ fn failed_unload_is_retried_later_without_blaming_the_function() {
     world.wait(secs(1));
     assert_eq!(world.reconcile(), [unload]);
 }
+
+#[test]
+fn replica_that_worked_before_a_crash_takes_calls_again_on_a_full_node() {
+    let mut world = World::with_ready(sleeper());
+    world.kill(R1, 137);
+    world.set_crowded(true);
+    world.reconcile();
+    assert_eq!(world.phase(R1), Phase::Failing);
+    world.wait(secs(1));
+    assert_eq!(world.reconcile(), []);
+    assert_eq!(world.phase(R1), Phase::Ready);
+    assert_eq!(world.replicas.addresses(), [(R1, None)].into());
+}
