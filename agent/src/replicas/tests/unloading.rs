@@ -51,7 +51,7 @@ fn replica_that_cannot_wake_is_reported_as_failing() {
     world.set_called(true);
     world.reconcile();
     world.probe_result(R1, Err("nothing listens on port 8080"));
-    world.wait(secs(5));
+    world.wait(secs(59));
     world.reconcile();
     world.now = world.replicas.due(world.now).unwrap();
     assert_eq!(world.phase(R1), Phase::Failing);
@@ -167,6 +167,7 @@ fn adopted_replica_has_time_to_finish_its_handlers() {
     world.order(&[(R1, sleeper())]);
     world.probe_result(R1, Ok(()));
     world.set_crowded(true);
+    world.wait(secs(59));
     assert_eq!(world.reconcile(), []);
     world.now = world.replicas.due(world.now).unwrap();
     assert_eq!(world.reconcile(), [Step::Unload { replica: R1 }]);
