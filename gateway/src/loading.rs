@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Gateway,
-    delay::Delay,
+    delay::{Blame, Delay},
     gateway::Inner,
     headers,
     journey::Journey,
@@ -109,7 +109,7 @@ impl Inner {
         let limit = self.load_deadline(journey) - arrived;
         let name = function.to_string();
         let mut delay = self.delay(function, Obstacle::Starts, Duration::ZERO);
-        let mut blocked_until = Duration::ZERO;
+        let mut blame = Blame::default();
         let mut has_waited = false;
         let mut was_unloaded = false;
         let result = loop {
@@ -124,13 +124,7 @@ impl Inner {
                 ..self.waiting_call(target, &name, journey, may_try_others)
             };
             delay.waited = call.waited;
-            // Every wait ends with a start, which is to blame only if it takes most of the time.
-            if call.obstacle != Obstacle::Starts {
-                blocked_until = call.waited + PATIENCE;
-                delay.obstacle = call.obstacle;
-            } else if blocked_until < call.waited / 2 {
-                delay.obstacle = Obstacle::Starts;
-            }
+            delay.obstacle = blame.update(call.obstacle, call.waited);
             if let Some(nested) = &journey.nested {
                 nested.caller.load.work.delays.record(arrived, &delay);
             }
