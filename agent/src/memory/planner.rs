@@ -317,16 +317,21 @@ impl<'a> Planner<'a> {
         let is_donor = |other: &Entry<'_>| {
             is_sibling(other) && node.sandboxes.occupied.get(&other.replica) == Some(&true)
         };
-        let can_give = |other: &&Entry<'_>| {
-            is_donor(other)
-                && (other.calls < POPULAR_CALLS || other.used_at.is_none_or(|at| node.now >= at + IN_USE))
+        let is_rarely_used = |other: &Entry<'_>| {
+            other.calls < POPULAR_CALLS || other.used_at.is_none_or(|at| node.now >= at + IN_USE)
         };
         let lacks_sandbox = entry.need == Need::Call && !self.spares.has_recycled(entry);
 
         if lacks_sandbox && !self.unloading.iter().any(|other| is_donor(other)) && self.should_borrow(entry) {
-            if let Some(index) = self.idle.iter().position(can_give) {
+            if let Some(index) = self
+                .idle
+                .iter()
+                .position(|other| is_donor(other) && is_rarely_used(other))
+            {
                 self.unload(index);
-            } else if self.working.iter().any(can_give) && !self.is_past(entry.since + PATIENCE) {
+            } else if node.entries.iter().any(is_donor)
+                && self.will_end_soon(|other| is_sibling(other) && is_rarely_used(other))
+            {
                 return;
             }
         }
@@ -348,6 +353,19 @@ impl<'a> Planner<'a> {
         self.account.busy = self.account.busy.saturating_add(entry.request);
         self.working.push(entry);
         self.loads += usize::from(entry.need == Need::Call);
+    }
+
+    /// Whether most of the `selected` work has only just begun, so that its calls are probably short. The length of the
+    /// queue must not matter here, because creating containers would slow an overloaded node down further.
+    fn will_end_soon(&mut self, selected: impl Fn(&Entry<'_>) -> bool) -> bool {
+        let mut work = self.working.clone();
+        work.retain(|other| other.need == Need::Call && selected(other));
+        let slow = work.iter().filter(|other| match other.residence {
+            Residence::Waiting => false,
+            Residence::Busy if other.calls > 0 => self.is_past(other.since + PATIENCE),
+            _ => self.is_past(other.since + SLOW_STEP),
+        });
+        2 * slow.count() < work.len()
     }
 
     /// Whether `entry` should take over the sandbox of another replica in its namespace, which is ten times as fast as
