@@ -124,6 +124,24 @@ impl<'a> Planner<'a> {
         self.plan.unload.push(entry.replica);
     }
 
+    /// Whether a replica has been unloaded since about the last measurement of memory.
+    fn has_just_unloaded(&mut self) -> bool {
+        let gone = |entry: &&Entry<'_>| {
+            entry.class == Class::Cached
+                && entry.need == Need::Nothing
+                && (entry.residence == Residence::Unloading
+                    || entry.residence == Residence::Unloaded && entry.loaded_at.is_some())
+        };
+        let last = self
+            .node
+            .entries
+            .iter()
+            .filter(gone)
+            .map(|entry| entry.since)
+            .max();
+        !self.plan.unload.is_empty() || last.is_some_and(|at| !self.is_past(at + MEASURED_AFTER))
+    }
+
     /// Unloads idle replicas until `request` exceeds the capacity by no more than `allowance`, or none is left.
     fn make_room(&mut self, request: Memory, allowance: Memory) {
         while self.account.shortfall(request) > allowance && !self.idle.is_empty() {
@@ -144,21 +162,12 @@ impl<'a> Planner<'a> {
         );
 
         // One replica may be enough to end a shortage, which the next measurement will show.
-        let gone = |entry: &&Entry<'_>| matches!(entry.residence, Residence::Unloading | Residence::Unloaded);
-        let last_unload = self
-            .node
-            .entries
-            .iter()
-            .filter(gone)
-            .map(|entry| entry.since)
-            .max();
         if self.node.is_short
-            && self.plan.unload.is_empty()
             && let Some(index) = self
                 .idle
                 .iter()
                 .position(|entry| entry.residence == Residence::Frozen)
-            && last_unload.is_none_or(|at| self.is_past(at + MEASURED_AFTER))
+            && !self.has_just_unloaded()
         {
             self.unload(index);
         }
@@ -210,7 +219,9 @@ impl<'a> Planner<'a> {
         let allowance = self.allowance(entry).max(self.overlap(entry));
         let missing = self.account.shortfall(entry.request).saturating_sub(allowance);
         match entry.need {
-            Need::Nothing => entry.request <= self.account.free() && self.starved.is_empty(),
+            Need::Nothing => {
+                entry.request <= self.account.free() && self.starved.is_empty() && !self.has_just_unloaded()
+            }
             // Replicas that never get ready must not keep unloading each other.
             Need::Trial if entry.loaded_at.is_some() => {
                 missing
@@ -429,8 +440,10 @@ impl<'a> Planner<'a> {
 
         let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
         let is_calm = !node.has_jobs && last_load.is_none_or(|at| self.is_past(at + SETTLE));
-        self.plan.refill =
-            self.loads == 0 && self.plan.load.is_empty() && (is_calm || self.spares.is_exhausted());
+        self.plan.refill = self.loads == 0
+            && self.plan.load.is_empty()
+            && (is_calm || self.spares.is_exhausted())
+            && !self.has_just_unloaded();
     }
 
     /// Resumes the frozen replicas that are needed, and says why the other called replicas are not running.

@@ -5,7 +5,10 @@ use std::time::Duration;
 use api::{
     Memory, ReplicaId,
     functions::sandboxes::{Pool, SANDBOX_MEMORY, SandboxKind},
-    memory::{EngineHealth, MemoryAccount, Residence, tuning::IN_USE},
+    memory::{
+        EngineHealth, MemoryAccount, Residence,
+        tuning::{IN_USE, POPULAR_CALLS},
+    },
 };
 
 use crate::engine::SandboxStock;
@@ -66,6 +69,8 @@ pub struct Entry<'a> {
     pub used_at: Option<Duration>,
     /// The number of calls since it was loaded.
     pub calls: u64,
+    /// The number of calls before those.
+    pub earlier_calls: u64,
     /// The number of callers above its most deeply nested call, whether running or waiting.
     pub depth: u8,
     /// Whether it is waiting for a call of its own.
@@ -145,11 +150,18 @@ impl Snapshot<'_> {
     }
 
     /// Whether `entry` is being called again, and fits in `cache` together with the other replicas in use.
+    /// Until it is popular, they must fit with room to spare, because a flood of functions may only just have begun.
     pub(super) fn could_stay_loaded(&self, entry: &Entry<'_>, cache: Memory) -> bool {
+        let room = Memory::from_bytes(
+            cache
+                .bytes()
+                .saturating_mul(entry.earlier_calls.clamp(1, POPULAR_CALLS))
+                / POPULAR_CALLS,
+        );
         entry.used_at.is_some_and(|used_at| {
             let horizon = Some(used_at.min(self.now.saturating_sub(IN_USE)));
             let cached = self.entries.iter().filter(|other| other.class == Class::Cached);
-            total(cached.filter(|other| other.need == Need::Call || other.used_at >= horizon)) <= cache
+            total(cached.filter(|other| other.need == Need::Call || other.used_at >= horizon)) <= room
         })
     }
 }

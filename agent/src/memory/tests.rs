@@ -47,6 +47,7 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         loaded_at: residence.holds_memory().then(|| ago(100)),
         used_at: residence.holds_memory().then(|| ago(10)),
         calls: 1,
+        earlier_calls: 0,
         depth: 0,
         is_calling: false,
     }

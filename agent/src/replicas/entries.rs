@@ -155,6 +155,7 @@ impl TrackedReplica {
                 self.demand.used_at
             },
             calls: self.demand.calls(),
+            earlier_calls: self.demand.earlier_calls,
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
         }

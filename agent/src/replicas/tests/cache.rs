@@ -155,7 +155,7 @@ fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
 fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
     let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
     node.world.wait(secs(60));
-    for number in [1, 2, 1, 2] {
+    for number in [1, 2].repeat(4) {
         node.call(number);
         node.run(5);
     }
