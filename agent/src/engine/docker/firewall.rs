@@ -193,8 +193,12 @@ async fn run(limit: Duration, program: &str, arguments: &[&str], input: &str) ->
     // An ordinary user's PATH lacks the folders of these programs.
     let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
     path.push(":/usr/sbin:/sbin");
+    // Given only a name and another PATH, the standard library would fork the whole node to search for the program.
+    let found = env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file());
     let execute = async {
-        let mut child = Command::new(program)
+        let mut child = Command::new(found.ok_or(io::ErrorKind::NotFound)?)
             .env("PATH", path)
             .args(arguments)
             .stdin(Stdio::piped())
