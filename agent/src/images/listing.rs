@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, oneshot};
 
 /// The images in this node's engine.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ImageList {
     /// A hash of `held`. It stays the same across restarts, so an unchanged list is not sent to the leader again.
     pub(crate) version: u64,

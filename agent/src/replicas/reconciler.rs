@@ -237,10 +237,6 @@ impl<E: Engine> Reconciler<E> {
         if self.watches_activity != replicas.watches_activity() {
             self.watches_activity = !self.watches_activity;
             self.gateway.watch_activity(self.watches_activity);
-            if self.watches_activity {
-                // A call may have ended since this pass began.
-                self.replicas.wake_reconciler();
-            }
         }
         if replicas.ping_interval() == BUSY_CHECK {
             self.monitor.ping_now.notify_one();
