@@ -4,6 +4,7 @@
 //! turns the plans into steps. The constants are in [`api::memory::tuning`].
 
 mod planner;
+mod queue;
 mod snapshot;
 mod spares;
 #[cfg(test)]
