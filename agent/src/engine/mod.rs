@@ -8,6 +8,7 @@ pub mod cpu_group;
 pub mod docker;
 pub mod fake;
 mod last_output;
+mod log_source;
 pub(crate) mod platforms;
 pub mod process;
 mod step;
@@ -21,11 +22,11 @@ use std::{
     os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
 use api::{
-    FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage,
+    FunctionName, Generation, Memory, Message, Platform, ReplicaId, ToMessage,
     access::namespaces::Egress,
     functions::{
         images::HeldImage,
@@ -39,6 +40,8 @@ use futures_util::stream::BoxStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::images::builtin::BuiltinError;
+pub(crate) use crate::logs::source::ago;
+pub use crate::logs::source::{LogSelection, OutputLine};
 pub use docker::{LeftoversError, remove_leftovers};
 pub use step::Step;
 
@@ -313,35 +316,6 @@ pub struct EngineFacts {
 
 /// Receives progress messages during a start, such as `fetching image: 45 %`.
 pub type Progress = Arc<dyn Fn(Message) + Send + Sync>;
-
-/// Selects lines of a replica's output.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogSelection {
-    /// The maximum number of recent lines.
-    pub tail: Option<u32>,
-    /// Only lines since this time.
-    pub since: Option<Timestamp>,
-    /// Whether to continue with new lines as they are written. Only the logs of containers can be followed.
-    pub follow: bool,
-}
-
-/// Returns the time `age` ago on this node's clock, which also timestamps its log lines.
-pub(crate) fn ago(age: Duration) -> Timestamp {
-    let now = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    let ms = now.saturating_sub(age).as_millis();
-    Timestamp::from_millis(u64::try_from(ms).unwrap_or(0))
-}
-
-/// One line that a replica wrote.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutputLine {
-    /// When the line was written, in RFC 3339 format.
-    pub time: String,
-    /// The text, without the line ending.
-    pub text: String,
-}
 
 /// Why an engine failed.
 #[derive(Debug, thiserror::Error)]

@@ -10,6 +10,7 @@
 
 mod merge;
 mod reader;
+pub(crate) mod source;
 mod store;
 mod tails;
 
@@ -18,8 +19,8 @@ use std::sync::Arc;
 use api::{ReplicaId, functions::logs::MAX_LINE_BYTES};
 use jiff::Timestamp;
 
-use crate::engine::OutputLine;
 pub use reader::Logs;
+use source::OutputLine;
 pub use tails::Tails;
 pub(crate) use tails::Writer;
 

@@ -12,8 +12,8 @@ use api::{
     functions::logs::{LogLine, LogsRequest, RECENT},
 };
 use futures_util::{
-    FutureExt, StreamExt,
-    future::{BoxFuture, join_all},
+    StreamExt,
+    future::join_all,
     stream::{self, BoxStream},
 };
 use jiff::Timestamp;
@@ -22,8 +22,12 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Line, Origin, Tails, merge::Merge, store::FUNCTION_BYTES};
-use crate::engine::{Engine, LogSelection, OutputLine, ago};
+use super::{
+    Line, Origin, Tails,
+    merge::Merge,
+    source::{LogSelection, Output, Source, ago},
+    store::FUNCTION_BYTES,
+};
 
 /// The number of lines buffered for a slow client.
 const BUFFERED_LINES: usize = 64;
@@ -34,29 +38,6 @@ const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
 const GAP: &str = "bramble: some lines are missing here, because a Pi keeps only the end of each log";
 const ENGINE_SILENT: &str =
     "bramble: Docker is not responding, so this log shows only the lines that the Pi has in memory";
-
-type Output = BoxStream<'static, OutputLine>;
-
-/// The part of [`Engine`] that logs need, as a trait object.
-trait Source: Send + Sync {
-    fn history(&self, replica: ReplicaId, selection: LogSelection) -> BoxFuture<'_, Option<Output>>;
-    fn responds(&self) -> BoxFuture<'_, bool>;
-    fn notice(&self, namespace: &str) -> Option<String>;
-}
-
-impl<E: Engine> Source for E {
-    fn history(&self, replica: ReplicaId, selection: LogSelection) -> BoxFuture<'_, Option<Output>> {
-        async move { self.logs(replica, selection).await.ok() }.boxed()
-    }
-
-    fn responds(&self) -> BoxFuture<'_, bool> {
-        async move { self.ping().await.is_ok() }.boxed()
-    }
-
-    fn notice(&self, namespace: &str) -> Option<String> {
-        self.log_notice(namespace)
-    }
-}
 
 /// Serves the logs of the functions that have run on this node. Clones share them.
 #[derive(Clone)]
@@ -81,7 +62,7 @@ impl Logs {
     }
 
     /// Also serves the longer history that `engine` has of its replicas.
-    pub(crate) fn read_from(&self, engine: Arc<impl Engine>) {
+    pub(crate) fn read_from(&self, engine: Arc<impl Source + 'static>) {
         _ = self.engine.set(engine);
     }
 
@@ -273,8 +254,10 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use api::FunctionName;
+    use futures_util::{FutureExt, future::BoxFuture};
 
     use super::*;
+    use crate::logs::OutputLine;
 
     /// An engine whose history has this many lines, or that hangs.
     struct Stub(Option<i64>);
