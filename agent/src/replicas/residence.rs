@@ -71,7 +71,7 @@ impl TrackedReplica {
     fn residence_with_process(&self, now: Now) -> Residence {
         if self.actual.is_frozen() && self.history.is_ready() {
             Residence::Frozen
-        } else if self.history.is_starting(now) {
+        } else if self.history.is_starting(now) && now >= self.busy_until() {
             Residence::Loading
         } else if self.need() == Need::Call || now < self.busy_until() {
             Residence::Busy
