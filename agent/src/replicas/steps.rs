@@ -87,8 +87,22 @@ impl Replicas {
     /// Stops the replicas that are unwanted or unresponsive, and unloads the idle ones whose runtime is outdated.
     fn stop_and_renew(&mut self, steps: &mut Vec<Step>, hold: HoldCalls<'_>, now: Now) {
         let Some(wanted) = &self.wanted else { return };
+        let lacks_memory = self
+            .plan
+            .obstacles
+            .values()
+            .any(|obstacle| *obstacle == Obstacle::Memory);
         for (&replica, tracked) in &mut self.tracked {
             let desired = wanted.replicas.get(&replica);
+            // A waiting call matters more than one that follows an old route, which its gateway can send elsewhere.
+            if lacks_memory
+                && desired.is_none()
+                && tracked.residence() == Residence::Idle
+                && tracked.can_step(now)
+                && tracked.hold(replica, hold, now)
+            {
+                tracked.actual.routable = false;
+            }
             if plan::stop(replica, desired, &tracked.actual, now).is_some() {
                 let is_drained =
                     desired.is_none() && (tracked.address().is_none() || tracked.hold(replica, hold, now));
