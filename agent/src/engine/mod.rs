@@ -30,6 +30,7 @@ use api::{
     access::namespaces::Egress,
     functions::{
         images::HeldImage,
+        imports::Imports,
         sandboxes::{Pool, SandboxKind},
         source::Runtime,
     },
@@ -92,7 +93,7 @@ pub trait Engine: Send + Sync + 'static {
     /// default, because the nice value is enough for replicas that are plain processes.
     fn set_low_priority(&self, _run: &str, _is_low: bool) {}
 
-    /// Keeps the start policy's sandbox pools filled until `stop` is cancelled.
+    /// Creates and removes sandboxes as the start policy directs, until `stop` is cancelled.
     fn keep_sandboxes(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
         async {}
     }
@@ -157,7 +158,7 @@ pub trait Engine: Send + Sync + 'static {
         async { None }
     }
 
-    /// Completes when the replicas may have changed since the last call.
+    /// Completes when the replicas or the sandboxes may have changed since the last call.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
     /// Returns the function that sent a request with this identity. Does not block.
@@ -194,22 +195,47 @@ pub struct HealthCheck {
 pub struct StartPolicy {
     /// The replicas to start first, because calls are waiting for them.
     pub urgent: BTreeSet<ReplicaId>,
-    /// The sandboxes to keep ready.
-    pub pools: Vec<Pool>,
     /// The replicas that are stopping and can no longer receive calls. Their sandboxes may be recycled.
     pub retired: BTreeSet<ReplicaId>,
-    /// Whether the node has time to create missing sandboxes, and to rename used ones.
-    pub refill: bool,
+    /// The loading replicas whose sandbox keeps its parent interpreter, extended by their imports. For all other
+    /// replicas, the parent is ended.
+    pub forking: BTreeSet<ReplicaId>,
+    /// The keys of the vacant sandboxes to remove. They leave the [`SandboxStock`] at once.
+    pub discard: BTreeSet<String>,
+    /// The pool to fill, until it has `size` unused sandboxes whose parent interpreters include its `imports`.
+    pub refill: Option<Pool>,
+    /// Whether no call is waiting, so that dead containers may be removed.
+    pub is_calm: bool,
 }
 
 /// An engine's sandboxes at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SandboxStock {
-    /// The kind of each vacant sandbox, and the namespace that has used it, if any.
-    pub vacant: Vec<(SandboxKind, Option<String>)>,
-    /// The replicas that have a sandbox, and whether it can be recycled. A replica stays listed while its sandbox is
-    /// being cleaned.
+    /// The vacant sandboxes, starting with the one that has been vacant longest. A replica takes the first of its kind
+    /// and namespace, or else the first unused one of its kind.
+    pub vacant: Vec<VacantSandbox>,
+    /// The replicas that have a sandbox, and whether it can be recycled. A replica is listed from the moment that it
+    /// takes the sandbox until the sandbox has been cleaned.
     pub occupied: BTreeMap<ReplicaId, bool>,
+    /// The memory of the parent interpreter beside each of those replicas.
+    pub parents: BTreeMap<ReplicaId, Memory>,
+    /// The kinds whose pools are not refilled for now, because the last attempt failed.
+    pub failing: BTreeSet<SandboxKind>,
+}
+
+/// A sandbox that is waiting for a replica.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VacantSandbox {
+    /// Identifies the sandbox in [`StartPolicy::discard`].
+    pub key: String,
+    /// The kind of replica that it can run.
+    pub kind: SandboxKind,
+    /// The namespace that has used it, if any.
+    pub namespace: Option<String>,
+    /// The modules that its parent interpreter has imported.
+    pub imports: Imports,
+    /// The memory of its parent interpreter.
+    pub parent: Memory,
 }
 
 /// Returns the kind of sandbox that suits `desired`, or `None` if it needs a container of its own.
