@@ -3,23 +3,25 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Cpu, Egress, FunctionSpec, Memory, functions::source::Runtime};
+use crate::{
+    Egress, FunctionSpec, Memory,
+    functions::{imports::Imports, source::Runtime},
+};
 
 /// The memory reserved for each unused sandbox, including Docker's own overhead.
 pub const SANDBOX_MEMORY: Memory = Memory::from_mib(8);
 
+/// The memory limit of a sandbox without a function.
+pub const VACANT_MEMORY_LIMIT: Memory = Memory::from_mib(128);
+
 /// The settings that are fixed when a container starts. A sandbox suits only functions with exactly these settings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "KindWithLimit")]
 pub struct SandboxKind {
     /// The language.
     pub runtime: Runtime,
     /// The network destinations that the sandbox may reach, besides the gateway.
     pub egress: Egress,
-    /// The memory limit.
-    pub memory: Memory,
-    /// The CPU limit, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cpu: Option<Cpu>,
 }
 
 impl SandboxKind {
@@ -29,10 +31,8 @@ impl SandboxKind {
         let kind = Self {
             runtime: Runtime::from_image(&spec.image)?,
             egress: egress.filter(|egress| !egress.is_all()).unwrap_or(Egress::ALL),
-            memory: spec.memory_limit()?,
-            cpu: spec.cpu_limit(),
         };
-        (spec.devices().is_empty() && spec.user().is_none()).then_some(kind)
+        (spec.memory_limit().is_some() && spec.devices().is_empty() && spec.user().is_none()).then_some(kind)
     }
 
     /// Returns the kind of sandbox that can run a pupil's Python function with default settings.
@@ -40,19 +40,62 @@ impl SandboxKind {
         Self {
             runtime: Runtime::Python,
             egress: Egress::INTERNET,
-            memory: crate::functions::spec::SOURCE_MEMORY_LIMIT
-                .parse()
-                .expect("the limit is valid"),
-            cpu: None,
         }
     }
 }
 
-/// The unused sandboxes of one kind that a node should keep.
+/// The serialised form of a kind. A 0.8 agent cannot change a sandbox's memory limit, so it needs to be given one.
+#[derive(Serialize)]
+struct KindWithLimit {
+    runtime: Runtime,
+    egress: Egress,
+    memory: Memory,
+}
+
+impl From<SandboxKind> for KindWithLimit {
+    fn from(SandboxKind { runtime, egress }: SandboxKind) -> Self {
+        Self {
+            runtime,
+            egress,
+            memory: VACANT_MEMORY_LIMIT,
+        }
+    }
+}
+
+/// The unused sandboxes of one kind that a node should keep, as far as its memory allows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
     /// The kind of sandbox.
     pub kind: SandboxKind,
-    /// The number of sandboxes.
+    /// The number of sandboxes to keep while none has been used: the expected ones and a few spares.
     pub size: u8,
+    /// The number of sandboxes that the node's functions will probably occupy. These are not replaced once taken.
+    #[serde(default)]
+    pub expected: u8,
+    /// The number of namespaces that the node will probably have, which is at most `expected`. One sandbox is held
+    /// back for each that has none yet.
+    #[serde(default)]
+    pub namespaces: u8,
+    /// The modules that many of the kind's functions import.
+    #[serde(default)]
+    pub imports: Imports,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::functions::spec::SOURCE_MEMORY_LIMIT;
+
+    #[test]
+    fn a_vacant_sandbox_has_the_default_limit_of_source_code() {
+        assert_eq!(SOURCE_MEMORY_LIMIT.parse().ok(), Some(VACANT_MEMORY_LIMIT));
+    }
+
+    #[test]
+    fn the_pool_of_an_older_leader_consists_of_spares_for_any_limit() {
+        let text = r#"{"kind":{"runtime":"python","egress":"internet","memory":1,"cpu":100},"size":8}"#;
+        let pool: Pool = serde_json::from_str(text).unwrap();
+        assert_eq!(pool.kind, SandboxKind::for_lessons());
+        assert_eq!((pool.size, pool.expected, pool.namespaces), (8, 0, 0));
+    }
 }

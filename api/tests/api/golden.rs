@@ -456,6 +456,9 @@ fn sync_responses_match_their_golden_files() {
         pools: vec![Pool {
             kind: SandboxKind::for_lessons(),
             size: 8,
+            expected: 6,
+            namespaces: 5,
+            imports: ["requests"].into_iter().collect(),
         }],
         ..orders.clone()
     };
