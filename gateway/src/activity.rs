@@ -36,6 +36,13 @@ pub struct Activity {
     pub idle_for: Option<Duration>,
 }
 
+impl Activity {
+    /// Returns the number of calls that have ended.
+    pub fn ended(&self) -> u64 {
+        self.started.saturating_sub(self.in_flight.into())
+    }
+}
+
 impl Gateway {
     /// Returns the activity of the local replicas.
     pub fn activity(&self) -> BTreeMap<ReplicaId, Activity> {

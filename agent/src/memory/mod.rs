@@ -8,7 +8,7 @@ mod queue;
 mod snapshot;
 mod spares;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use planner::{Plan, plan};
 pub use snapshot::{Class, Entry, Need, Snapshot};

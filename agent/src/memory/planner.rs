@@ -4,22 +4,18 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     Memory, ReplicaId,
-    functions::sandboxes::{Pool, SANDBOX_MEMORY},
+    functions::sandboxes::SANDBOX_MEMORY,
     memory::{
         EngineHealth, MemoryAccount, Obstacle, Residence,
         tuning::{
-            CONCURRENT_LOADS, ENGINE_HUNG, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, POPULAR_CALLS,
+            CONCURRENT_LOADS, ENGINE_HUNG, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PARENT_MEMORY, PATIENCE,
             SETTLE, SLOW_STEP,
         },
     },
 };
 
-use super::{
-    Class, Entry, Need, Snapshot,
-    queue::queue,
-    snapshot::total,
-    spares::{Spares, fit_pools},
-};
+use super::{Class, Entry, Need, Snapshot, queue::queue, snapshot::total, spares::Spares};
+use crate::engine::StartPolicy;
 
 /// The changes to make now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,10 +34,8 @@ pub struct Plan {
     pub obstacles: BTreeMap<ReplicaId, Obstacle>,
     /// Those of the `obstacles` that justify a move to another node.
     pub blocked: BTreeMap<ReplicaId, Obstacle>,
-    /// The unused sandboxes to keep.
-    pub pools: Vec<Pool>,
-    /// Whether missing sandboxes may be created now.
-    pub refill: bool,
+    /// The decisions about sandboxes.
+    pub sandboxes: StartPolicy,
     /// When to plan again if nothing else happens.
     pub due: Option<Duration>,
 }
@@ -56,7 +50,7 @@ pub fn plan(node: &Snapshot<'_>) -> Plan {
         planner.break_deadlock();
         planner.freeze_idle();
     }
-    planner.size_pools();
+    planner.tend_sandboxes();
     planner.attend_to_calls();
     planner.plan
 }
@@ -75,7 +69,7 @@ struct Planner<'a> {
     /// The called replicas for which there is no memory, in the order of their turns.
     starved: Vec<&'a Entry<'a>>,
     spares: Spares<'a>,
-    /// The number of called replicas that are loading, or about to.
+    /// The number of replicas that are loading, or about to. Images count only if they are called.
     loads: usize,
 }
 
@@ -92,19 +86,15 @@ impl<'a> Planner<'a> {
             spares: Spares::new(node),
             loads: 0,
         };
-        planner.idle.sort_by_key(|entry| entry.recency());
+        planner
+            .idle
+            .sort_by_key(|entry| entry.used_at.max(entry.loaded_at));
         for entry in node.entries.iter().filter(|entry| entry.class == Class::Cached) {
-            match entry.residence {
-                Residence::Loading
-                    if entry.need == Need::Call && !planner.is_past(entry.since + SLOW_STEP) =>
-                {
-                    planner.loads += 1;
-                }
-                Residence::Unloading if !planner.is_past(entry.since + SLOW_STEP) => {
-                    planner.account.busy = planner.account.busy.saturating_sub(entry.request);
-                    planner.unloading.push(entry);
-                }
-                _ => {}
+            if entry.residence == Residence::Loading && !planner.is_past(entry.since + SLOW_STEP) {
+                planner.loads += usize::from(entry.need == Need::Call || entry.kind.is_some());
+            } else if entry.residence == Residence::Unloading && !planner.is_past(entry.since + SLOW_STEP) {
+                planner.account.busy = planner.account.busy.saturating_sub(entry.request);
+                planner.unloading.push(entry);
             }
         }
         planner
@@ -127,47 +117,46 @@ impl<'a> Planner<'a> {
 
     /// Whether a replica has been unloaded since about the last measurement of memory.
     fn has_just_unloaded(&mut self) -> bool {
-        let gone = |entry: &&Entry<'_>| {
-            entry.class == Class::Cached
-                && entry.need == Need::Nothing
-                && (entry.residence == Residence::Unloading
-                    || entry.residence == Residence::Unloaded && entry.loaded_at.is_some())
-        };
-        let last = self
-            .node
-            .entries
-            .iter()
-            .filter(gone)
-            .map(|entry| entry.since)
-            .max();
+        let last = self.node.unloaded_at;
         !self.plan.unload.is_empty() || last.is_some_and(|at| !self.is_past(at + MEASURED_AFTER))
     }
 
+    /// Whether `entry` would give its sandbox to a sibling.
+    fn is_rarely_used(&self, entry: &Entry<'_>) -> bool {
+        !entry.is_popular || entry.used_at.is_none_or(|at| self.node.now >= at + IN_USE)
+    }
+
+    /// Finds an idle replica whose sandbox `entry` could take over.
+    fn find_lender(&self, entry: &Entry<'_>) -> Option<usize> {
+        self.idle.iter().position(|other| {
+            let is_sibling = other.is_sibling(entry) && other.replica != entry.replica;
+            is_sibling && self.node.can_lend(other) && self.is_rarely_used(other)
+        })
+    }
+
     /// Unloads idle replicas until `request` exceeds the capacity by no more than `allowance`, or none is left.
+    ///
+    /// Among sandboxes, those go first whose replica could come back in a sibling's, without a new container.
     fn make_room(&mut self, request: Memory, allowance: Memory) {
         while self.account.shortfall(request) > allowance && !self.idle.is_empty() {
-            self.unload(0);
+            let is_cheap =
+                |entry: &&Entry<'_>| self.is_rarely_used(entry) && self.find_lender(entry).is_some();
+            let mut oldest = self.idle.iter().take_while(|entry| self.node.can_lend(entry));
+            let index = oldest.position(is_cheap);
+            self.unload(index.unwrap_or(0));
         }
     }
 
     /// Returns memory to new reservations, to the kernel during a shortage, and after nested calls.
     fn shed_excess(&mut self) {
         let has_callers = self.working.iter().any(|entry| entry.is_calling);
-        self.make_room(
-            Memory::ZERO,
-            if has_callers {
-                self.account.nested_allowance()
-            } else {
-                Memory::ZERO
-            },
-        );
+        let allowance = has_callers.then(|| self.account.nested_allowance());
+        self.make_room(Memory::ZERO, allowance.unwrap_or_default());
 
         // One replica may be enough to end a shortage, which the next measurement will show.
+        let is_frozen = |entry: &&Entry<'_>| entry.residence == Residence::Frozen;
         if self.node.is_short
-            && let Some(index) = self
-                .idle
-                .iter()
-                .position(|entry| entry.residence == Residence::Frozen)
+            && let Some(index) = self.idle.iter().position(is_frozen)
             && !self.has_just_unloaded()
         {
             self.unload(index);
@@ -180,7 +169,7 @@ impl<'a> Planner<'a> {
         let present = || entries.iter().filter(|entry| entry.residence.holds_memory());
         let is_freeing = !self.unloading.is_empty() || present().any(|entry| entry.class == Class::Leaving);
         let mut started = MemoryAccount {
-            reserved: total(present().filter(|entry| entry.class == Class::Reserved)),
+            reserved: total(&Vec::from_iter(present()), |entry| entry.class == Class::Reserved),
             ..self.node.account()
         };
         for entry in entries {
@@ -191,6 +180,7 @@ impl<'a> Planner<'a> {
                     || !is_freeing && (entry.is_new || entry.request <= started.cache()))
             {
                 started.reserved = started.reserved.saturating_add(entry.request);
+                self.spares.take(entry);
                 self.plan.load.push(entry.replica);
             }
         }
@@ -198,6 +188,8 @@ impl<'a> Planner<'a> {
 
     fn load_cached(&mut self) {
         for entry in queue(self.node, self.account.available()) {
+            // Replicas that nobody waits for leave half of the turns to calls.
+            let turns = CONCURRENT_LOADS / if entry.need == Need::Nothing { 2 } else { 1 };
             if !self.find_room(entry) || self.must_yield(entry) {
                 if entry.is_new && entry.need != Need::Trial {
                     self.plan.defer.push(entry.replica);
@@ -206,7 +198,7 @@ impl<'a> Planner<'a> {
                     self.plan.obstacles.insert(entry.replica, Obstacle::Memory);
                     self.starved.push(entry);
                 }
-            } else if self.loads < CONCURRENT_LOADS {
+            } else if self.loads < turns {
                 self.admit(entry);
             } else if entry.is_new && entry.need == Need::Call {
                 // The call's depth, and so its place in the queue, is known only once it has reached this node.
@@ -221,17 +213,12 @@ impl<'a> Planner<'a> {
         let missing = self.account.shortfall(entry.request).saturating_sub(allowance);
         match entry.need {
             Need::Nothing => {
-                entry.request <= self.account.free() && self.starved.is_empty() && !self.has_just_unloaded()
+                let is_spare = entry.request <= self.account.free() && !self.spares.is_held_back(entry);
+                is_spare && self.starved.is_empty() && !self.has_just_unloaded()
             }
             // Replicas that never get ready must not keep unloading each other.
             Need::Trial if entry.loaded_at.is_some() => {
-                missing
-                    <= total(
-                        self.idle
-                            .iter()
-                            .copied()
-                            .filter(|other| other.need != Need::Trial),
-                    )
+                missing <= total(&self.idle, |other| other.need != Need::Trial)
             }
             Need::Trial => missing <= self.account.idle,
             Need::Call => missing <= self.account.idle || self.give_up_slow_loads(missing),
@@ -246,7 +233,7 @@ impl<'a> Planner<'a> {
                 && other.need != Need::Call
                 && self.is_past(other.since + SLOW_STEP)
         });
-        let held = total(slow.iter().copied());
+        let held = total(&slow, |_| true);
         let helps = missing <= self.account.idle.saturating_add(held);
         if helps {
             self.account.busy = self.account.busy.saturating_sub(held);
@@ -265,17 +252,9 @@ impl<'a> Planner<'a> {
         if entry.depth == 0 || entry.request > self.account.cache() {
             return Memory::ZERO;
         }
-        let lenders = self
-            .working
-            .iter()
-            .filter(|other| other.is_calling && !self.node.is_short);
-        let unused = lenders.filter_map(|other| {
-            Some(
-                other
-                    .request
-                    .saturating_sub(other.measured?)
-                    .saturating_sub(SANDBOX_MEMORY),
-            )
+        let unused = self.working.iter().filter_map(|other| {
+            let used = other.measured?.saturating_add(SANDBOX_MEMORY);
+            (other.is_calling && !self.node.is_short).then(|| other.request.saturating_sub(used))
         });
         let whole = self.account.nested_allowance().saturating_add(unused.sum());
         let rivals = self.working.iter().filter(|other| other.depth >= entry.depth);
@@ -305,14 +284,7 @@ impl<'a> Planner<'a> {
     /// Whether `entry` must let its namespace's work drain, to make room for a larger replica. That is done for the
     /// namespace's own nested calls, and for a namespace that has much less memory.
     fn must_yield(&self, entry: &Entry<'_>) -> bool {
-        let held = |namespace| {
-            total(
-                self.working
-                    .iter()
-                    .copied()
-                    .filter(|other| other.namespace == namespace),
-            )
-        };
+        let held = |namespace| total(&self.working, |other| other.namespace == namespace);
         entry.depth == 0
             && self.starved.iter().any(|other| {
                 other.request > entry.request
@@ -325,66 +297,51 @@ impl<'a> Planner<'a> {
     /// Gives `entry` its memory. It loads now, unless it is taking the place of replicas that are still unloading.
     fn admit(&mut self, entry: &'a Entry<'a>) {
         let node = self.node;
-        let is_sibling = |other: &Entry<'_>| (other.namespace, other.kind) == (entry.namespace, entry.kind);
-        let is_donor = |other: &Entry<'_>| {
-            is_sibling(other) && node.sandboxes.occupied.get(&other.replica) == Some(&true)
-        };
-        let is_rarely_used = |other: &Entry<'_>| {
-            other.calls < POPULAR_CALLS || other.used_at.is_none_or(|at| node.now >= at + IN_USE)
-        };
-        let lacks_sandbox = entry.need == Need::Call && !self.spares.has_recycled(entry);
-
-        if lacks_sandbox && !self.unloading.iter().any(|other| is_donor(other)) && self.should_borrow(entry) {
-            if let Some(index) = self
-                .idle
-                .iter()
-                .position(|other| is_donor(other) && is_rarely_used(other))
-            {
+        let is_lender = |other: &Entry<'_>| other.is_sibling(entry) && node.can_lend(other);
+        let lacks_sandbox =
+            entry.need == Need::Call && self.spares.find(entry, Some(entry.namespace)).is_none();
+        if lacks_sandbox && !self.unloading.iter().any(|other| is_lender(other)) && self.should_borrow(entry)
+        {
+            if let Some(index) = self.find_lender(entry) {
                 self.unload(index);
-            } else if node.entries.iter().any(is_donor)
-                && self.will_end_soon(|other| is_sibling(other) && is_rarely_used(other))
-            {
+            } else if node.entries.iter().any(is_lender) && self.will_lend_soon(entry) {
                 return;
             }
         }
         self.make_room(entry.request, Memory::ZERO);
 
-        let loading = self
-            .working
-            .iter()
-            .copied()
-            .filter(|other| self.plan.load.contains(&other.replica));
-        let is_vacated =
-            node.account().shortfall(total(loading.chain([entry]))) <= self.account.shortfall(entry.request);
-        if lacks_sandbox && let Some(index) = self.unloading.iter().position(|other| is_donor(other)) {
+        let loading = total(&self.working, |other| self.plan.load.contains(&other.replica));
+        let shortfall_now = node.account().shortfall(loading.saturating_add(entry.request));
+        if lacks_sandbox && let Some(index) = self.unloading.iter().position(|other| is_lender(other)) {
             self.unloading.remove(index);
-        } else if is_vacated {
+        } else {
             self.spares.take(entry);
-            self.plan.load.push(entry.replica);
+            let is_vacated = shortfall_now <= self.account.shortfall(entry.request);
+            self.plan.load.extend(is_vacated.then_some(entry.replica));
         }
         self.account.busy = self.account.busy.saturating_add(entry.request);
         self.working.push(entry);
-        self.loads += usize::from(entry.need == Need::Call);
+        self.loads += usize::from(entry.need == Need::Call || entry.kind.is_some());
     }
 
-    /// Whether most of the `selected` work has only just begun, so that its calls are probably short. The length of the
-    /// queue must not matter here, because creating containers would slow an overloaded node down further.
-    fn will_end_soon(&mut self, selected: impl Fn(&Entry<'_>) -> bool) -> bool {
+    /// Whether most of the work of possible lenders has only just begun, so that its calls are probably short. The length
+    /// of the queue must not matter here, because creating containers would slow an overloaded node down further.
+    fn will_lend_soon(&mut self, entry: &Entry<'_>) -> bool {
         let mut work = self.working.clone();
-        work.retain(|other| other.need == Need::Call && selected(other));
+        work.retain(|other| other.need == Need::Call && other.is_sibling(entry) && !other.is_popular);
         let slow = work.iter().filter(|other| match other.residence {
             Residence::Waiting => false,
-            Residence::Busy if other.calls > 0 => self.is_past(other.since + PATIENCE),
+            Residence::Busy => self.is_past(other.since + PATIENCE),
             _ => self.is_past(other.since + SLOW_STEP),
         });
         2 * slow.count() < work.len()
     }
 
     /// Whether `entry` should take over the sandbox of another replica in its namespace, which is ten times as fast as
-    /// creating a container. A replica that could stay loaded gets its own, or the two would displace each other.
+    /// creating a container. A popular replica gets its own, or the two would keep displacing each other.
     fn should_borrow(&self, entry: &Entry<'_>) -> bool {
-        let has_own = entry.request <= self.account.free() && self.spares.has_plenty(entry, self.node.pools);
-        self.node.is_short || !has_own && !self.node.could_stay_loaded(entry, self.account.cache())
+        let has_unused = self.spares.find(entry, None).is_some() && !self.spares.is_held_back(entry);
+        self.node.is_short || !(entry.is_popular || has_unused && entry.request <= self.account.free())
     }
 
     /// Gives up one nested call if every working replica is waiting for one, and no work has begun or ended for a
@@ -393,17 +350,14 @@ impl<'a> Planner<'a> {
         let nested = self.starved.iter().rfind(|entry| entry.depth > 0).copied();
         let is_answering =
             |other: &Entry<'_>| other.residence == Residence::Busy && other.depth > 0 && !other.is_calling;
-        let progress = self
-            .node
-            .entries
-            .iter()
-            .filter_map(|other| match other.residence {
-                Residence::Busy => Some(other.since),
-                _ => other.used_at,
-            });
+        let entries = &self.node.entries;
+        let progress = entries.iter().filter_map(|other| match other.residence {
+            Residence::Busy => Some(other.since),
+            _ => other.used_at,
+        });
         if let Some(entry) = nested
             && self.working.iter().all(|other| other.is_calling)
-            && !self.node.entries.iter().any(is_answering)
+            && !entries.iter().any(is_answering)
             && self.is_past(progress.fold(entry.since, Duration::max) + MEASURED_AFTER)
         {
             self.plan.obstacles.insert(entry.replica, Obstacle::Callers);
@@ -423,28 +377,48 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Fills the free memory with unused sandboxes, when that does not slow down calls.
-    fn size_pools(&mut self) {
+    /// Spends spare memory on parent interpreters and vacant sandboxes, when that does not slow down calls.
+    fn tend_sandboxes(&mut self) {
         let node = self.node;
-        // A replica's request includes the sandbox that it is about to take, so that sandbox must not be removed.
-        let starting = node
+        // Parents must not crowd out running work. A popular replica stays loaded, so it gains nothing from one,
+        // unless it starts interpreters for a job.
+        let is_roomy = self.account.available() >= self.account.busy.max(PARENT_MEMORY) && !node.is_short;
+        let gains = |entry: &Entry<'_>| {
+            node.has_jobs || entry.class == Class::Cached && entry.need == Need::Call && !entry.is_popular
+        };
+        let starts = |entry: &Entry<'_>| {
+            entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica)
+        };
+        let forking = node
             .entries
             .iter()
-            .filter(|entry| entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica));
-        let takers = starting
-            .filter(|entry| entry.kind.is_some() && !node.sandboxes.occupied.contains_key(&entry.replica));
-        let room = self
-            .account
-            .free()
-            .saturating_add(takers.map(|_| SANDBOX_MEMORY).sum());
-        self.plan.pools = fit_pools(node.pools, if node.is_short { Memory::ZERO } else { room });
+            .filter(|entry| is_roomy && starts(entry) && gains(entry));
+        self.plan.sandboxes.forking = forking.map(|entry| entry.replica).collect();
 
+        let room = if node.is_short {
+            Memory::ZERO
+        } else {
+            self.account.free()
+        };
+        self.plan.sandboxes.discard = self.spares.trim(room);
+        for recycled in node
+            .sandboxes
+            .vacant
+            .iter()
+            .filter(|spare| spare.namespace.is_some())
+        {
+            self.is_past(node.now + IN_USE.saturating_sub(recycled.vacant_for));
+        }
+
+        let is_awaited = |entry: &&Entry<'_>| entry.need == Need::Call && entry.residence != Residence::Busy;
+        self.plan.sandboxes.is_calm = self.loads == 0 && !self.working.iter().any(is_awaited);
         let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
-        let is_calm = !node.has_jobs && last_load.is_none_or(|at| self.is_past(at + SETTLE));
-        self.plan.refill = self.loads == 0
-            && self.plan.load.is_empty()
-            && (is_calm || self.spares.is_exhausted())
-            && !self.has_just_unloaded();
+        let has_settled = self.plan.load.is_empty() && last_load.is_none_or(|at| self.is_past(at + SETTLE));
+        if self.plan.sandboxes.is_calm && !self.has_just_unloaded() {
+            // An empty pool cannot wait for a lull.
+            let is_due = |size| !node.has_jobs && (size == 1 || has_settled);
+            self.plan.sandboxes.refill = self.spares.refill(room).filter(|pool| is_due(pool.size));
+        }
     }
 
     /// Resumes the frozen replicas that are needed, and says why the other called replicas are not running.

@@ -4,11 +4,8 @@ use std::time::Duration;
 
 use api::{
     Memory, ReplicaId,
-    functions::sandboxes::{Pool, SANDBOX_MEMORY, SandboxKind},
-    memory::{
-        EngineHealth, MemoryAccount, Residence,
-        tuning::{IN_USE, POPULAR_CALLS},
-    },
+    functions::sandboxes::{Pool, SandboxKind},
+    memory::{EngineHealth, MemoryAccount, Residence},
 };
 
 use crate::engine::SandboxStock;
@@ -26,6 +23,8 @@ pub struct Snapshot<'a> {
     pub is_short: bool,
     /// Whether a job needs the processor.
     pub has_jobs: bool,
+    /// When a replica was last unloaded.
+    pub unloaded_at: Option<Duration>,
     /// The condition of the engine.
     pub engine: EngineHealth,
     /// The pools that the leader recommends, most important first.
@@ -57,7 +56,7 @@ pub struct Entry<'a> {
     pub need: Need,
     /// Whether the leader is still waiting for it to become ready for the first time.
     pub is_new: bool,
-    /// The memory that it is charged while it is loaded.
+    /// The memory that it is charged while it is loaded, including any parent interpreter in its sandbox.
     pub request: Memory,
     /// The memory that it was last measured to use.
     pub measured: Option<Memory>,
@@ -67,10 +66,8 @@ pub struct Entry<'a> {
     pub loaded_at: Option<Duration>,
     /// When it last ran a call. A waiting call does not count.
     pub used_at: Option<Duration>,
-    /// The number of calls since it was loaded.
-    pub calls: u64,
-    /// The number of calls before those.
-    pub earlier_calls: u64,
+    /// Whether it is called so often that it would stay loaded in a container of its own.
+    pub is_popular: bool,
     /// The number of callers above its most deeply nested call, whether running or waiting.
     pub depth: u8,
     /// Whether it is waiting for a call of its own.
@@ -117,15 +114,16 @@ impl Entry<'_> {
             && !self.is_idle()
     }
 
-    /// The key by which replicas are unloaded, lowest first.
-    pub(super) fn recency(&self) -> Option<Duration> {
-        self.used_at.max(self.loaded_at)
+    /// Whether the two replicas could use the same sandbox.
+    pub(super) fn is_sibling(&self, other: &Entry<'_>) -> bool {
+        self.kind.is_some() && (self.namespace, self.kind) == (other.namespace, other.kind)
     }
 }
 
-/// Adds up the requests of `entries`.
-pub(super) fn total<'a>(entries: impl IntoIterator<Item = &'a Entry<'a>>) -> Memory {
-    entries.into_iter().map(|entry| entry.request).sum()
+/// Adds up the requests of the `selected` entries.
+pub(super) fn total(entries: &[&Entry<'_>], selected: impl Fn(&Entry<'_>) -> bool) -> Memory {
+    let entries = entries.iter().filter(|entry| selected(entry));
+    entries.map(|entry| entry.request).sum()
 }
 
 impl Snapshot<'_> {
@@ -134,7 +132,7 @@ impl Snapshot<'_> {
         let mut account = MemoryAccount {
             capacity: self.capacity,
             apps: self.apps,
-            sandboxes: self.sandboxes.vacant.iter().map(|_| SANDBOX_MEMORY).sum(),
+            sandboxes: super::spares::size(self.sandboxes.vacant.iter()),
             ..MemoryAccount::default()
         };
         for entry in &self.entries {
@@ -149,19 +147,8 @@ impl Snapshot<'_> {
         account
     }
 
-    /// Whether `entry` is being called again, and fits in `cache` together with the other replicas in use.
-    /// Until it is popular, they must fit with room to spare, because a flood of functions may only just have begun.
-    pub(super) fn could_stay_loaded(&self, entry: &Entry<'_>, cache: Memory) -> bool {
-        let room = Memory::from_bytes(
-            cache
-                .bytes()
-                .saturating_mul(entry.earlier_calls.clamp(1, POPULAR_CALLS))
-                / POPULAR_CALLS,
-        );
-        entry.used_at.is_some_and(|used_at| {
-            let horizon = Some(used_at.min(self.now.saturating_sub(IN_USE)));
-            let cached = self.entries.iter().filter(|other| other.class == Class::Cached);
-            total(cached.filter(|other| other.need == Need::Call || other.used_at >= horizon)) <= room
-        })
+    /// Whether `entry` has a sandbox that can be recycled.
+    pub(super) fn can_lend(&self, entry: &Entry<'_>) -> bool {
+        self.sandboxes.occupied.get(&entry.replica) == Some(&true)
     }
 }

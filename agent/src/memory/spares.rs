@@ -1,76 +1,130 @@
-//! Shares the vacant sandboxes among the replicas of one plan, and sizes the pools.
+//! Shares the vacant sandboxes among the replicas of one plan, and decides which to remove and which to add.
+
+use std::collections::BTreeSet;
 
 use api::{
     Memory,
-    functions::sandboxes::{Pool, SANDBOX_MEMORY, SandboxKind},
-    memory::{Residence, tuning::POOL_RESERVE_DIVISOR},
+    functions::sandboxes::{Pool, SANDBOX_MEMORY},
+    memory::{
+        Residence,
+        tuning::{IN_USE, PARENT_MEMORY},
+    },
 };
 
-use super::{Entry, Need, Snapshot};
+use super::{Class, Entry, Snapshot};
+use crate::engine::VacantSandbox;
 
-/// The vacant sandboxes that no replica is about to take, each with the namespace that has used it.
-pub(super) struct Spares<'a>(Vec<(&'a SandboxKind, Option<&'a str>)>);
+pub(super) struct Spares<'a> {
+    node: &'a Snapshot<'a>,
+    /// The sandboxes that no replica is about to take.
+    vacant: Vec<&'a VacantSandbox>,
+    /// The cached replicas that have a sandbox, or are about to.
+    occupants: Vec<&'a Entry<'a>>,
+}
 
 impl<'a> Spares<'a> {
-    pub(super) fn new(node: &Snapshot<'a>) -> Self {
-        let vacant = node.sandboxes.vacant.iter();
-        let mut spares = Self(
-            vacant
-                .map(|(kind, namespace)| (kind, namespace.as_deref()))
-                .collect(),
-        );
+    pub(super) fn new(node: &'a Snapshot<'a>) -> Self {
+        let mut spares = Self {
+            node,
+            vacant: node.sandboxes.vacant.iter().collect(),
+            occupants: Vec::new(),
+        };
         for entry in &node.entries {
-            if entry.residence == Residence::Loading
-                && entry.need == Need::Call
-                && !node.sandboxes.occupied.contains_key(&entry.replica)
-            {
+            if node.sandboxes.occupied.contains_key(&entry.replica) {
+                spares.occupants.push(entry);
+            } else if entry.residence == Residence::Loading {
                 spares.take(entry);
             }
         }
+        spares.occupants.retain(|entry| entry.class != Class::Reserved);
         spares
     }
 
-    fn matching(&self, entry: &Entry<'_>, namespace: Option<&str>) -> impl Iterator<Item = usize> {
-        (0..self.0.len())
-            .filter(move |index| Some(self.0[*index].0) == entry.kind && self.0[*index].1 == namespace)
-    }
-
-    /// Whether a sandbox that the namespace of `entry` has used before is vacant.
-    pub(super) fn has_recycled(&self, entry: &Entry<'_>) -> bool {
-        self.matching(entry, Some(entry.namespace)).next().is_some()
-    }
-
-    /// Whether `entry` can have an unused sandbox without touching the reserve of its pool.
-    pub(super) fn has_plenty(&self, entry: &Entry<'_>, pools: &[Pool]) -> bool {
-        let pool = pools.iter().find(|pool| Some(&pool.kind) == entry.kind);
-        self.matching(entry, None).count()
-            > pool.map_or(0, |pool| usize::from(pool.size / POOL_RESERVE_DIVISOR))
+    /// Finds a sandbox for `entry` that `namespace` has used, or an unused one.
+    pub(super) fn find(&self, entry: &Entry<'_>, namespace: Option<&str>) -> Option<usize> {
+        let mut vacant = self.vacant.iter();
+        vacant.position(|spare| Some(&spare.kind) == entry.kind && spare.namespace.as_deref() == namespace)
     }
 
     /// Removes the sandbox that the engine will give to `entry`, if there is one.
-    pub(super) fn take(&mut self, entry: &Entry<'_>) {
-        let found = self
-            .matching(entry, Some(entry.namespace))
-            .chain(self.matching(entry, None))
-            .next();
-        if let Some(index) = found {
-            self.0.swap_remove(index);
+    pub(super) fn take(&mut self, entry: &'a Entry<'a>) {
+        if let Some(index) = self.find(entry, Some(entry.namespace)).or(self.find(entry, None)) {
+            self.vacant.remove(index);
         }
+        self.occupants.push(entry);
     }
 
-    /// Whether no unused sandbox is left.
-    pub(super) fn is_exhausted(&self) -> bool {
-        self.0.iter().all(|(_, namespace)| namespace.is_some())
+    fn unused(&self, pool: &Pool) -> impl Iterator<Item = &'a VacantSandbox> {
+        let vacant = self.vacant.iter().copied();
+        vacant.filter(|spare| spare.kind == pool.kind && spare.namespace.is_none())
+    }
+
+    /// Returns the numbers of namespaces and of replicas that are still expected to take a sandbox from `pool`.
+    fn awaited(&self, pool: &Pool) -> (usize, usize) {
+        let mut occupants = self.occupants.clone();
+        occupants.retain(|entry| entry.kind == Some(&pool.kind));
+        let present: BTreeSet<_> = occupants.iter().map(|entry| entry.namespace).collect();
+        let namespaces = usize::from(pool.namespaces).saturating_sub(present.len());
+        let replicas = usize::from(pool.expected).saturating_sub(occupants.len());
+        (namespaces, replicas.max(namespaces))
+    }
+
+    /// Whether `entry` should leave the unused sandboxes to namespaces that have none to recycle. Namespaces are not
+    /// spread quite evenly, so a shared node allows for one more than it expects.
+    pub(super) fn is_held_back(&self, entry: &Entry<'_>) -> bool {
+        self.node.pools.iter().any(|pool| {
+            Some(&pool.kind) == entry.kind
+                && pool.namespaces > 1
+                && self.find(entry, Some(entry.namespace)).is_none()
+                && self.occupants.iter().any(|other| other.is_sibling(entry))
+                && (1..=self.awaited(pool).0 + 1).contains(&self.unused(pool).count())
+        })
+    }
+
+    /// Gives up the sandboxes that are not wanted or do not fit in `room`, and returns their keys.
+    pub(super) fn trim(&mut self, room: Memory) -> BTreeSet<String> {
+        let mut discarded = BTreeSet::new();
+        for spare in std::mem::take(&mut self.vacant) {
+            let has_gap =
+                |pool: &Pool| pool.kind == spare.kind && self.unused(pool).count() < pool.size.into();
+            let is_wanted = match spare.namespace {
+                Some(_) => spare.vacant_for < IN_USE,
+                None => self.node.pools.iter().any(has_gap),
+            };
+            self.vacant.push(spare);
+            if !is_wanted || size(self.vacant.iter().copied()) > room {
+                discarded.extend(self.vacant.pop().map(|spare| spare.key.clone()));
+            }
+        }
+        discarded
+    }
+
+    /// Returns the next improvement to the pools, starting with the one that is furthest from serving its namespaces.
+    ///
+    /// A sandbox is added only if all of them would fit in `room` with a function in each. Otherwise, using some would
+    /// push out the rest.
+    pub(super) fn refill(&self, room: Memory) -> Option<Pool> {
+        let occupied = |spare: &&VacantSandbox| spare.kind.request().saturating_add(spare.parent);
+        let room = room.saturating_sub(self.vacant.iter().map(occupied).sum());
+        let candidates = self.node.pools.iter().filter_map(|pool| {
+            let (unused, (namespaces, replicas)) = (self.unused(pool).count(), self.awaited(pool));
+            let is_prepared = self
+                .unused(pool)
+                .all(|spare| spare.imports.includes(pool.imports));
+            let is_full = unused >= usize::from(pool.size.saturating_sub(pool.expected)) + replicas;
+            let parent = (!pool.imports.is_empty()).then_some(PARENT_MEMORY);
+            let needed = parent.into_iter().chain(is_prepared.then(|| pool.kind.request()));
+            let is_possible =
+                needed.sum::<Memory>() <= room && !self.node.sandboxes.failing.contains(&pool.kind);
+            let size = u8::try_from(unused + usize::from(is_prepared)).ok()?;
+            let rank = (is_prepared, unused.cast_signed() - namespaces.cast_signed());
+            (is_possible && !(is_prepared && is_full)).then(|| (rank, Pool { size, ..pool.clone() }))
+        });
+        candidates.min_by_key(|(rank, _)| *rank).map(|(_, pool)| pool)
     }
 }
 
-/// Shrinks `pools` to fit in `room`, starting with the least important.
-pub(super) fn fit_pools(pools: &[Pool], room: Memory) -> Vec<Pool> {
-    let mut left = u8::try_from(room.bytes() / SANDBOX_MEMORY.bytes()).unwrap_or(u8::MAX);
-    let mut pools = pools.to_vec();
-    for pool in &mut pools {
-        pool.size = pool.size.min(left);
-        left -= pool.size;
-    }
-    pools
+/// Adds up the memory of vacant sandboxes.
+pub(super) fn size<'a>(vacant: impl Iterator<Item = &'a VacantSandbox>) -> Memory {
+    vacant.flat_map(|spare| [SANDBOX_MEMORY, spare.parent]).sum()
 }

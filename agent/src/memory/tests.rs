@@ -1,10 +1,13 @@
 //! One example of each rule of the planner. The simulation in `agent/tests/memory` tests how they combine.
 
-use std::time::Duration;
+use std::{sync::LazyLock, time::Duration};
 
 use api::{
     Memory, ReplicaId,
-    functions::sandboxes::{Pool, SandboxKind},
+    functions::{
+        imports::Imports,
+        sandboxes::{Pool, SandboxKind},
+    },
     memory::{
         EngineHealth, Obstacle,
         Residence::{self, Busy, Frozen, Idle, Unloading, Waiting},
@@ -12,14 +15,52 @@ use api::{
 };
 
 use super::{Class, Entry, Need, Snapshot, plan};
-use crate::engine::SandboxStock;
+use crate::engine::{SandboxStock, VacantSandbox};
 
 const NOW: Duration = Duration::from_secs(1000);
 
-static NO_SANDBOXES: SandboxStock = SandboxStock {
-    vacant: Vec::new(),
-    occupied: std::collections::BTreeMap::new(),
-};
+static NO_SANDBOXES: LazyLock<SandboxStock> = LazyLock::new(SandboxStock::default);
+
+static PYTHON: LazyLock<SandboxKind> = LazyLock::new(SandboxKind::for_lessons);
+
+pub(crate) fn unused_sandbox(number: usize) -> VacantSandbox {
+    VacantSandbox {
+        key: number.to_string(),
+        kind: PYTHON.clone(),
+        namespace: None,
+        imports: Imports::NONE,
+        parent: Memory::ZERO,
+        vacant_for: Duration::ZERO,
+    }
+}
+
+/// Returns the sandboxes of the `occupants`, and some unused ones.
+fn stock(occupants: &[u64], unused: usize) -> SandboxStock {
+    SandboxStock {
+        vacant: (0..unused).map(unused_sandbox).collect(),
+        occupied: occupants.iter().map(|id| (ReplicaId(*id), true)).collect(),
+        ..SandboxStock::default()
+    }
+}
+
+/// Returns a pool with one sandbox per pupil, and a spare.
+fn class_pool(pupils: u8) -> Pool {
+    Pool {
+        kind: PYTHON.clone(),
+        size: pupils + 1,
+        expected: pupils,
+        namespaces: pupils,
+        imports: Imports::NONE,
+    }
+}
+
+fn python(id: u64, namespace: &'static str, residence: Residence) -> Entry<'static> {
+    Entry {
+        namespace,
+        kind: Some(&PYTHON),
+        ..entry(id, residence, 24)
+    }
+}
 
 fn ago(seconds: u64) -> Duration {
     NOW - Duration::from_secs(seconds)
@@ -46,8 +87,7 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         kind: None,
         loaded_at: residence.holds_memory().then(|| ago(100)),
         used_at: residence.holds_memory().then(|| ago(10)),
-        calls: 1,
-        earlier_calls: 0,
+        is_popular: false,
         depth: 0,
         is_calling: false,
     }
@@ -60,6 +100,7 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
         apps: Memory::ZERO,
         is_short: false,
         has_jobs: false,
+        unloaded_at: None,
         engine: EngineHealth::Working,
         pools: &[],
         sandboxes: &NO_SANDBOXES,
@@ -149,25 +190,64 @@ fn namespaces_take_turns() {
 }
 
 #[test]
-fn replica_that_could_stay_loaded_borrows_no_sandbox() {
-    let kind = SandboxKind::for_lessons();
-    let sandboxes = SandboxStock {
-        vacant: Vec::new(),
-        occupied: [(ReplicaId(1), true)].into(),
-    };
-    let entries = [entry(1, Idle, 24), entry(2, Waiting, 24)].map(|entry| Entry {
-        kind: Some(&kind),
-        ..entry
-    });
-    let mut node = Snapshot {
-        sandboxes: &sandboxes,
-        ..node(entries.into())
-    };
+fn popular_replica_neither_borrows_nor_lends_a_sandbox() {
+    let sandboxes = stock(&[1], 0);
+    let mut node = node(vec![python(1, "anna", Idle), python(2, "anna", Waiting)]);
+    node.sandboxes = &sandboxes;
     assert_eq!(plan(&node).unload, [ReplicaId(1)]);
 
-    node.entries[1].used_at = Some(ago(11));
-    assert_eq!(plan(&node).unload, []);
-    assert_eq!(plan(&node).load, [ReplicaId(2)]);
+    for popular in 0..2 {
+        let mut node = node.clone();
+        node.entries[popular].is_popular = true;
+        assert_eq!(plan(&node).unload, []);
+        assert_eq!(plan(&node).load, [ReplicaId(2)]);
+    }
+}
+
+#[test]
+fn namespace_keeps_its_last_sandbox_while_another_has_two() {
+    let sandboxes = stock(&[1, 2, 3], 0);
+    let mut node = node(vec![
+        python(1, "anna", Idle),
+        python(2, "ben", Idle),
+        python(3, "ben", Idle),
+    ]);
+    (node.sandboxes, node.capacity) = (&sandboxes, Memory::from_mib(50));
+    node.entries[0].used_at = Some(ago(20));
+    assert_eq!(plan(&node).unload, [ReplicaId(2)]);
+}
+
+#[test]
+fn unused_sandboxes_are_kept_for_pupils_who_have_none() {
+    let (sandboxes, pools) = (stock(&[1], 3), [class_pool(3)]);
+    let mut node = node(vec![python(1, "anna", Idle)]);
+    (node.sandboxes, node.pools) = (&sandboxes, &pools);
+    assert_eq!(plan(&node).sandboxes.refill, None, "Anna's is not replaced");
+
+    node.entries
+        .extend([python(2, "anna", Waiting), python(3, "ben", Waiting)]);
+    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+    assert_eq!(plan(&node).load, [ReplicaId(3)]);
+}
+
+#[test]
+fn refilling_and_clearing_up_wait_for_calls() {
+    let (sandboxes, pools) = (stock(&[], 2), [class_pool(3)]);
+    let mut node = node(Vec::new());
+    (node.sandboxes, node.pools) = (&sandboxes, &pools);
+    assert_eq!(plan(&node).sandboxes.refill.unwrap().size, 3);
+
+    node.entries.push(python(1, "anna", Waiting));
+    assert_eq!(plan(&node).sandboxes.refill, None);
+    assert!(!plan(&node).sandboxes.is_calm);
+}
+
+#[test]
+fn parent_interpreter_gives_way_to_running_work() {
+    for (busy_mib, forks) in [(100, true), (700, false)] {
+        let node = node(vec![entry(1, Busy, busy_mib), python(2, "anna", Waiting)]);
+        assert_eq!(plan(&node).sandboxes.forking.contains(&ReplicaId(2)), forks);
+    }
 }
 
 #[test]
@@ -186,17 +266,13 @@ fn idle_replica_is_frozen_and_resumes_even_without_the_engine() {
 
 #[test]
 fn pools_use_only_free_memory_and_go_in_a_shortage() {
-    let pools = [Pool {
-        kind: SandboxKind::for_lessons(),
-        size: 8,
-    }];
-    let mut node = Snapshot {
-        pools: &pools,
-        ..node(vec![entry(1, Frozen, 380), entry(2, Frozen, 400)])
-    };
-    assert_eq!(plan(&node).pools[0].size, 2);
+    let (sandboxes, pools) = (stock(&[], 3), [class_pool(8)]);
+    let mut node = node(vec![entry(1, Frozen, 380), entry(2, Frozen, 400)]);
+    (node.sandboxes, node.pools) = (&sandboxes, &pools);
+    assert_eq!(plan(&node).sandboxes.discard.len(), 1);
+    assert_eq!(plan(&node).sandboxes.refill, None);
 
     node.is_short = true;
-    assert_eq!(plan(&node).pools[0].size, 0);
+    assert_eq!(plan(&node).sandboxes.discard.len(), 3);
     assert_eq!(plan(&node).unload, [ReplicaId(1)]);
 }

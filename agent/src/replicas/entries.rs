@@ -9,7 +9,10 @@ use api::{
     Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
-    memory::{MemoryReport, Residence, tuning::SETTLE},
+    memory::{
+        MemoryReport, Residence,
+        tuning::{POPULAR_CALLS, SETTLE},
+    },
 };
 use gateway::Activity;
 
@@ -84,13 +87,10 @@ pub(super) struct Demand {
     pub(super) expects_call: bool,
     /// The number of calls that ended before the replica was loaded.
     earlier_calls: u64,
+    /// The number of calls that ended before the replica last dropped out of the working set.
+    forgotten_calls: u64,
+    is_popular: bool,
     used_at: Option<Now>,
-}
-
-impl Demand {
-    fn calls(&self) -> u64 {
-        self.activity.started.saturating_sub(self.earlier_calls)
-    }
 }
 
 impl TrackedReplica {
@@ -98,15 +98,13 @@ impl TrackedReplica {
         let is_loaded = self.residence().holds_memory();
         let demand = &mut self.demand;
         if !is_loaded {
-            demand.earlier_calls = demand
-                .activity
-                .started
-                .saturating_sub(demand.activity.in_flight.into());
+            demand.earlier_calls = demand.activity.ended();
         }
         demand.expects_call = match self.history.ready_since() {
             // The leader withdraws its hint before the call arrives.
             Some(since) => {
-                (demand.is_urgent || demand.expects_call) && demand.calls() == 0 && now < since + SETTLE
+                let is_uncalled = demand.activity.started <= demand.earlier_calls;
+                (demand.is_urgent || demand.expects_call) && is_uncalled && now < since + SETTLE
             }
             None if self.history.is_presumed_ready() => false,
             None => demand.is_urgent && (self.actual.address().is_none() || self.history.is_starting(now)),
@@ -128,13 +126,14 @@ impl TrackedReplica {
         self.history.is_unproven() && (self.history.has_failed() || self.profile.has_predecessor)
     }
 
-    fn entry(&self, replica: ReplicaId, now: Now) -> Entry<'_> {
+    fn entry(&self, replica: ReplicaId, parent: Option<&Memory>, now: Now) -> Entry<'_> {
         let profile = &self.profile;
         let is_presumed_ready = self.history.is_presumed_ready();
         let request = match &self.actual.seen {
             Some(seen) if self.class == Class::Leaving || profile.request == Memory::ZERO => seen.memory,
             _ => profile.request,
         };
+        let is_busy = self.residence() == Residence::Busy;
         Entry {
             replica,
             namespace: &profile.namespace,
@@ -145,17 +144,12 @@ impl TrackedReplica {
             since: self.since(),
             need: self.need(),
             is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
-            request,
+            request: request.saturating_add(parent.copied().unwrap_or_default()),
             measured: self.measured,
             kind: profile.kind.as_ref(),
             loaded_at: self.loaded_at,
-            used_at: if self.residence() == Residence::Busy {
-                Some(now)
-            } else {
-                self.demand.used_at
-            },
-            calls: self.demand.calls(),
-            earlier_calls: self.demand.earlier_calls,
+            used_at: is_busy.then_some(now).or(self.demand.used_at),
+            is_popular: self.demand.is_popular,
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
         }
@@ -186,6 +180,25 @@ impl Replicas {
         }
     }
 
+    /// Finds the working set, which is the most recently used replicas that fit in the cache together. A replica is
+    /// popular once it has had enough calls without dropping out. On a nearly empty node, two are enough.
+    pub(super) fn rate_popularity(&mut self, cache: Memory) {
+        let mut called: Vec<_> = self.tracked.values_mut().collect();
+        called.retain(|tracked| tracked.class == Class::Cached && tracked.demand.activity.started > 0);
+        called.sort_by_key(|tracked| (tracked.residence() == Residence::Busy, tracked.demand.used_at));
+        let mut newer: Memory = called.iter().map(|tracked| tracked.profile.request).sum();
+        let enough = (POPULAR_CALLS * newer.min(cache).bytes()).div_ceil(cache.bytes().max(1));
+        for TrackedReplica { demand, profile, .. } in called {
+            if newer > cache {
+                (demand.forgotten_calls, demand.is_popular) = (demand.activity.started, false);
+            }
+            newer = newer.saturating_sub(profile.request);
+            // Calls that pile up during a load count as one.
+            let calls = demand.activity.started.min(demand.activity.ended() + 1);
+            demand.is_popular |= calls >= demand.forgotten_calls + enough.max(2);
+        }
+    }
+
     /// Records the engine's sandboxes.
     pub fn set_sandboxes(&mut self, sandboxes: SandboxStock) {
         self.sandboxes = sandboxes;
@@ -205,7 +218,7 @@ impl Replicas {
         let residences = self
             .tracked
             .iter()
-            .map(|(replica, tracked)| (*replica, tracked.residence()));
+            .map(|(id, tracked)| (*id, tracked.residence()));
         MemoryReport {
             // The account does not depend on the time.
             account: self.snapshot(Now::ZERO).account(),
@@ -224,13 +237,14 @@ impl Replicas {
             apps: self.advice.app_memory,
             is_short: self.is_short_of_memory,
             has_jobs: self.advice.has_jobs,
+            unloaded_at: self.unloaded_at,
             engine: self.engine,
             pools: &self.advice.pools,
             sandboxes: &self.sandboxes,
             entries: self
                 .tracked
                 .iter()
-                .map(|(replica, tracked)| tracked.entry(*replica, now))
+                .map(|(replica, tracked)| tracked.entry(*replica, self.sandboxes.parents.get(replica), now))
                 .collect(),
         }
     }

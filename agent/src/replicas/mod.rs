@@ -122,6 +122,8 @@ pub struct Replicas {
     short_of_room: BTreeSet<ReplicaId>,
     /// Whether running work exceeded the capacity in the latest plan.
     is_overdrawn: bool,
+    /// When a replica was last unloaded to make room.
+    unloaded_at: Option<Now>,
 }
 
 impl Replicas {

@@ -124,9 +124,9 @@ impl Replicas {
     }
 
     fn replan(&mut self, now: Now) {
-        let snapshot = self.snapshot(now);
-        let account = snapshot.account();
-        self.plan = memory::plan(&snapshot);
+        let account = self.snapshot(now).account();
+        self.rate_popularity(account.cache());
+        self.plan = memory::plan(&self.snapshot(now));
         self.is_overdrawn = account.busy > Memory::ZERO && account.shortfall(Memory::ZERO) > Memory::ZERO;
         self.plan.freeze.retain(|replica| {
             let tracked = &self.tracked[replica];
@@ -163,6 +163,7 @@ impl Replicas {
                 } else {
                     Step::Unload { replica }
                 };
+                self.unloaded_at = Some(now);
                 steps.push(tracked.begin_unload(step, now));
             } else if plan.freeze.contains(&replica) {
                 steps.push(tracked.begin(Step::Freeze { replica }, now));
@@ -186,14 +187,22 @@ impl Replicas {
     /// Returns the engine's policy for the latest steps, or `None` until the listing and the orders have arrived.
     pub fn start_policy(&self) -> Option<StartPolicy> {
         if self.informed_orders()?.generation == LAST_GENERATION {
-            return Some(StartPolicy::default());
+            return Some(StartPolicy {
+                discard: self
+                    .sandboxes
+                    .vacant
+                    .iter()
+                    .map(|spare| spare.key.clone())
+                    .collect(),
+                is_calm: true,
+                ..StartPolicy::default()
+            });
         }
         Some(StartPolicy {
             urgent: self
                 .select(|tracked| tracked.residence() == Residence::Loading && tracked.need() == Need::Call),
-            pools: self.plan.pools.clone(),
             retired: self.select(|tracked| tracked.is_retired),
-            refill: self.plan.refill,
+            ..self.plan.sandboxes.clone()
         })
     }
 

@@ -1,19 +1,18 @@
 //! Imitates Docker with its sandboxes. Its containers are the truth about a Pi's memory.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use agent::engine::{ExitInfo, SandboxStock, StartPolicy, Step, fake::FakeEngine};
+use agent::engine::{ExitInfo, SandboxStock, StartPolicy, Step, VacantSandbox, fake::FakeEngine};
 use api::{
-    ReplicaId,
-    functions::sandboxes::SandboxKind,
+    Memory, ReplicaId,
+    functions::{
+        imports::Imports,
+        sandboxes::{Pool, SandboxKind},
+    },
     leader::sync::DesiredReplica,
-    memory::tuning::{POOL_RESERVE_DIVISOR, SLOW_STEP},
 };
 
-use crate::{
-    script::{Condition, Ms, index_of},
-    world::millis,
-};
+use crate::script::{Condition, Ms, index_of};
 
 /// The time to create a container.
 pub(crate) const CREATE: Ms = 600;
@@ -23,6 +22,10 @@ const STOP: Ms = 200;
 
 /// The time to assign, clean, freeze or thaw a container.
 const CHANGE: Ms = 30;
+
+fn parent_memory(imports: Imports) -> Memory {
+    Memory::from_mib(if imports.is_empty() { 0 } else { 25 })
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Life {
@@ -39,11 +42,14 @@ pub(crate) struct Container {
     pub(crate) life: Life,
     /// The kind of sandbox and its namespace, as long as it can be recycled.
     sandbox: Option<(SandboxKind, String)>,
+    imports: Imports,
 }
 
 struct Vacant {
+    key: String,
     kind: SandboxKind,
     namespace: Option<String>,
+    imports: Imports,
     since: Ms,
 }
 
@@ -56,7 +62,7 @@ pub(crate) struct Engine {
     pub(crate) listing: FakeEngine,
     pub(crate) policy: StartPolicy,
     vacant: Vec<Vacant>,
-    creating: Option<SandboxKind>,
+    creating: Option<Pool>,
 }
 
 impl Engine {
@@ -74,7 +80,7 @@ impl Engine {
             .and_modify(|container| container.life = life);
     }
 
-    pub(crate) fn stock(&self) -> SandboxStock {
+    pub(crate) fn stock(&self, now: Ms) -> SandboxStock {
         let occupied = self
             .containers
             .iter()
@@ -83,9 +89,21 @@ impl Engine {
             vacant: self
                 .vacant
                 .iter()
-                .map(|vacant| (vacant.kind.clone(), vacant.namespace.clone()))
+                .map(|vacant| VacantSandbox {
+                    key: vacant.key.clone(),
+                    kind: vacant.kind.clone(),
+                    namespace: vacant.namespace.clone(),
+                    imports: vacant.imports,
+                    parent: parent_memory(vacant.imports),
+                    vacant_for: Duration::from_millis(now - vacant.since),
+                })
+                .collect(),
+            parents: occupied
+                .clone()
+                .map(|(replica, container)| (*replica, parent_memory(container.imports)))
                 .collect(),
             occupied: occupied.map(|(replica, _)| (*replica, true)).collect(),
+            ..SandboxStock::default()
         }
     }
 
@@ -131,16 +149,12 @@ impl Engine {
         let namespace = desired.spec.name.namespace();
         let kind = SandboxKind::of(&desired.spec, desired.egress.clone());
         let is_urgent = self.policy.urgent.contains(&replica);
-        let found = kind.as_ref().and_then(|kind| {
-            let reserve = if is_urgent {
-                0
-            } else {
-                self.target(kind) / usize::from(POOL_RESERVE_DIVISOR)
-            };
-            self.find(kind, Some(namespace), 0)
-                .or(self.find(kind, None, reserve))
-        });
+        let found = kind
+            .as_ref()
+            .and_then(|kind| self.find(kind, Some(namespace), 0).or(self.find(kind, None, 0)));
+        let forked = found.filter(|_| self.policy.forking.contains(&replica));
         let container = Container {
+            imports: forked.map_or(Imports::NONE, |index| self.vacant[index].imports),
             function: index_of(&desired.spec.name),
             life: Life::Starting,
             sandbox: kind.map(|kind| (kind, namespace.to_owned())),
@@ -163,12 +177,14 @@ impl Engine {
             Step::Thaw { .. } => self.set_life(replica, Life::Serving),
             Step::Stop { .. } | Step::Unload { .. } => {
                 self.stopped_at.insert(replica, now);
-                if let Some((kind, namespace)) =
-                    self.containers.remove(&replica).and_then(|gone| gone.sandbox)
+                if let Some(gone) = self.containers.remove(&replica)
+                    && let Some((kind, namespace)) = gone.sandbox
                 {
                     self.vacant.push(Vacant {
+                        key: format!("{replica} {now}"),
                         kind,
                         namespace: Some(namespace),
+                        imports: gone.imports,
                         since: now,
                     });
                 }
@@ -184,11 +200,6 @@ impl Engine {
         }
     }
 
-    fn target(&self, kind: &SandboxKind) -> usize {
-        let pool = self.policy.pools.iter().find(|pool| pool.kind == *kind);
-        pool.map_or(0, |pool| pool.size.into())
-    }
-
     /// Returns the index of a matching vacant sandbox, if there are more than `skip`.
     fn find(&self, kind: &SandboxKind, namespace: Option<&str>, skip: usize) -> Option<usize> {
         let matches = |vacant: &Vacant| vacant.namespace.as_deref() == namespace && vacant.kind == *kind;
@@ -197,34 +208,29 @@ impl Engine {
             .nth(skip)
     }
 
-    pub(crate) fn expire_recycled(&mut self, now: Ms) {
-        self.vacant
-            .retain(|vacant| vacant.namespace.is_none() || now < vacant.since + millis(SLOW_STEP));
+    pub(crate) fn set_policy(&mut self, policy: StartPolicy) {
+        self.vacant.retain(|vacant| !policy.discard.contains(&vacant.key));
+        self.policy = policy;
     }
 
-    /// Removes surplus sandboxes, and returns whether it has begun to create a missing one.
+    /// Returns whether it has begun to create a missing sandbox.
     pub(crate) fn tend_pools(&mut self) -> bool {
-        while let Some(index) = self
-            .vacant
-            .iter()
-            .find_map(|vacant| self.find(&vacant.kind, None, self.target(&vacant.kind)))
-        {
-            self.vacant.remove(index);
-        }
-        if !self.policy.refill || self.creating.is_some() {
+        if self.creating.is_some() {
             return false;
         }
-        let mut pools = self.policy.pools.iter().filter(|pool| pool.size > 0);
-        let missing = pools.find(|pool| self.find(&pool.kind, None, usize::from(pool.size) - 1).is_none());
-        self.creating = missing.map(|pool| pool.kind.clone());
+        let pool = self.policy.refill.as_ref();
+        let missing = pool.filter(|pool| self.find(&pool.kind, None, usize::from(pool.size) - 1).is_none());
+        self.creating = missing.cloned();
         self.creating.is_some()
     }
 
-    pub(crate) fn add_sandbox(&mut self) {
-        self.vacant.extend(self.creating.take().map(|kind| Vacant {
-            kind,
+    pub(crate) fn add_sandbox(&mut self, now: Ms) {
+        self.vacant.extend(self.creating.take().map(|pool| Vacant {
+            key: now.to_string(),
+            kind: pool.kind,
+            imports: pool.imports,
             namespace: None,
-            since: 0,
+            since: now,
         }));
     }
 }

@@ -142,7 +142,7 @@ impl World {
         let activity = self.activity(index);
         let pi = &mut self.pis[index];
         pi.replicas.set_activity(&activity, now);
-        pi.replicas.set_sandboxes(pi.engine.stock());
+        pi.replicas.set_sandboxes(pi.engine.stock(self.now));
         let steps = pi.replicas.steps_with(now, |replica| {
             activity.get(&replica).is_none_or(|calls| calls.in_flight == 0)
         });
@@ -151,7 +151,7 @@ impl World {
         }
         pi.watches_activity = pi.replicas.watches_activity();
         if let Some(policy) = pi.replicas.start_policy() {
-            pi.engine.policy = policy;
+            pi.engine.set_policy(policy);
         }
         if pi.update_news(now) {
             self.sync_within(index, LATENCY);
@@ -254,7 +254,6 @@ impl World {
 
     pub(crate) fn tick_pi(&mut self, index: usize) {
         let pi = &mut self.pis[index];
-        pi.engine.expire_recycled(self.now);
         let is_needed = self.now.is_multiple_of(millis(BUSY_CHECK)) && pi.replicas.needs_measurement();
         if is_needed || self.now.is_multiple_of(MEASUREMENT_INTERVAL) {
             let measured = pi.engine.containers.iter().map(|(replica, container)| {

@@ -1,5 +1,7 @@
 //! Fixed histories for situations that version 0.8 got wrong. The oracle checks them like the random ones.
 
+use api::functions::source::Runtime;
+
 use crate::{
     script::{Act, Condition, Function, Ms, PI_3, Script, Style, Work},
     world::World,
@@ -161,4 +163,39 @@ fn cold_calls_on_a_crowded_pi_recycle_sandboxes() {
         call_in_turn(&mut script, &functions.repeat(3), START, pause, 10);
         assert_eq!(play(script)("container for a call"), 0);
     }
+}
+
+#[test]
+fn mixed_functions_of_uneven_popularity_rarely_need_a_container() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut script = Script::new(&[PI_3]);
+    let mut lots = Vec::new();
+    for rank in 1..=120 {
+        let (runtime, mib, code) = [
+            (Runtime::Python, 24, "import requests"),
+            (Runtime::JavaScript, 16, ""),
+            (Runtime::Shell, 16, ""),
+        ][rng.usize(..3)];
+        let namespace = ["ada", "ben", "cem", "dan", "eva", "fay"][rng.usize(..6)];
+        let function = script.deploy(
+            100,
+            Function {
+                namespace,
+                runtime: Some(runtime),
+                mib,
+                code,
+                ..Function::python()
+            },
+        );
+        script.at(100, Act::ScaleToZero(function));
+        lots.extend(vec![function; 480 / rank]);
+    }
+    let called: Vec<_> = (0..400).map(|_| lots[rng.usize(..lots.len())]).collect();
+    call_in_turn(&mut script, &called, 3 * START, 200, 10);
+    let count = play(script);
+    assert!(count("container for a call") <= 8);
+    assert!(
+        count("recycled sandbox") < 200,
+        "most calls find a loaded replica"
+    );
 }

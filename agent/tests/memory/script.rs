@@ -98,6 +98,7 @@ pub(crate) struct Function {
     pub(crate) idle_s: u32,
     /// Whether the program starts, but never responds.
     pub(crate) is_broken: bool,
+    pub(crate) code: &'static str,
 }
 
 impl Function {
@@ -111,6 +112,7 @@ impl Function {
             reserved: 0,
             idle_s: 900,
             is_broken: false,
+            code: "",
         }
     }
 
@@ -148,7 +150,7 @@ impl Function {
         let Some(runtime) = self.runtime else {
             return FunctionAction::PutFunction { spec, expect }.into();
         };
-        let files = [(runtime.handler().to_owned(), String::new())].into();
+        let files = [(runtime.handler().to_owned(), self.code.to_owned())].into();
         let source = Arc::new(Source { runtime, files });
         FunctionAction::DeploySource { spec, source, expect }.into()
     }

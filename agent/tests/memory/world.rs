@@ -187,7 +187,7 @@ impl World {
             Event::Reconcile(pi) => self.reconcile(pi),
             Event::Ping(pi) => self.ping(pi),
             Event::SandboxCreated(pi) => {
-                self.pis[pi].engine.add_sandbox();
+                self.pis[pi].engine.add_sandbox(self.now);
                 self.wake(pi);
             }
             Event::StepEnds { pi, replica, task } => self.end_step(pi, replica, task),

@@ -35,6 +35,14 @@ impl SandboxKind {
         (spec.memory_limit().is_some() && spec.devices().is_empty() && spec.user().is_none()).then_some(kind)
     }
 
+    /// Returns the default memory request of the functions that run in such a sandbox.
+    pub fn request(&self) -> Memory {
+        self.runtime
+            .memory_request()
+            .parse()
+            .expect("the default is valid")
+    }
+
     /// Returns the kind of sandbox that can run a pupil's Python function with default settings.
     pub fn for_lessons() -> Self {
         Self {

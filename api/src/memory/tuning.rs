@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use crate::Memory;
+
 // Loading and unloading
 
-/// The number of called replicas that load at once. A Pi has four cores.
+/// The number of replicas that load at once. A Pi has four cores.
 pub const CONCURRENT_LOADS: usize = 4;
 
 /// A load or an unload that has taken this long is probably waiting for a download or a stuck program, so other
@@ -32,15 +34,16 @@ pub const NESTED_DIVISOR: u64 = 8;
 
 // Sandboxes
 
-/// A function or a recycled sandbox counts as in use for this long after a call. That is enough calls to tell whether
-/// the functions in use fit together.
+/// A popular function keeps its sandbox for this long after a call, and a recycled sandbox waits as long for its
+/// namespace's next function.
 pub const IN_USE: Duration = Duration::from_secs(15);
 
-/// A replica in use keeps its sandbox once it has had this many calls there. Two can be a coincidence.
-pub const POPULAR_CALLS: u64 = 3;
+/// The number of calls in close succession that makes a function popular on a full node. Fewer are often a
+/// coincidence, and each mistake costs a container.
+pub const POPULAR_CALLS: u64 = 7;
 
-/// A pool's size divided by this number is kept for the calls that would otherwise wait for a new container.
-pub const POOL_RESERVE_DIVISOR: u8 = 4;
+/// The memory that must be free before a parent interpreter is started. One that has imported the whole kit is smaller.
+pub const PARENT_MEMORY: Memory = Memory::from_mib(64);
 
 // Calls
 

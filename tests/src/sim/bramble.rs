@@ -386,7 +386,10 @@ impl Bramble {
             other => return Err(format!("{} received {other:?}", node.facts.name)),
         }
         self.poll_agent(number);
-        self.summary.sandboxes = self.summary.sandboxes.max(self.nodes[number].sandboxes);
+        self.summary.sandboxes = self
+            .summary
+            .sandboxes
+            .max(self.nodes[number].sandboxes.len() as u64);
         checks::sandboxes_fit(&self.nodes[number])
     }
 

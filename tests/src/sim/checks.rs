@@ -81,18 +81,19 @@ fn within_capacity(state: &State, id: NodeId) -> Result<(), String> {
 
 /// Checks that sandboxes use only the memory that the node's running replicas leave free.
 pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
-    if node.sandboxes == 0 {
+    if node.sandboxes.is_empty() {
         return Ok(());
     }
     let replicas = node.engine.list();
     let requested: u64 = node.running().iter().map(|id| replicas[id].memory.bytes()).sum();
     let available = capacity::for_replicas(&node.facts).memory;
-    if requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= available.bytes() {
+    if requested + node.sandboxes.len() as u64 * SANDBOX_MEMORY.bytes() <= available.bytes() {
         Ok(())
     } else {
         Err(format!(
             "{} has no room for its {} sandboxes",
-            node.facts.name, node.sandboxes
+            node.facts.name,
+            node.sandboxes.len()
         ))
     }
 }

@@ -8,11 +8,12 @@ use std::{
 
 use agent::{
     Replicas,
-    engine::{ExitInfo, ObservedReplica, State, fake::FakeEngine},
+    engine::{ExitInfo, ObservedReplica, SandboxStock, State, VacantSandbox, fake::FakeEngine},
     replicas::{ProbeKind, plan::Step},
 };
 use api::{
     FunctionName, Generation, Memory, NodeFacts, NodeId, NodeVitals, ReplicaId, Timestamp,
+    functions::sandboxes::SandboxKind,
     leader::{
         sync::{FunctionCounters, Orders, Routes, SyncRequest},
         totals::Totals,
@@ -48,8 +49,8 @@ pub(super) struct Node {
     /// The number of times that the agent's process has started.
     pub(super) boot: u64,
     pub(super) engine: FakeEngine,
-    /// The number of unused sandboxes, which outlive the agent like other containers.
-    pub(super) sandboxes: u64,
+    /// The unused sandboxes, which outlive the agent like other containers.
+    pub(super) sandboxes: Vec<VacantSandbox>,
     pub(super) agent: Option<Agent>,
     /// The generation of the newest orders that this node has accepted from the leader. It is kept across agent
     /// restarts.
@@ -106,7 +107,7 @@ impl Node {
             connected: true,
             boot: 0,
             engine: FakeEngine::new(),
-            sandboxes: 0,
+            sandboxes: Vec::new(),
             agent: None,
             newest: Generation::default(),
         }
@@ -132,7 +133,7 @@ impl Node {
     /// Kills the agent and all containers.
     pub(super) fn lose_power(&mut self) {
         self.powered = false;
-        self.sandboxes = 0;
+        self.sandboxes.clear();
         self.agent = None;
         for replica in self.engine.list().into_keys() {
             self.engine.kill(
@@ -159,11 +160,39 @@ impl Node {
                     .record_probe(replica, &run, ProbeKind::Both, Ok(()), time);
             }
         }
+        // A replica that has begun to start takes no second sandbox.
+        let started = agent
+            .replicas
+            .memory_report()
+            .residences
+            .into_iter()
+            .filter(|(_, residence)| residence.holds_memory());
+        agent.replicas.set_sandboxes(SandboxStock {
+            vacant: self.sandboxes.clone(),
+            occupied: started.map(|(replica, _)| (replica, false)).collect(),
+            ..SandboxStock::default()
+        });
         let steps = agent.replicas.steps(time);
         if let Some(policy) = agent.replicas.start_policy() {
             // The engine removes surplus sandboxes at once, and creates missing ones one by one.
-            let wanted = policy.pools.iter().map(|pool| u64::from(pool.size)).sum();
-            self.sandboxes = (self.sandboxes + u64::from(policy.refill)).min(wanted);
+            self.sandboxes
+                .retain(|spare| !policy.discard.contains(&spare.key));
+            self.sandboxes.extend(policy.refill.map(|pool| VacantSandbox {
+                key: format!("{now} {}", pool.size),
+                kind: pool.kind,
+                namespace: None,
+                imports: pool.imports,
+                parent: Memory::ZERO,
+                vacant_for: Duration::ZERO,
+            }));
+        }
+        for step in &steps {
+            if let Step::Start { desired, .. } = step
+                && let Some(kind) = SandboxKind::of(&desired.spec, desired.egress.clone())
+                && let Some(taken) = self.sandboxes.iter().position(|spare| spare.kind == kind)
+            {
+                self.sandboxes.remove(taken);
+            }
         }
         steps
     }

@@ -1,7 +1,10 @@
 //! Tests that functions take turns when they do not all fit in memory.
 
 use super::*;
-use crate::engine::sandbox_kind;
+use crate::{
+    engine::{VacantSandbox, sandbox_kind},
+    memory::tests::unused_sandbox,
+};
 
 const TICK: Duration = Duration::from_millis(50);
 
@@ -89,10 +92,11 @@ impl Node {
             // Run the start steps first, because a real engine may be slow to stop a replica.
             for step in steps.iter().rev() {
                 let desired = world.replicas.desired(step.replica()).unwrap();
-                let sandbox = (
-                    sandbox_kind(desired).unwrap(),
-                    Some(desired.spec.name.namespace().to_owned()),
-                );
+                let sandbox = VacantSandbox {
+                    namespace: Some(desired.spec.name.namespace().to_owned()),
+                    kind: sandbox_kind(desired).unwrap(),
+                    ..unused_sandbox(0)
+                };
                 match step {
                     Step::Stop { replica, .. } => {
                         assert_eq!(world.replicas.addresses()[replica], None);
@@ -155,7 +159,7 @@ fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
 fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
     let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
     node.world.wait(secs(60));
-    for number in [1, 2].repeat(4) {
+    for number in [1, 2].repeat(8) {
         node.call(number);
         node.run(5);
     }

@@ -1,7 +1,4 @@
-//! Tests that new replicas wait for stopping replicas to free their memory, and that sandbox pools shrink to leave
-//! memory for replicas.
-
-use api::functions::sandboxes::{Pool, SandboxKind};
+//! Tests that new replicas wait for stopping replicas to free their memory.
 
 use super::*;
 
@@ -88,37 +85,4 @@ fn a_crashed_replica_keeps_its_memory_reservation() {
     order(&mut world, &[(2, 200), (3, 200)]);
     world.wait(secs(1));
     assert_eq!(started(&world.reconcile()), [2]);
-}
-
-#[test]
-fn sandbox_pools_shrink_when_their_memory_is_needed() {
-    let mut world = crowded();
-    let pools = [8, 2].map(|size| Pool {
-        kind: SandboxKind::for_lessons(),
-        size,
-    });
-    world.replicas.advise(Advice {
-        pools: pools.into(),
-        ..Advice::default()
-    });
-    let sizes = |world: &mut World| -> Vec<u8> {
-        world.reconcile();
-        world
-            .replicas
-            .start_policy()
-            .unwrap()
-            .pools
-            .iter()
-            .map(|pool| pool.size)
-            .collect()
-    };
-    assert_eq!(sizes(&mut world), [8, 2]);
-    order(&mut world, &[(2, 200)]);
-    assert_eq!(
-        sizes(&mut world),
-        [3, 0],
-        "the stopping replica still has its memory"
-    );
-    world.replicas.set_short_of_memory(true);
-    assert_eq!(sizes(&mut world), [0, 0]);
 }
