@@ -194,3 +194,11 @@ def handle(event, context):
         (413, "The request is too large: functions accept up to 16 MiB.\n")
     );
 }
+
+#[test]
+fn javascript_module_loads_after_attempts_that_ran_out_of_stack() {
+    let function = UserFunction::javascript(
+        "function dive() {\n  try { return dive(); } catch { return require('path').join('a', 'b'); }\n}\nconsole.log(dive());\n",
+    );
+    assert_eq!(outcome(&function.running.get("")), (200, "", "a/b\n".to_owned()));
+}
