@@ -2,11 +2,13 @@
 //! format.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
-use std::os::fd::AsFd;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::process;
 
 use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 
 /// Asks the runtime to load the function's code. The response is empty.
 pub(super) const LOAD: u32 = 0;
@@ -37,7 +39,7 @@ pub(super) struct Frame {
 pub(super) struct Inbox(BufReader<File>);
 
 /// Sends messages to the watchdog from any thread.
-pub(super) struct Outbox(Mutex<File>);
+pub(super) struct Outbox(Mutex<BufWriter<File>>);
 
 /// Takes over standard input as the channel, and leaves /dev/null in its place for child processes.
 ///
@@ -47,13 +49,28 @@ pub(super) fn open() -> io::Result<(Inbox, Outbox)> {
     let socket = io::stdin().as_fd().try_clone_to_owned()?;
     let inbox = Inbox(BufReader::new(File::from(socket.try_clone()?)));
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
-    Ok((inbox, Outbox(Mutex::new(File::from(socket)))))
+    Ok((inbox, Outbox::new(File::from(socket))))
 }
 
 impl Inbox {
     /// Waits for the next message. Exits the process if the watchdog is gone.
     pub(super) fn receive(&mut self) -> Frame {
         self.read().unwrap_or_else(|_| process::exit(0))
+    }
+
+    /// Returns the next message if it has started to arrive. Exits the process if the watchdog is gone.
+    pub(super) fn try_receive(&mut self) -> Option<Frame> {
+        self.has_input().then(|| self.receive())
+    }
+
+    fn has_input(&self) -> bool {
+        let ready = || {
+            poll(
+                &mut [PollFd::new(self, PollFlags::IN)],
+                Some(&Timespec::default()),
+            )
+        };
+        !self.0.buffer().is_empty() || retry_on_intr(ready) == Ok(1)
     }
 
     fn read(&mut self) -> io::Result<Frame> {
@@ -81,10 +98,20 @@ impl Inbox {
     }
 }
 
+impl AsFd for Inbox {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.get_ref().as_fd()
+    }
+}
+
 impl Outbox {
+    fn new(socket: File) -> Self {
+        Self(Mutex::new(BufWriter::new(socket)))
+    }
+
     /// Returns an outbox that discards all messages. Console runs use it, because they have no channel to the watchdog.
     pub(super) fn discarding() -> io::Result<Self> {
-        Ok(Self(Mutex::new(File::options().write(true).open("/dev/null")?)))
+        Ok(Self::new(File::options().write(true).open("/dev/null")?))
     }
 
     /// Sends the response to a call.
@@ -104,11 +131,12 @@ impl Outbox {
 
     fn send(&self, kind: u32, call: u32, head: &str, body: &[u8]) {
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let numbers = [kind, call, length(head.as_bytes()), length(body)];
-        let start = [numbers.map(u32::to_ne_bytes).as_flattened(), head.as_bytes()].concat();
+        let numbers = [kind, call, length(head.as_bytes()), length(body)].map(u32::to_ne_bytes);
+        let parts = [numbers.as_flattened(), head.as_bytes(), body];
         let mut socket = self.0.lock();
         // Ignore write errors. They mean that the watchdog has exited, which `Inbox::receive` detects.
-        _ = socket.write_all(&start).and_then(|()| socket.write_all(body));
+        _ = parts.iter().try_for_each(|part| socket.write_all(part));
+        _ = socket.flush();
     }
 }
 

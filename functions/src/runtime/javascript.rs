@@ -1,24 +1,26 @@
 //! The JavaScript runtime, which embeds the QuickJS engine.
 //!
 //! ```text
-//!   watchdog ──► listen (a thread) ──► serve (the engine's thread) ──► calls.js, node/*.js, the function's code
-//!                                        ▲                                 │ host: the log, files, timers, requests
-//!                                        └─ finished timers and requests ◄─┘
+//!   watchdog ──► listener ──► serve ──► calls.js, node/*.js, the function's code
+//!                               ▲                                 │ host: the log, files, timers, requests
+//!                               └─ finished timers and requests ◄─┘
 //! ```
 //!
 //! Each call of a script gets a separate engine ([`isolated`]).
 //!
-//! The listener thread can interrupt endless loops. The watchdog handles any other kind of hang.
+//! While code runs, the engine regularly checks the [`listener`] for timeouts, which interrupt endless loops. The
+//! watchdog handles any other kind of hang.
 
 mod host;
 mod isolated;
+mod listener;
 mod modules;
 
 use std::cell::RefCell;
+use std::mem;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::{mem, thread};
 
 use rquickjs::function::{Func, IntoArgs};
 use rquickjs::{Context, Ctx, Error, Function, IntoJs, Object, Persistent, Runtime, TypedArray, Value};
@@ -26,6 +28,7 @@ use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use self::host::{Content, Finished};
+use self::listener::Listener;
 use super::channel::{self, ASK, CALL, Frame, Inbox, LOAD, Outbox};
 use crate::tools::Failure;
 
@@ -39,7 +42,7 @@ enum Event {
     Finished(Finished),
 }
 
-/// The state for interrupting calls, shared by the listener thread and the engine. A call id of 0 means no call.
+/// The state for interrupting calls, which an isolated engine shares with the main one. A call id of 0 means no call.
 #[derive(Default)]
 struct InterruptState {
     /// The call whose code is running, or 0 if that is unknown.
@@ -68,10 +71,15 @@ pub(super) fn run() -> Result<u8, Failure> {
     let (inbox, outbox) = channel::open()?;
     super::working_folder::remove_abandoned();
     let (events, receiver) = unbounded_channel();
-    let interrupt = Arc::new(InterruptState::default());
-    let (sender, shared) = (events.clone(), interrupt.clone());
-    thread::Builder::new().spawn(move || listen(inbox, &sender, &shared))?;
-    engine(&events, receiver, &interrupt, &Arc::new(outbox), None).map(|()| 0)
+    engine(
+        &events,
+        receiver,
+        Some(inbox),
+        &Arc::default(),
+        &Arc::new(outbox),
+        None,
+    )
+    .map(|()| 0)
 }
 
 /// Runs the program in the console. console/run.js ends the process with the program's exit code.
@@ -90,6 +98,7 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
     engine(
         &events,
         receiver,
+        None,
         &Arc::default(),
         &outbox,
         Some("console".to_owned()),
@@ -98,10 +107,11 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
 }
 
 /// Runs a JavaScript engine on this thread. If `isolated` is set, the engine serves a single call or console run, and
-/// the value names the kind of code, such as `script` or `console`.
+/// the value names the kind of code, such as `script` or `console`. Only the main engine has an `inbox`.
 fn engine(
     events: &UnboundedSender<Event>,
     receiver: UnboundedReceiver<Event>,
+    inbox: Option<Inbox>,
     interrupt: &Arc<InterruptState>,
     outbox: &Arc<Outbox>,
     isolated: Option<String>,
@@ -109,8 +119,19 @@ fn engine(
     let start_failed = |error: Error| Failure::Usage(format!("the engine cannot start: {error}"));
     let engine = Runtime::new().map_err(start_failed)?;
     engine.set_max_stack_size(ENGINE_STACK);
-    let shared = interrupt.clone();
-    engine.set_interrupt_handler(Some(Box::new(move || shared.should_interrupt())));
+    let tasks = Builder::new_current_thread()
+        .enable_all()
+        .build_local(LocalOptions::default())?;
+    let listener = tasks
+        .block_on(async { inbox.map(Listener::new).transpose() })?
+        .map(Rc::new);
+    let (shared, frames) = (interrupt.clone(), listener.clone());
+    engine.set_interrupt_handler(Some(Box::new(move || {
+        if let Some(frames) = &frames {
+            frames.read_ahead(&shared);
+        }
+        shared.should_interrupt()
+    })));
     let rejections = Rejections::default();
     let tracker = rejections.clone();
     engine.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, promise, reason, is_handled| {
@@ -120,31 +141,15 @@ fn engine(
         }
     })));
     let context = Context::full(&engine).map_err(start_failed)?;
-    let tasks = Builder::new_current_thread()
-        .enable_all()
-        .build_local(LocalOptions::default())?;
     let served = context.with(|ctx| {
         let calls = start(&ctx, events, interrupt, outbox, isolated)?;
         let reject: Function<'_> = calls.get("reject")?;
         *rejections.borrow_mut() = Some(Persistent::save(&ctx, reject));
-        tasks.block_on(serve(&calls, receiver, interrupt, outbox))
+        tasks.block_on(serve(&calls, receiver, listener.as_deref(), interrupt, outbox))
     });
     // The persistent handle must be dropped before the engine.
     drop(rejections.take());
     served.map_err(start_failed)
-}
-
-/// Reads frames from the watchdog, even while the engine is busy.
-fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, interrupt: &InterruptState) {
-    loop {
-        let frame = inbox.receive();
-        if frame.kind == channel::STOP {
-            interrupt.timed_out.store(frame.call, Relaxed);
-        }
-        if events.send(Event::Received(frame)).is_err() {
-            return;
-        }
-    }
 }
 
 /// Prepares the engine, and returns the exports of calls.js.
@@ -194,13 +199,20 @@ fn content<'js>(ctx: &Ctx<'js>, bytes: Vec<u8>) -> Result<Value<'js>, Error> {
 async fn serve(
     calls: &Object<'_>,
     mut receiver: UnboundedReceiver<Event>,
+    listener: Option<&Listener>,
     interrupt: &InterruptState,
     outbox: &Outbox,
 ) -> Result<(), Error> {
     let ctx = calls.ctx();
     // The stack trace of the interrupted code, kept until the interrupted call gets its response.
     let mut interrupted = String::new();
-    while let Some(event) = receiver.recv().await {
+    loop {
+        let event = tokio::select! {
+            biased;
+            Some(event) = receiver.recv() => event,
+            Some(frame) = async { listener?.next(interrupt).await } => Event::Received(frame),
+            else => return Ok(()),
+        };
         let mut outcome = match event {
             Event::Received(Frame { kind: LOAD, call, .. }) => {
                 // If loading fails, the first call retries it and reports the error.
@@ -260,7 +272,6 @@ async fn serve(
         }
         interrupt.running.store(0, Relaxed);
     }
-    Ok(())
 }
 
 /// Calls a function exported by calls.js.

@@ -76,7 +76,7 @@ impl Calls {
 
         let (report, ended) = oneshot::channel();
         let (shared, outbox) = (interrupt.clone(), self.outbox.clone());
-        let work = move || _ = report.send(engine(&events, receiver, &shared, &outbox, Some(kind)));
+        let work = move || _ = report.send(engine(&events, receiver, None, &shared, &outbox, Some(kind)));
         let reason = match thread::Builder::new().stack_size(STACK).spawn(work) {
             Ok(_) => ended
                 .await
