@@ -21,7 +21,7 @@ const current = () => (host.isolated ? [...Call.open.values()][0] : owner.call?.
 /** The log of code that belongs to no open call. */
 const background = new Log();
 hooks.write = (content, isError) => (current()?.log ?? background).write(content, isError);
-hooks.header = (wanted) => (current() ?? owner.call)?.request.headers.find(([name]) => name === wanted)?.[1];
+hooks.header = (wanted) => (current() ?? owner.call)?.header(wanted);
 hooks.callNumber = () => current()?.number;
 hooks.uncaught = (error) => uncaught(error, owner.call, "uncaughtException");
 hooks.exit = () => {
@@ -132,14 +132,19 @@ function reject(promise, reason, isHandled) {
   else rejected.set(promise, [reason, owner.call]);
 }
 
-/** Runs whenever no promise jobs are left, and returns whether it may have added some. While `isStopping`, no call counts as finished. */
-function idle(isStopping) {
+function reportRejections() {
   const unhandled = [...rejected.values()];
   rejected.clear();
-  owner.call = undefined;
   for (const [reason, cause] of unhandled) pending.guarded(() => uncaught(reason, cause, "unhandledRejection"));
+}
+
+/** Runs whenever no promise jobs are left, and returns whether it may have added some. While `isStopping`, no call counts as finished. */
+function idle(isStopping) {
+  owner.call = undefined;
+  const hasRejections = rejected.size > 0;
+  if (hasRejections) reportRejections();
   background.flush();
-  if (unhandled.length > 0) return true;
+  if (hasRejections || Call.open.size === 0) return hasRejections;
   for (const one of pending.isIdle() && !isStopping ? Call.open.values() : []) {
     try {
       if (!one.interruptedAt) one.onIdle();

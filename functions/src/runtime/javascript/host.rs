@@ -69,6 +69,7 @@ pub(super) fn object<'js>(
     host.set("compile", Func::from(compile))?;
     host.set("encode", Func::from(|text: Content| text))?;
     host.set("decode", Func::from(decode))?;
+    host.set("parseHead", Func::from(parse_head))?;
     host.set("promiseState", Func::from(promise_state))?;
     host.set("isProxy", Func::from(|value: Value<'_>| value.is_proxy()))?;
     let tasks = Tasks::new(report);
@@ -105,6 +106,23 @@ fn decode(Content(bytes): Content, is_strict: bool) -> Option<String> {
         Err(_) if is_strict => None,
         Err(invalid) => Some(String::from_utf8_lossy(invalid.as_bytes()).into_owned()),
     }
+}
+
+/// Splits the head of a call's frame, which takes several times as long in JavaScript.
+fn parse_head<'js>(ctx: Ctx<'js>, head: String) -> Result<Object<'js>, Error> {
+    let (parsed, mut lines) = (Object::new(ctx)?, head.split('\n'));
+    parsed.set("method", lines.next())?;
+    let target = lines.next().unwrap_or_default();
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    parsed.set("path", path)?;
+    parsed.set("query", query)?;
+    let (names, values): (Vec<_>, Vec<_>) = lines
+        .filter_map(|line| line.split_once(':'))
+        .map(|(name, value)| (name, value.strip_prefix(' ').unwrap_or(value)))
+        .unzip();
+    parsed.set("names", names)?;
+    parsed.set("values", values)?;
+    Ok(parsed)
 }
 
 fn promise_state<'js>(ctx: Ctx<'js>, promise: Promise<'js>) -> Result<Array<'js>, Error> {

@@ -5,16 +5,18 @@ const { Log } = require("./log.js");
 const { isFromEngine } = require("./origin.js");
 const { parse } = require("./request.js");
 
+const nothing = () => {};
+
 class Call {
   /** The calls that have no response yet, by their number. @type {Map<number, Call>} */
   static open = new Map();
 
-  /** The status that the handler has set. */
-  status = () => 200;
+  /** The handler's second argument, until the call has a response. @type {{statusCode: number, headerValues: any} | undefined} */
+  context;
   /** Runs when no timer or request is pending. */
-  onIdle = () => {};
+  onIdle = nothing;
   /** Runs before an error is logged. */
-  onFailure = () => {};
+  onFailure = nothing;
   /** The stack at the time limit. */
   interruptedAt = "";
 
@@ -22,7 +24,7 @@ class Call {
   constructor(number, head, content) {
     this.number = number;
     this.request = parse(head, content);
-    this.log = new Log(this.request.headers.find(([name]) => name === "x-function-run")?.[1]);
+    this.log = new Log(this.header("x-function-run"));
     Call.open.set(number, this);
   }
 
@@ -30,11 +32,26 @@ class Call {
     return Call.open.has(this.number);
   }
 
+  /** Returns the status that the handler has set. */
+  status() {
+    return this.context ? this.context.statusCode : 200;
+  }
+
+  /** Returns the first value of a request header. @param {string} name */
+  header(name) {
+    const { names, values } = this.request;
+    const index = names.indexOf(name);
+    return index < 0 ? undefined : values[index];
+  }
+
   /** Sends the response, unless the call already has one. @param {import("./response.js").Reply} reply */
   respond({ status, headers, content }) {
     if (!Call.open.delete(this.number)) return;
+    // Without a cycle of references, the call's memory is freed at once and needs no garbage collection.
+    this.context = undefined;
+    this.onIdle = nothing;
     this.log.close();
-    host.answer(this.number, asText([status, ...headers.map((pair) => pair.join(": "))].join("\n")), content);
+    host.answer(this.number, asText(headers.reduce((head, pair) => `${head}\n${pair[0]}: ${pair[1]}`, `${status ?? ""}`)), content);
   }
 
   /** Logs an error. @param {unknown} reason */

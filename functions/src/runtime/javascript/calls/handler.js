@@ -77,13 +77,12 @@ function run(call, handler, callsSecond, settings) {
   const done = (reason, value) => {
     try {
       if (reason) refuse(call, reason, settings);
-      else if (call.isOpen) call.respond(replyOf(value, context, settings.template));
+      else if (call.context && call.isOpen) call.respond(replyOf(value, call.context, settings.template));
     } catch (error) {
       call.fail(error, 500);
     }
   };
-  const context = new Context(done);
-  call.status = () => context.statusCode;
+  const context = (call.context = new Context(done));
   const result = handler(event, callsSecond ? done : context, done);
   if (result === undefined && (handler.length > 2 || callsSecond)) {
     // The handler may use the callback later. The template does not require it to.

@@ -14,7 +14,7 @@ class Log {
 
   /** @param {string} [run] The request's `X-Function-Run`. */
   constructor(run = "") {
-    this.#run = /^[\da-f]{8,32}$/i.test(run) ? run : "";
+    this.#run = run && /^[\da-f]{8,32}$/i.test(run) ? run : "";
   }
 
   /** @param {string | Uint8Array} content @param {boolean} isError */
@@ -29,7 +29,8 @@ class Log {
 
   /** Ends the unfinished lines. */
   flush() {
-    this.#rest.forEach((rest, stream) => rest && this.write("\n", stream === 1));
+    if (this.#rest[0]) this.write("\n", false);
+    if (this.#rest[1]) this.write("\n", true);
   }
 
   /** Marks the end of the run. */

@@ -2,7 +2,7 @@
 const { asBytes, asText, fromCodes } = require("../node/bytes.js");
 const host = require("../node/host.js");
 
-/** @typedef {{method: string, path: string, query: string, headers: [string, string][], content: host.Content}} Request */
+/** @typedef {host.Head & {content: host.Content}} Request */
 
 const FORM = "application/x-www-form-urlencoded";
 
@@ -27,9 +27,7 @@ function splitOnce(text, separator) {
  * @returns {Request}
  */
 function parse(head, content) {
-  const [method, target, ...lines] = head.split("\n");
-  const [path, query] = splitOnce(target, "?");
-  return { method, path, query, headers: lines.map((line) => splitOnce(line, ": ")), content };
+  return Object.assign(host.parseHead(head), { content });
 }
 
 /**
@@ -39,27 +37,34 @@ function parse(head, content) {
  * @returns {Record<string, T | T[]>}
  */
 function grouped(pairs) {
-  /** @type {Map<string, T[]>} */
-  const all = new Map();
-  for (const [name, value] of pairs) if (!all.get(name)?.push(value)) all.set(name, [value]);
-  return Object.fromEntries([...all].map(([name, values]) => [name, values.length > 1 ? values : values[0]]));
+  // The prototype is added last, so that `constructor` and `__proto__` are names like any other.
+  const all = Object.create(null);
+  pairs.forEach(({ 0: name, 1: value }) => {
+    if (all[name] === undefined) all[name] = value;
+    else if (Array.isArray(all[name])) all[name].push(value);
+    else all[name] = [all[name], value];
+  });
+  return Object.setPrototypeOf(all, Object.prototype);
 }
 
 /** Parses a query or a URL-encoded form. @param {string} text @param {(text: string) => string} [decode] */
 function fieldsOf(text, decode = host.unescape) {
+  if (text === "") return {};
   const pairs = text.split("&").filter(Boolean).map((part) => splitOnce(part.replaceAll("+", " "), "="));
-  return grouped(pairs.map(([name, value]) => [decode(name), decode(value)]));
+  return grouped(pairs.map((pair) => [decode(pair[0]), decode(pair[1])]));
 }
 
 /** @param {Request} request @param {boolean} isExpress @returns {Record<string, any>} */
-function headersOf(request, isExpress) {
-  const joined = (/** @type {string} */ name, /** @type {string[]} */ values) => {
-    if (isExpress && name === "set-cookie") return values;
-    return isExpress && SINGLE.test(name) ? values[0] : values.join(isExpress && name === "cookie" ? "; " : ", ");
-  };
-  const headers = Object.fromEntries(Object.entries(grouped(request.headers)).map(([name, value]) => [name, joined(name, [value].flat())]));
+function headersOf({ names, values }, isExpress) {
+  const headers = Object.create(null);
+  for (let index = 0; index < names.length; index++) {
+    const name = names[index];
+    if (isExpress && name === "set-cookie") (headers[name] ??= []).push(values[index]);
+    else if (headers[name] === undefined) headers[name] = values[index];
+    else if (!isExpress || !SINGLE.test(name)) headers[name] += (isExpress && name === "cookie" ? "; " : ", ") + values[index];
+  }
   if (isExpress) headers["content-type"] ||= "text/plain";
-  return headers;
+  return Object.setPrototypeOf(headers, Object.prototype);
 }
 
 /** @param {string} type A content type. */
@@ -69,23 +74,26 @@ const essenceOf = (type) => splitOnce(type, ";")[0].trim().toLowerCase();
 const charsetOf = (type) => /;\s*charset="?([\w-]+)/i.exec(type)?.[1].toLowerCase() ?? "utf-8";
 
 /** @param {string} charset */
-const isLatin = (charset) => /^(iso-8859-1|latin1)$/.test(charset);
+const isLatin = (charset) => charset === "iso-8859-1" || charset === "latin1";
+
+/** Removes a byte order mark. @param {string} text */
+const withoutMark = (text) => (text[0] === "\uFEFF" ? text.slice(1) : text);
 
 /** @param {host.Content} content @param {string} type */
 function decoded(content, type) {
   const charset = charsetOf(type);
   if (isLatin(charset)) return fromCodes(asBytes(content));
-  if (!charset.startsWith("utf-16")) return asText(content).replace(/^\uFEFF/, "");
+  if (!charset.startsWith("utf-16")) return withoutMark(asText(content));
   const bytes = bufferOf(content);
   const even = bytes.subarray(0, bytes.length & ~1);
   const isBigEndian = charset === "utf-16be" || (charset === "utf-16" && (even[0] === 0xfe || even[0] === 0));
-  return (isBigEndian ? even.swap16() : even).toString("utf16le").replace(/^\uFEFF/, "");
+  return withoutMark((isBigEndian ? even.swap16() : even).toString("utf16le"));
 }
 
 /** @param {string} text @param {string} type */
 function jsonOf(text, type) {
   try {
-    return JSON.parse(text.replace(/^\uFEFF/, ""));
+    return JSON.parse(withoutMark(text));
   } catch (error) {
     // Other types, such as application/x-ndjson, are not a single document.
     if (!/[/+]json$/.test(essenceOf(type))) return text;
@@ -158,7 +166,7 @@ function eventOf(request, { isExpress, isRaw }) {
     configurable: true,
     get: () => (form ??= formOf(content, type, isExpress)),
     set(value) {
-      Object.defineProperty(event, "form", { value, writable: true, enumerable: true });
+      Object.defineProperty(this, "form", { value, configurable: true, writable: true, enumerable: true });
     },
   });
 }
@@ -171,10 +179,11 @@ const inputOf = ({ content }, { isRaw }) => (isRaw ? bufferOf(content) : asText(
  * @param {Request} request
  * @returns {[string, string][]}
  */
-function variablesOf({ method, path, query, headers, content }) {
+function variablesOf({ method, path, query, names, values, content }) {
   const nameOf = (/** @type {string} */ header) => `Http_${header.split("-").map((word) => word.replace(/^./, (first) => first.toUpperCase())).join("_")}`;
   /** @type {[string, string][]} */
-  const variables = headers.toReversed().map(([name, value]) => [nameOf(name), value]);
+  const variables = names.map((name, index) => [nameOf(name), values[index]]);
+  variables.reverse();
   variables.push(["Http_Method", method], ["Http_Path", host.unescape(path)]);
   const length = String(asBytes(content).length);
   variables.push(["Http_ContentLength", length], ["Http_Content_Length", length]);

@@ -8,6 +8,8 @@ const HTML = "text/html; charset=utf-8";
 const JSON_TYPE = "application/json";
 const BYTES = "application/octet-stream";
 
+const LINE_BREAK = /[\r\n]/;
+
 /** Express accepts a file extension in place of a content type. @type {Record<string, string>} */
 const EXTENSIONS = {
   ...{ css: "text/css", csv: "text/csv", html: "text/html", js: "text/javascript", text: "text/plain", txt: "text/plain" },
@@ -20,7 +22,8 @@ const unsendable = (id, values) => new (require("./mistake.js").Mistake)(id, val
 
 /** Returns the type of a picture or a page. @param {string | Uint8Array} content @returns {string | undefined} */
 function detected(content) {
-  if (typeof content === "string" && !/^\s*</.test(content)) return;
+  // Without the flag `y`, the engine tries even an anchored pattern at every position.
+  if (typeof content === "string" && !/^\s*</y.test(content)) return;
   return require("./media.js").detect(asBytes(content));
 }
 
@@ -29,7 +32,7 @@ function detected(content) {
  * @param {Reply} reply @param {string} type @param {string} template @returns {Reply}
  */
 function withType(reply, type, template) {
-  const [chosen, content] = type === EXTENSIONS.svg ? require("./media.js").drawable(reply.content, template) : [type, reply.content];
+  const { 0: chosen, 1: content } = type === EXTENSIONS.svg ? require("./media.js").drawable(reply.content, template) : [type, reply.content];
   return { status: reply.status, headers: [...reply.headers, ["content-type", chosen]], content };
 }
 
@@ -44,7 +47,7 @@ function contentOf(value) {
 function typeOf(content, template) {
   const found = template ? detected(content) : undefined;
   if (typeof content !== "string") return found && (template !== "node22" || found !== HTML) ? found : BYTES;
-  return found ?? (template === "node22" || /^\s*<(!doctype )?html/i.test(content) ? HTML : TEXT);
+  return found ?? (template === "node22" || /^\s*<(!doctype )?html/iy.test(content) ? HTML : TEXT);
 }
 
 /** Completes a content type that the handler has set, as Express does. @param {string} type @param {boolean} isText */
@@ -53,6 +56,24 @@ function expressType(type, isText) {
   const plain = full.replace(/\s*;\s*charset=[^;]*/i, "");
   return isText || (plain === full && /^(text\/|application\/(json|javascript)\b)/i.test(full)) ? `${plain}; charset=utf-8` : full;
 }
+
+/** Returns the headers that a handler has set, with a pair for each value. @param {any} values @param {boolean} isExpress */
+function headersOf(values, isExpress) {
+  /** @type {[string, unknown][]} */
+  let given = typeof values?.getSetCookie === "function" || values instanceof Map ? [...values] : Object.entries(values ?? {});
+  if (isExpress && given.length > 0 && !values?.getSetCookie) given = [...new Map(given.map((pair) => [pair[0].toLowerCase(), pair[1]]))];
+  /** @type {[string, string][]} */
+  const headers = [];
+  for (const { 0: name, 1: value } of given) {
+    if (Array.isArray(value)) value.forEach((one) => headers.push([name, `${one}`]));
+    else headers.push([name, `${value}`]);
+  }
+  if (headers.some((pair) => LINE_BREAK.test(pair.join()))) throw unsendable("header-line-break");
+  return headers;
+}
+
+/** @param {[string, string]} header */
+const isType = (header) => header[0].toLowerCase() === "content-type";
 
 /**
  * @param {unknown} value
@@ -65,22 +86,15 @@ function replyOf(value, { statusCode, headerValues }, template) {
   const isScalar = isExpress && (typeof value === "number" || typeof value === "boolean");
   // Version 0.6 sent other typed arrays, such as a `Float32Array`, as JSON.
   const isNumbers = !template && ArrayBuffer.isView(value) && !(value instanceof Uint8Array);
-  const [content, isJson] = isScalar || isNumbers ? [JSON.stringify(value), true] : contentOf(value);
-  /** @type {[string, unknown][]} */
-  let given = typeof headerValues?.getSetCookie === "function" || headerValues instanceof Map ? [...headerValues] : Object.entries({ ...headerValues });
-  if (isExpress && !headerValues?.getSetCookie) given = [...new Map(given.map(([name, one]) => [name.toLowerCase(), one]))];
-  /** @type {[string, string][]} */
-  const headers = given.flatMap(([name, values]) => [values].flat().map((one) => /** @type {[string, string]} */ ([name, `${one}`])));
-  if (headers.some((pair) => /[\r\n]/.test(pair.join()))) throw unsendable("header-line-break");
-
-  const isType = (/** @type {[string, string]} */ [name]) => name.toLowerCase() === "content-type";
+  const { 0: content, 1: isJson } = isScalar || isNumbers ? [JSON.stringify(value), true] : contentOf(value);
+  const headers = headersOf(headerValues, isExpress);
   if (isExpress && [204, 205, 304].includes(Number(statusCode))) {
     return { status: statusCode, headers: headers.filter((header) => !isType(header)), content: "" };
   }
   const type = headers.find(isType);
   const isEmpty = value === undefined || value === null;
   if (type && isExpress) type[1] = expressType(type[1], typeof content === "string" && value !== undefined);
-  else if (!type && isJson) headers.push(["content-type", isExpress ? expressType(JSON_TYPE, true) : JSON_TYPE]);
+  else if (!type && isJson) headers.push(["content-type", isExpress ? `${JSON_TYPE}; charset=utf-8` : JSON_TYPE]);
   else if (!type && !(isExpress && isEmpty)) return withType({ status: statusCode, headers, content }, typeOf(content, template), template);
   return { status: statusCode, headers, content };
 }

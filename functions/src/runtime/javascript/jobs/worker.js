@@ -45,7 +45,7 @@ async function run(body, job) {
 
 /** @param {import("../calls/handler.js").Call} call */
 function respond(call) {
-  const job = call.request.headers.find(([name]) => name === "x-bramble-job")?.[1] ?? "";
+  const job = call.header("x-bramble-job") ?? "";
   run(asText(call.request.content), job).then(
     (content) => call.respond({ status: 200, headers: [["content-type", "application/json"]], content }),
     (error) => call.fail(error),

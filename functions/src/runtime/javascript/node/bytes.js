@@ -2,7 +2,7 @@
 const host = require("./host.js");
 
 /** @param {unknown} value @returns {value is ArrayBuffer | ArrayBufferView} */
-const isBytes = (value) => ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof SharedArrayBuffer;
+const isBytes = (value) => typeof value === "object" && (ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof SharedArrayBuffer);
 
 /** Returns a plain `Uint8Array` that shares the memory. @param {ArrayBuffer | ArrayBufferView} bytes */
 const view = (bytes) => (ArrayBuffer.isView(bytes) ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength) : new Uint8Array(bytes));

@@ -13,6 +13,15 @@ export interface Finished {
   body: Uint8Array;
 }
 
+/** A request without its body. Each header has the same index in `names` and `values`. */
+export interface Head {
+  method: string;
+  path: string;
+  query: string;
+  names: string[];
+  values: string[];
+}
+
 export const environment: [string, string][];
 /** The absolute path of the function's folder, which is the working directory. */
 export const folder: string;
@@ -21,6 +30,7 @@ export const pid: number;
 
 /** Writes to standard output or standard error, without adding a newline. */
 export function write(content: Content, isError: boolean): void;
+export function parseHead(head: string): Head;
 /** Sends the response to a call. */
 export function answer(call: number, head: string, body: Content): void;
 /** The kind of code, in an engine that serves a single call. */

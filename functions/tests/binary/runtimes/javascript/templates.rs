@@ -22,6 +22,26 @@ fn post(function: &UserFunction, content_type: &str, body: &[u8]) -> String {
 }
 
 #[test]
+fn repeated_headers_are_combined_whatever_their_name() {
+    let names = ["__proto__", "constructor", "cookie", "referer", "set-cookie"];
+    let handler = format!(
+        "module.exports = async (event) => {names:?}.map((name) => event.headers.hasOwnProperty(name) && event.headers[name])"
+    );
+    let headers = names.map(|name| [(name, "a"), (name, "b: c")]);
+    for (template, expected) in [
+        (
+            "bramble",
+            r#"["a, b: c","a, b: c","a, b: c","a, b: c","a, b: c"]"#,
+        ),
+        ("node22", r#"["a, b: c","a, b: c","a; b: c","a",["a","b: c"]]"#),
+    ] {
+        let function = with_template(template, &handler);
+        let response = function.running.request("GET", "", headers.as_flattened(), b"");
+        assert_eq!(response.text(), expected, "{template}");
+    }
+}
+
+#[test]
 fn request_body_parsing_depends_on_the_template() {
     let handler = "module.exports = async (event) => [event.body]";
     let functions = [
