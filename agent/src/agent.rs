@@ -376,7 +376,10 @@ impl Agent {
                 });
                 let engine = Arc::new(engine.with_tails(self.sync_outputs.tails.clone()));
                 self.apps.use_engine(engine.clone());
-                self.run_shared(engine, stop).await;
+                tokio::join!(
+                    stop.run_until_cancelled(Box::pin(engine.prepare_card())),
+                    Box::pin(self.run_shared(engine.clone(), stop.clone())),
+                );
             }
             EngineConfig::Process { sandbox } => {
                 let engine = ProcessEngine::new(ProcessConfig {

@@ -1,6 +1,7 @@
 //! Provides the images that replicas need: finds local ones, pulls others, and creates the built-in ones.
 
 pub(super) mod build;
+mod card;
 pub(super) mod image_index;
 pub(super) mod image_store;
 mod marks;
@@ -8,10 +9,10 @@ pub(super) mod pages;
 pub(super) mod pinned;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     fs::{File, TryLockError},
     io::{self, BufWriter},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -35,7 +36,7 @@ use crate::{
     engine::{EngineError, Progress},
     images::{
         Sources,
-        builtin::{self, Archive, Builtins, Kit, Need, Programs},
+        builtin::{self, Archive, Builtins, INTERNAL, Kit, Need, Programs},
     },
 };
 use api::{Platform, ToMessage, functions::source::Runtime, leader::sync::DesiredReplica, message};
@@ -69,6 +70,8 @@ pub(super) struct Images {
     sources: Sources,
     /// Serialises image downloads.
     download_lock: Mutex<()>,
+    /// Whether functions run on slim images of the runtimes. Builds and apps get no mounts, so they need the full ones.
+    is_slim: bool,
 }
 
 impl Images {
@@ -78,7 +81,31 @@ impl Images {
             image_store,
             sources,
             download_lock: Mutex::new(()),
+            is_slim: false,
         }
+    }
+
+    /// Uses slim images if the system under `root` allows it.
+    pub(super) fn for_system(mut self, root: &Path) -> Self {
+        self.is_slim = card::is_immutable(root);
+        self
+    }
+
+    /// Returns the image that a function with `image` runs on here.
+    pub(super) fn local_name(&self, image: &str) -> String {
+        match builtin::name_of(image) {
+            Some(name) if self.is_slim && Runtime::from_image(image).is_some() => {
+                format!("{INTERNAL}{name}:latest")
+            }
+            _ => image.to_owned(),
+        }
+    }
+
+    /// Returns the host's files and folders that a function with `image` must mount at the same paths.
+    pub(super) async fn mounts_for(&self, image: &str) -> Option<BTreeSet<PathBuf>> {
+        let name = builtin::name_of(image).filter(|_| self.local_name(image) != image)?;
+        let needs = self.builtin.builtins().await.ok()?.function(name)?.needs;
+        self.builtin.programs.get(needs).await.ok()??.slim().mounts
     }
 
     /// Returns this node's Python kit, provided that `image` uses the kit and the node has Python.
@@ -111,7 +138,7 @@ impl Images {
         let name = builtin::name_of(runtime.image()).expect("runtimes are built in");
         let progress: Progress = Arc::new(|_| {});
         self.builtin
-            .ensure(docker, runtime.image(), name, &progress)
+            .ensure(docker, &self.local_name(runtime.image()), name, &progress)
             .await
     }
 
@@ -130,7 +157,7 @@ impl Images {
         Ok(image.to_owned())
     }
 
-    /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.
+    /// Ensures that the image of `desired` is on this node. Returns its name or id, for [`Self::local_name`].
     pub(super) async fn ensure(
         &self,
         docker: &Docker,
@@ -140,7 +167,10 @@ impl Images {
     ) -> Result<String, EngineError> {
         let image = &desired.spec.image;
         match (builtin::name_of(image), &desired.image) {
-            (Some(name), _) => return self.ensure_built_in(docker, image, name, progress).await,
+            (Some(name), _) => {
+                self.ensure_built_in(docker, &self.local_name(image), name, progress)
+                    .await?;
+            }
             (None, Some(facts)) => {
                 let wanted = RequestedImage {
                     image,
@@ -182,7 +212,8 @@ impl BuiltinImages {
         }
     }
 
-    /// Ensures that `image`, the image of the built-in function `name`, exists and is current.
+    /// Ensures that `image`, the image of the built-in function `name`, exists and is current. An [`INTERNAL`] image
+    /// is slim.
     pub(super) async fn ensure(
         &self,
         docker: &Docker,
@@ -216,14 +247,19 @@ impl BuiltinImages {
         if is_current(&inspect(docker, image).await?) {
             return Ok(());
         }
-        let _guard = self.create_lock.lock().await;
-        if is_current(&inspect(docker, image).await?) {
-            return Ok(());
-        }
+        // Report this before waiting for the lock, whose holder is doing the same work.
         progress(message!(
             "images.creating-built-ins",
             "creating the built-in images"
         ));
+        let _guard = self.create_lock.lock().await;
+        if is_current(&inspect(docker, image).await?) {
+            return Ok(());
+        }
+        let program = match program {
+            Some(program) if image.starts_with(INTERNAL) => Some(Arc::new(program.slim())),
+            full => full,
+        };
         let failed = |source: Box<dyn std::error::Error + Send + Sync>| EngineError::Failed {
             what: message!("engine.create-built-ins", "failed to create the built-in images"),
             source,

@@ -185,7 +185,8 @@ impl DockerEngine {
                 config.builtin_dir.clone(),
                 config.image_store.clone(),
                 config.sources.clone(),
-            ),
+            )
+            .for_system(&config.root),
             networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
             sandboxes: Sandboxes::new(config.sandboxes_dir.clone()),
             closed_interfaces: closed,

@@ -123,7 +123,7 @@ impl DockerEngine {
         self.launch(connection, &name, body, Some(desired)).await
     }
 
-    /// Sets a container's image, with the capabilities and the Python kit that the image needs.
+    /// Sets a container's image, with the capabilities and the mounts that the image needs.
     pub(super) async fn set_image(
         &self,
         connection: &Connection,
@@ -131,10 +131,14 @@ impl DockerEngine {
         image: &str,
         has_devices: bool,
     ) -> Result<(), EngineError> {
-        let found = images::inspect(&connection.docker, image).await?;
+        for path in self.images.mounts_for(image).await.unwrap_or_default() {
+            create::mount(body, &path, &path.to_string_lossy());
+        }
+        let image = self.images.local_name(image);
+        let found = images::inspect(&connection.docker, &image).await?;
         let image_config = found.and_then(|found| found.config).unwrap_or_default();
         create::grant_capabilities(body, image_config.user.as_deref().unwrap_or_default());
-        body.image = Some(image.to_owned());
+        body.image = Some(image);
         if let Some(kit) = self.images.kit_for(&image_config).await {
             // gpiozero needs the board's revision, and Docker hides the device tree.
             let board = has_devices.then(|| hardware::board::read(&self.config.root));

@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType};
 
 use super::{
-    Builtins, Function, Need, Program,
+    Builtins, Function, INTERNAL, Need, Program,
     layer::{Content, Layer, header},
     python,
 };
@@ -103,6 +103,8 @@ impl Archive {
         let labels = builtins.labels(program.map(Arc::as_ref));
         let (mut files, mut manifest) = (Vec::new(), Vec::new());
         let need = program.map(|program| program.need);
+        let is_slim = program.is_some_and(|program| program.mounts.is_some());
+        let prefix = if is_slim { INTERNAL } else { "bramble/" };
         let functions = builtins.table.functions.iter();
         for function in functions.filter(|function| function.needs == need) {
             let config = config(builtins, function, &layers, &labels);
@@ -110,7 +112,7 @@ impl Archive {
             files.push((name.clone(), config));
             manifest.push(ManifestEntry {
                 config: name,
-                repo_tags: [format!("bramble/{}:latest", function.name)],
+                repo_tags: [format!("{prefix}{}:latest", function.name)],
                 layers: layers.iter().map(Layer::name).collect(),
             });
         }
@@ -282,6 +284,7 @@ mod tests {
             files: [library.clone()].into(),
             links: [("/usr/bin/python3".into(), "python3.13".into())].into(),
             kit: Some(Kit::default()),
+            mounts: None,
         });
         let builtins = builtins(&root);
 
@@ -327,6 +330,7 @@ mod tests {
             files: [shell.clone()].into(),
             links: BTreeMap::new(),
             kit: None,
+            mounts: None,
         });
         let (name, _, layers) = image(&Archive::new(&builtins, Some(&program)).unwrap());
         assert_eq!(name, "bramble/shell:latest");

@@ -116,6 +116,15 @@ impl Kit {
         }
     }
 
+    /// Returns the path at which replicas can read the host's `file`, if it is among the mounted shared libraries.
+    pub(super) fn mounted_library(&self, file: &Path) -> Option<PathBuf> {
+        let (host, inside) = self
+            .mounts
+            .iter()
+            .find(|(_, inside)| inside == Path::new(LIBRARIES))?;
+        Some(inside.join(file.strip_prefix(host).ok()?))
+    }
+
     /// Returns whether the host's packages are unchanged since the kit was found.
     pub(super) fn is_current(&self) -> bool {
         self.modified == packages_modified() && self.mounts.iter().all(|(host, _)| host.is_dir())

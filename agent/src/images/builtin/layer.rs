@@ -23,6 +23,21 @@ use super::{Builtins, Program, kit, python};
 const PASSWD: &str = "root:x:0:0:root:/root:/sbin/nologin\napp:x:12000:12000:app:/home/app:/sbin/nologin\n";
 const GROUP: &str = "root:x:0:\napp:x:12000:\n";
 
+/// The mount points outside the home folder, each after its parent. Docker would otherwise create them on the card for
+/// each container.
+const MOUNT_POINTS: [&str; 10] = [
+    "dev/",
+    "dev/pts/",
+    "dev/shm/",
+    "proc/",
+    "run/",
+    "run/sandbox/",
+    "sys/",
+    "var/",
+    "var/openfaas/",
+    "var/openfaas/secrets/",
+];
+
 /// The contents of a layer.
 #[derive(Clone, Debug)]
 pub(super) enum Content {
@@ -125,10 +140,15 @@ fn add_builtins(layer: &mut LayerBuilder<'_>, builtins: &Builtins) -> io::Result
     ] {
         layer.append_data(&mut header(EntryType::Directory, mode, 0), name, io::empty())?;
     }
-    let mut home = header(EntryType::Directory, 0o755, 0);
-    home.set_uid(12_000);
-    home.set_gid(12_000);
-    layer.append_data(&mut home, "home/app/", io::empty())?;
+    for name in MOUNT_POINTS {
+        layer.append_data(&mut header(EntryType::Directory, 0o755, 0), name, io::empty())?;
+    }
+    for name in ["home/app/", "home/app/function/", "home/app/packages/"] {
+        let mut home = header(EntryType::Directory, 0o755, 0);
+        home.set_uid(12_000);
+        home.set_gid(12_000);
+        layer.append_data(&mut home, name, io::empty())?;
+    }
     for (name, text) in [("etc/passwd", PASSWD), ("etc/group", GROUP)] {
         let mut header = header(EntryType::Regular, 0o644, text.len() as u64);
         layer.append_data(&mut header, name, text.as_bytes())?;
@@ -162,6 +182,16 @@ impl FileCopier<'_, '_> {
             for folder in kit::MOUNT_POINTS.map(Path::new) {
                 self.add_parents(folder)?;
                 self.add_folder(folder)?;
+            }
+        }
+        for path in program.mounts.iter().flatten() {
+            self.add_parents(path)?;
+            if path.is_dir() {
+                self.add_folder(path)?;
+            } else {
+                let mut header = header(EntryType::Regular, 0o755, 0);
+                self.layer
+                    .append_data(&mut header, layer_path(path), io::empty())?;
             }
         }
         for (link, target) in &program.links {

@@ -43,11 +43,14 @@ pub use table::{Function, Mode, Table};
 /// The label that holds the hash of the binaries from which a built-in image was created.
 pub const LABEL: &str = "bramble.builtin";
 
+/// The start of the names of images that work only with the node's mounts. They are not shown to users.
+pub(crate) const INTERNAL: &str = "bramble-internal/";
+
 /// The label that holds the version of a built-in image's host program.
 const PROGRAM_LABEL: &str = "bramble.program";
 
 /// Incremented whenever the image layout changes, so that images from older versions are rebuilt.
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 
 /// Why the built-in functions cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -16,6 +16,9 @@ use super::{
     shell, zones,
 };
 
+/// The largest file that a slim image contains. Larger ones are worth a mount, although each mount slows down starts.
+const MAX_COPIED_BYTES: u64 = 2 << 20;
+
 /// A host program that a runtime needs, as named in the table of functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -41,6 +44,8 @@ pub struct Program {
     pub links: BTreeMap<PathBuf, PathBuf>,
     /// Python's kit, which is mounted instead of copied.
     pub kit: Option<Kit>,
+    /// The files and folders that containers must mount at the same paths. `None` unless the image is slim.
+    pub mounts: Option<BTreeSet<PathBuf>>,
 }
 
 impl Program {
@@ -51,7 +56,26 @@ impl Program {
             files: BTreeSet::new(),
             links: BTreeMap::new(),
             kit: None,
+            mounts: None,
         }
+    }
+
+    /// Returns the contents of a slim image, which leaves folders and large files on the host. That is safe only if the
+    /// host's files cannot change while a container runs.
+    pub(crate) fn slim(&self) -> Self {
+        let (mut slim, mut mounts) = (self.clone(), BTreeSet::new());
+        for file in std::mem::take(&mut slim.files) {
+            if let Some(target) = self.kit.as_ref().and_then(|kit| kit.mounted_library(&file)) {
+                slim.links.insert(file, target);
+            } else if fs::metadata(&file).is_ok_and(|found| found.is_dir() || found.len() > MAX_COPIED_BYTES)
+            {
+                mounts.insert(file);
+            } else {
+                slim.files.insert(file);
+            }
+        }
+        slim.mounts = Some(mounts);
+        slim
     }
 
     /// Adds a file or folder, and any links in its path.
@@ -118,6 +142,27 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn slim_image_copies_only_small_files_that_the_kit_lacks() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        fs::create_dir(path("modules")).unwrap();
+        fs::write(path("small"), "").unwrap();
+        let large = fs::File::create(path("large")).unwrap();
+        large.set_len(MAX_COPIED_BYTES + 1).unwrap();
+        let mut python = Program::new(Need::Python3);
+        python.files = ["modules", "small", "large", "lib/libz.so"].map(path).into();
+        python.kit.get_or_insert_default().mounts = vec![(path("lib"), "/opt/kit/lib".into())];
+
+        let slim = python.slim();
+        assert_eq!(slim.files, [path("small")].into());
+        assert_eq!(slim.mounts, Some(["modules", "large"].map(path).into()));
+        assert_eq!(
+            slim.links[&path("lib/libz.so")],
+            Path::new("/opt/kit/lib/libz.so")
+        );
+    }
 
     #[test]
     fn adding_a_file_records_the_symlinks_in_its_path() {

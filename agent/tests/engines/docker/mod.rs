@@ -3,6 +3,7 @@
 //! The tests use `DOCKER_HOST` or the standard socket. They fail if Docker does not respond, unless
 //! `BRAMBLE_TEST_WITHOUT_DOCKER=1` is set.
 
+mod card;
 mod images;
 mod leftovers;
 mod log_shares;

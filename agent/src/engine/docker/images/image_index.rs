@@ -22,9 +22,9 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{client::status, health_check},
-    HOST_IMAGE,
     marks::{self, Mark},
 };
+use crate::images::builtin::INTERNAL;
 
 /// The properties of an image that never change for a given id.
 #[derive(Clone, Debug)]
@@ -45,12 +45,12 @@ pub(in super::super) struct ImageIndex {
 }
 
 impl ImageIndex {
-    /// Lists the images that have a name or were added by Bramble, except for [`HOST_IMAGE`].
+    /// Lists the images that have a name or were added by Bramble, except for the [`INTERNAL`] ones.
     pub(in super::super) async fn list(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
         let mut images = self.list_all(docker).await?;
         images
             .retain(|image| !image.names.is_empty() || !image.digests.is_empty() || image.brought.is_some());
-        images.retain(|image| !image.names.contains(HOST_IMAGE));
+        images.retain(|image| !image.names.iter().any(|name| name.starts_with(INTERNAL)));
         Ok(images)
     }
 
