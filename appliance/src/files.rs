@@ -196,6 +196,19 @@ mod tests {
     }
 
     #[test]
+    fn images_stay_out_of_containerd_because_its_data_is_in_memory() {
+        let content = |part: &str| {
+            FILES
+                .iter()
+                .find(|file| file.path.contains(part))
+                .unwrap()
+                .content
+        };
+        assert!(content("/containerd.toml").contains("root = \"/run/"));
+        assert!(content("/docker.service.d/").contains(" --storage-driver=overlay2"));
+    }
+
+    #[test]
     fn bramble_services_drop_privileges() {
         let units = FILES
             .iter()
