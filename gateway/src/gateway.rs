@@ -8,7 +8,7 @@ use std::{
 };
 
 use api::{
-    NodeId, ReplicaId,
+    Message, NodeId, ReplicaId,
     leader::sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
     memory::Obstacle,
 };
@@ -87,6 +87,8 @@ pub(crate) struct Inner {
     pub(crate) signals: Arc<Signals>,
     /// The reason why each called local replica is not running yet.
     pub(crate) obstacles: Mutex<BTreeMap<ReplicaId, Obstacle>>,
+    /// The slow step that each starting local replica is at, if any.
+    pub(crate) progress: Mutex<BTreeMap<ReplicaId, Message>>,
     /// The functions whose calls wait for a first replica.
     pub(crate) starting: Backlogs,
     /// The functions whose calls wait for a sleeping replica of this node.
@@ -124,6 +126,7 @@ impl Gateway {
             wakes: AtomicU64::new(0),
             signals,
             obstacles: Mutex::default(),
+            progress: Mutex::default(),
             starting: Backlogs::default(),
             waking: Backlogs::default(),
             job_callers: JobCallers::default(),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, ReplicaId,
+    FunctionName, Message, ReplicaId,
     memory::{Obstacle, tuning::PATIENCE},
 };
 use tokio::time::{Instant, sleep};
@@ -37,6 +37,11 @@ pub(crate) enum NotLoaded {
 }
 
 impl Gateway {
+    /// Sets the slow step that each starting local replica is at, such as creating its image.
+    pub fn set_progress(&self, progress: BTreeMap<ReplicaId, Message>) {
+        *self.0.progress.lock() = progress;
+    }
+
     /// Sets the reason why each called local replica is not running yet.
     pub fn set_obstacles(&self, obstacles: &BTreeMap<ReplicaId, Obstacle>) {
         let mut known = self.0.obstacles.lock();
@@ -145,7 +150,7 @@ impl Inner {
             match next_move(&call) {
                 Move::Stay => {}
                 Move::Leave => break Err(NotLoaded::Moved),
-                Move::Fail => break Err(self.give_up(&delay)),
+                Move::Fail => break Err(self.give_up_on(target.replica, &delay)),
             }
             if !std::mem::replace(&mut has_waited, true) {
                 self.signals.agent.notify_one();
@@ -248,6 +253,17 @@ impl Inner {
     /// Fails a call with the reason for its `delay`.
     pub(crate) fn give_up(&self, delay: &Delay) -> NotLoaded {
         let mut response = responses::not_loaded(delay);
+        delay.add_to(&mut response.headers);
+        self.failure(response)
+    }
+
+    /// Like [`Self::give_up`], but does not blame the processor if the start of `replica` is at a slow step.
+    fn give_up_on(&self, replica: ReplicaId, delay: &Delay) -> NotLoaded {
+        let step = self.progress.lock().get(&replica).cloned();
+        let Some(step) = step.filter(|_| delay.obstacle == Obstacle::Starts) else {
+            return self.give_up(delay);
+        };
+        let mut response = responses::still_preparing(delay, &step);
         delay.add_to(&mut response.headers);
         self.failure(response)
     }

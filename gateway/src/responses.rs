@@ -174,8 +174,8 @@ pub(crate) fn cron_connector_notice() -> BoxedResponse {
     platform_response(StatusCode::OK, CRON_CONNECTOR_NOTICE)
 }
 
-/// Returns 503 when no replica became ready in time.
-pub(crate) fn no_replica(function: &str, limit: Duration) -> BoxedResponse {
+/// Returns 503 when no replica became ready in time, with the function's `status` if that is known.
+pub(crate) fn no_replica(function: &str, limit: Duration, status: Option<Message>) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
     let text = message!(
         "gateway.no-replica",
@@ -183,6 +183,10 @@ pub(crate) fn no_replica(function: &str, limit: Duration) -> BoxedResponse {
         function,
         seconds
     );
+    let text = match status {
+        Some(status) if !status.is_empty() => Message::join(". ", vec![text, status]),
+        _ => text,
+    };
     not_started(StatusCode::SERVICE_UNAVAILABLE, &text)
 }
 
@@ -202,6 +206,18 @@ pub(crate) fn too_many_starts(function: &FunctionName) -> BoxedResponse {
 /// Returns 429 when a replica could not be loaded in time.
 pub(crate) fn not_loaded(delay: &Delay) -> BoxedResponse {
     not_started(StatusCode::TOO_MANY_REQUESTS, &delay.message())
+}
+
+/// Returns 429 when a replica's start is still at a slow `step`.
+pub(crate) fn still_preparing(delay: &Delay, step: &Message) -> BoxedResponse {
+    let text = message!(
+        "gateway.overloaded-preparing",
+        "{node} is still preparing {function} ({step}); try again in a moment",
+        node = delay.node.as_str(),
+        function = delay.function.as_str(),
+        step
+    );
+    not_started(StatusCode::TOO_MANY_REQUESTS, &text)
 }
 
 fn not_started(status: StatusCode, text: &Message) -> BoxedResponse {

@@ -121,7 +121,10 @@ impl Inner {
         tokio::select! {
             biased;
             routed = timeout_at(deadline, self.routed(entry)) => {
-                routed.map_err(|_| responses::no_replica(&function.to_string(), limit))?;
+                if routed.is_err() {
+                    let status = Box::pin(self.leader_status(entry)).await;
+                    return Err(responses::no_replica(&function.to_string(), limit, status));
+                }
             }
             problem = problem => return Err(responses::cannot_run(function.name(), &problem)),
             true = waiter.falls_behind() => return Err(responses::too_many_starts(function)),
@@ -148,10 +151,9 @@ impl Inner {
         };
         if routed.is_err() {
             let waited = Duration::from_secs(started.elapsed().as_secs().max(1));
-            let path = format!("{PROBLEM_PREFIX}{function}{STATUS_SUFFIX}");
-            return Err(match timeout(PATIENCE / 2, self.query_leader(&path)).await {
-                Ok(Some(status)) => responses::cannot_run(function.name(), &status),
-                _ => responses::no_replica(&function.to_string(), waited),
+            return Err(match self.leader_status(entry).await {
+                Some(status) => responses::cannot_run(function.name(), &status),
+                None => responses::no_replica(&function.to_string(), waited, None),
             });
         }
         let delay = self.delay(function, Obstacle::Starts, started.elapsed());
@@ -191,6 +193,12 @@ impl Inner {
             }
             (pause, next_pause) = (next_pause, (next_pause * 2).min(QUERY_BACKOFF.1));
         }
+    }
+
+    /// Asks the leader for the function's status, which says what its replicas are waiting for.
+    async fn leader_status(&self, entry: &Entry) -> Option<Message> {
+        let path = format!("{PROBLEM_PREFIX}{}{STATUS_SUFFIX}", entry.function);
+        timeout(PATIENCE / 2, self.query_leader(&path)).await.ok()?
     }
 
     /// Sends `GET path` to the leader, and returns the message in the response if the status is 200.

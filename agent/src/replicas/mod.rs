@@ -324,6 +324,17 @@ impl Replicas {
         }
     }
 
+    /// Returns the progress of the starts that have reported any.
+    pub fn slow_steps(&self) -> BTreeMap<ReplicaId, Message> {
+        self.tracked
+            .iter()
+            .filter_map(|(replica, tracked)| match &tracked.actual.busy {
+                Some(Busy::Starting(text)) if !text.is_empty() => Some((*replica, text.clone())),
+                _ => None,
+            })
+            .collect()
+    }
+
     /// Records the result of a step.
     pub fn finish_step(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
         if let Some(changed) = &mut self.changed_during_listing {

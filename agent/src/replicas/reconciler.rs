@@ -203,6 +203,7 @@ impl<E: Engine> Reconciler<E> {
         self.publish_addresses(&replicas);
         self.holds.retain(|replica, _| replicas.is_held(*replica));
         self.gateway.set_obstacles(replicas.obstacles());
+        self.gateway.set_progress(replicas.slow_steps());
         self.request_updates(&replicas);
         if let Some(policy) = replicas.start_policy() {
             self.engine.set_start_policy(policy);

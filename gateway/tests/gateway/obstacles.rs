@@ -140,3 +140,19 @@ async fn call_waits_until_every_hold_is_released() {
     drop(hold);
     assert_eq!(call.await.unwrap().text(), "thawed");
 }
+
+#[tokio::test]
+async fn error_names_the_slow_step_of_a_start() {
+    let mut bramble = Bramble::start(2).await;
+    add_blocked(&mut bramble, 1, 1, Obstacle::Starts);
+    let progress = [(ReplicaId(1), "creating the built-in images".into())];
+    bramble.nodes[1].gateway.set_progress(progress.into());
+    bramble.set_timeout(1);
+    bramble.set_function_timeout("word", 60);
+    let response = bramble.get(0, "/function/word").await;
+    assert_eq!(response.status, 429);
+    assert_eq!(
+        response.text(),
+        "pi-1 is still preparing word (creating the built-in images); try again in a moment\n"
+    );
+}
