@@ -92,29 +92,31 @@ pub const KEPT_DIVISOR: u64 = 8;
 /// The number of namespaces that the kept part is meant for. A small user needs no more than one such share.
 pub const KEPT_SHARES: u64 = 10;
 
-/// Roughly the number of Python functions that fit on a 1 GB Pi. A bramble with more per node is crowded.
-pub const FIT_PER_NODE: usize = 40;
-
 /// A cache is much fuller than another if it has twice the load plus this many thousandths. The margin keeps the first
 /// few functions of a namespace together.
 pub const LOAD_MARGIN: u64 = 100;
 
-/// The idle time after which a function makes way for a replica that no call is waiting for. A call waits just as long
-/// for its namespace's quota, because programs that are still running by then are unlikely to end soon.
+/// Functions that have been idle this long are the first to give up their place on a node, and the only ones that do so
+/// for a replica that no call is waiting for. It is also the longest that a call waits for its namespace's quota.
 pub const MAKE_WAY_AFTER: Duration = Duration::from_secs(10);
 
 /// How long calls wait for an engine that is down, if no other node can take them. Docker restarts within this time.
 pub const ENGINE_RESTART: Duration = Duration::from_secs(20);
 
-/// The sizes of a node's pools, starting with the most widely used kind of sandbox. Few functions start at once.
-pub const POOL_SIZES: [u8; 4] = [3, 1, 1, 1];
+/// The number of kinds of sandbox that get a pool. That covers each language with two sets of network rules.
+pub const POOLS: usize = 6;
 
-/// The pool sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
-pub const LESSON_POOL_SIZES: [u8; 4] = [8, 2, 1, 1];
+/// The number of sleeping functions that take turns in one sandbox. Few of them are in use at once.
+pub const FUNCTIONS_PER_SANDBOX: usize = 4;
 
-/// A kind of sandbox with this many functions is used as if by a class, so it gets a lesson's pool.
-pub const MANY_FUNCTIONS: usize = 30;
+/// The most sandboxes of one kind that a node expects to need. Their functions would fill half of a 1 GB Pi.
+pub const MAX_EXPECTED: u8 = 16;
 
-/// The size of the first pool in a crowded bramble. Sandboxes are recycled only within a namespace, so each namespace
-/// first needs a fresh one.
-pub const CROWDED_POOL_SIZE: u8 = 16;
+/// The number of pupils that an open lesson prepares for before they join. No node prepares for more than a third.
+pub const CLASS_SIZE: usize = 30;
+
+/// The smallest pool of a kind whose functions run jobs: a sandbox for a worker on each core, and one for other calls.
+pub const JOB_POOL: u8 = 5;
+
+/// A pool imports a module in advance if one in this many functions imports it. Each import costs every sandbox memory.
+pub const COMMON_IMPORT: usize = 10;

@@ -30,7 +30,7 @@ use crate::{
         totals::{self, LiveTotals},
         usage::{self, UsageTotals},
     },
-    memory::pools::pools,
+    memory::pools::{Scans, pools},
     nodes::{
         NodePhase,
         autopilot::Membership,
@@ -87,6 +87,7 @@ pub struct LeaderMemory {
     idle: IdleTracker,
     /// The pre-started sandboxes that nodes should keep ready, and the state revision at which they were chosen.
     pools: (Revision, Vec<Pool>),
+    scans: Scans,
     /// When calls started waiting for a replica of each function.
     waiting_since: BTreeMap<FunctionName, Moment>,
     /// The called replicas that their nodes cannot load soon.
@@ -133,6 +134,7 @@ struct Workload {
 impl LeaderMemory {
     /// Creates the memory of a leader elected at `now`.
     pub fn new(state: &State, now: Moment) -> Self {
+        let mut scans = Scans::new();
         Self {
             reports: Reports::new(now),
             liveness: Liveness::new(now),
@@ -146,7 +148,8 @@ impl LeaderMemory {
             apps: AppReports::new(now),
             autoscaler: Autoscaler::default(),
             idle: IdleTracker::default(),
-            pools: (state.revision(), pools(state)),
+            pools: (state.revision(), pools(state, &mut scans)),
+            scans,
             waiting_since: BTreeMap::new(),
             blocked: BTreeMap::new(),
             out_of_quota: BTreeSet::new(),
@@ -282,7 +285,7 @@ impl LeaderMemory {
                     .filter(has_no_crew),
             );
             if self.pools.0 != state.revision() {
-                self.pools = (state.revision(), pools(state));
+                self.pools = (state.revision(), pools(state, &mut self.scans));
             }
         }
         actions.extend(self.put_to_sleep(state, &plan, is_due, now));

@@ -4,7 +4,7 @@
 //! because the node unloads others to run it. [`crate::placement`] applies these rules.
 
 pub(crate) mod amounts;
-pub mod pools;
+pub(crate) mod pools;
 mod room;
 mod spread;
 #[cfg(test)]
@@ -12,4 +12,4 @@ mod tests;
 pub(crate) mod v0_8;
 
 pub(crate) use room::{Footprint, Room};
-pub(crate) use spread::{Spread, is_crowded, is_much_fuller};
+pub(crate) use spread::{Affinity, is_much_fuller, sleeping_requests};

@@ -6,110 +6,102 @@ use std::{
 };
 
 use api::{
-    functions::sandboxes::{Pool, SandboxKind},
-    memory::tuning::{CROWDED_POOL_SIZE, FIT_PER_NODE, LESSON_POOL_SIZES, MANY_FUNCTIONS, POOL_SIZES},
+    FunctionName,
+    functions::{
+        imports::Imports,
+        sandboxes::{Pool, SandboxKind},
+    },
+    memory::tuning::{CLASS_SIZE, COMMON_IMPORT, FUNCTIONS_PER_SANDBOX, JOB_POOL, MAX_EXPECTED, POOLS},
 };
 
 use crate::state::State;
 
-/// Returns the sandbox pools for the source code functions and classes in `state`. Closed classes need none.
-///
-/// Sandbox kinds are ranked by how many pupils use them, and then by how many namespaces do, so that one user cannot
-/// take over the pools.
-pub fn pools(state: &State) -> Vec<Pool> {
-    let mut uses: BTreeMap<SandboxKind, (BTreeSet<&str>, usize)> = BTreeMap::new();
-    let mut active = BTreeSet::new();
-    let functions = state.functions().iter();
-    for (name, function) in functions.filter(|(name, _)| !state.is_in_closed_class(name.namespace())) {
-        if let Some(kind) = SandboxKind::of(&function.spec, state.egress(&function.spec)) {
-            let (namespaces, functions) = uses.entry(kind).or_default();
-            namespaces.insert(name.namespace());
-            *functions += 1;
-            active.insert(name.namespace());
-        }
-    }
-    let open = || state.lessons().iter().filter(|(_, lesson)| !lesson.is_closed);
-    let has_class = open().next().is_some();
-    for (code, _) in open() {
-        // Pupils who have not written anything yet will probably start with Python.
-        let pupils = state.pupils(code).map(|(namespace, _)| namespace);
-        let (namespaces, _) = uses.entry(SandboxKind::for_lessons()).or_default();
-        namespaces.extend(pupils.filter(|namespace| !active.contains(namespace)));
-    }
-    let mut ranked: Vec<_> = uses.into_iter().collect();
-    ranked.sort_by_cached_key(|(kind, (namespaces, functions))| {
-        let pupils = namespaces.iter().filter(|name| state.is_in_lesson(name)).count();
-        let is_expected = has_class && *kind == SandboxKind::for_lessons();
-        Reverse((pupils, is_expected, namespaces.len(), *functions))
-    });
-    let mut sizes = if has_class { LESSON_POOL_SIZES } else { POOL_SIZES };
-    match ranked.first().map(|(_, (_, functions))| *functions) {
-        Some(functions) if functions > FIT_PER_NODE * state.nodes().len() => sizes[0] = CROWDED_POOL_SIZE,
-        Some(MANY_FUNCTIONS..) => sizes[0] = LESSON_POOL_SIZES[0],
-        _ => {}
-    }
-    ranked
-        .into_iter()
-        .zip(sizes)
-        .map(|((kind, _), size)| Pool { kind, size })
-        .collect()
+/// The import that stands for the modules that jobs need.
+const JOBS: &str = "bramble.map";
+
+/// The imports of each function's source code, by name and version.
+pub(crate) type Scans = BTreeMap<(FunctionName, u64), Imports>;
+
+/// The demand for one kind of sandbox.
+#[derive(Default)]
+struct Demand<'a> {
+    /// The namespaces of all functions, including those that must stay up.
+    users: BTreeSet<&'a str>,
+    /// The namespaces of the functions that may sleep.
+    namespaces: BTreeSet<&'a str>,
+    /// The number of functions that may sleep.
+    functions: usize,
+    /// The number of those that import each module.
+    modules: BTreeMap<&'static str, usize>,
+    has_jobs: bool,
 }
 
-#[cfg(test)]
-mod tests {
-    use api::functions::source::Runtime::{self, JavaScript, Python};
-
-    use super::*;
-    use crate::testing::{World, bramble};
-
-    fn sizes(world: &World) -> Vec<(Runtime, u8)> {
-        pools(&world.state)
-            .iter()
-            .map(|pool| (pool.kind.runtime, pool.size))
-            .collect()
-    }
-
-    #[test]
-    fn only_source_code_functions_without_devices_get_a_sandbox_pool() {
-        let world = bramble().current_node(1).deployed("env");
-        let world = world.deployed(r#"javascript,"annotations":{"bramble.devices":"gpio"}"#);
-        assert_eq!(sizes(&world), []);
-        assert_eq!(sizes(&world.deployed("python")), [(Python, 3)]);
-    }
-
-    #[test]
-    fn the_pool_grows_with_the_number_of_functions() {
-        for (functions, size) in [(29, 3), (30, 8), (41, 16)] {
-            let world = (0..functions).fold(bramble().current_node(1), |world, number| {
-                world.deployed(&format!(r#"f{number},"image":"bramble/python""#))
-            });
-            assert_eq!(sizes(&world), [(Python, size)]);
+/// Returns each node's pools. Only source code that is not in `scans` yet is read.
+///
+/// Kinds are ranked by how many pupils use them, and then by how many namespaces do, so that one user cannot take over
+/// the pools.
+pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
+    let known = std::mem::take(scans);
+    let mut demands: BTreeMap<SandboxKind, Demand<'_>> = BTreeMap::new();
+    for (name, function) in state.functions() {
+        if let Some(kind) = SandboxKind::of(&function.spec, state.egress(&function.spec))
+            && !state.is_in_closed_class(name.namespace())
+        {
+            let demand = demands.entry(kind).or_default();
+            demand.users.insert(name.namespace());
+            let Some(code) = &function.source else { continue };
+            let key = (name.clone(), code.version);
+            let files = code.source.files.iter().filter(|(path, _)| path.ends_with(".py"));
+            let found = files.flat_map(|(_, text)| Imports::scan(text).names());
+            let imports = known.get(&key).copied().unwrap_or_else(|| found.collect());
+            scans.insert(key, imports);
+            demand.has_jobs |= imports.names().any(|module| module == JOBS);
+            if state.idle_limit(&function.spec).is_some() {
+                demand.namespaces.insert(name.namespace());
+                demand.functions += 1;
+                for module in imports.names() {
+                    *demand.modules.entry(module).or_default() += 1;
+                }
+            }
         }
     }
-
-    #[test]
-    fn new_lesson_gets_a_python_sandbox_pool_in_advance() {
-        let world = bramble().current_node(1).lesson(&["zoe"]);
-        assert_eq!(sizes(&world), [(Python, 8)]);
-        assert_eq!(pools(&world.state), pools(&world.deployed("python.zoe").state));
+    let mut class = 0;
+    for (code, _) in state.lessons().iter().filter(|(_, lesson)| !lesson.is_closed) {
+        // Pupils who have not written anything yet will probably start with Python.
+        let pupils = state.pupils(code).map(|(namespace, _)| namespace);
+        let new = pupils.filter(|pupil| state.functions_in(pupil).all(|(_, own)| own.source.is_none()));
+        let demand = demands.entry(SandboxKind::for_lessons()).or_default();
+        demand.namespaces.extend(new);
+        class = CLASS_SIZE;
     }
+    let mut ranked: Vec<_> = demands.into_iter().collect();
+    ranked.sort_by_cached_key(|(kind, demand)| {
+        let pupils = demand.namespaces.iter().filter(|name| state.is_in_lesson(name));
+        let is_for_class = class > 0 && *kind == SandboxKind::for_lessons();
+        Reverse((pupils.count(), is_for_class, demand.users.len(), demand.functions))
+    });
 
-    #[test]
-    fn new_lesson_gets_the_largest_sandbox_pool() {
-        let world = bramble().current_node(1).deployed("javascript").lesson(&[]);
-        assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
-    }
-
-    #[test]
-    fn language_used_by_most_pupils_gets_the_largest_sandbox_pool() {
-        let mut world = bramble().current_node(1).lesson(&["ada", "ben", "zoe"]);
-        for number in 0..5 {
-            world = world.deployed(&format!(r#"f{number}.zoe,"image":"bramble/javascript""#));
-        }
-        assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
-        assert_eq!(
-            sizes(&world.deployed("javascript.ada")),
-            [(JavaScript, 8), (Python, 2)]
-        );
-    }
+    let nodes = state.nodes().values().filter(|node| !node.cordoned).count();
+    let share = |all: usize| MAX_EXPECTED.min(all.div_ceil(nodes.max(1)).try_into().unwrap_or(u8::MAX));
+    let pools = ranked
+        .into_iter()
+        .zip(0..POOLS)
+        .map(|((kind, mut demand), rank)| {
+            let (namespaces, functions) = (demand.namespaces.len(), demand.functions);
+            // The first pool also serves a class that has yet to join, and new functions that must stay up.
+            let (least, spares) = if rank == 0 { (3, 2) } else { (0, 1) };
+            let pupils = if rank == 0 { class * nodes.min(3) / 3 } else { 0 };
+            let expected = share(namespaces.max(pupils).max(functions / FUNCTIONS_PER_SANDBOX));
+            let common = functions.max(namespaces).div_ceil(COMMON_IMPORT);
+            demand.modules.retain(|_, uses| *uses >= common);
+            let jobs = demand.has_jobs.then_some(JOBS);
+            Pool {
+                kind,
+                size: (expected + spares).max(if demand.has_jobs { JOB_POOL } else { least }),
+                expected,
+                namespaces: share(namespaces),
+                imports: demand.modules.into_keys().chain(jobs).collect(),
+            }
+        });
+    pools.collect()
 }

@@ -14,10 +14,7 @@ use super::{
     amounts::{self, Amounts},
     v0_8,
 };
-use crate::{
-    functions::{Function, secrets::SecretName},
-    state::State,
-};
+use crate::{functions::secrets::SecretName, state::State};
 
 /// A file in memory occupies whole pages.
 const PAGE_BYTES: u64 = 4096;
@@ -37,24 +34,14 @@ pub(crate) struct Footprint<'a> {
 impl<'a> Footprint<'a> {
     /// Returns the footprint of a new replica of `spec`.
     pub(crate) fn of(state: &State, spec: &'a FunctionSpec) -> Self {
-        Self::with_files(state, spec, state.function(&spec.name))
-    }
-
-    /// Like [`Self::of`], for callers that have already looked up the function.
-    pub(crate) fn with_files(state: &State, spec: &'a FunctionSpec, function: Option<&Function>) -> Self {
-        let source = function.and_then(|function| function.source.as_ref());
+        let source = state.function(&spec.name).and_then(|known| known.source.as_ref());
         let code = source.iter().flat_map(|version| version.source.files.values());
         let data = source.iter().flat_map(|version| version.data.values());
         let secret = |name: &String| state.secret(&SecretName::new(spec.name.namespace(), name));
-        let secrets = spec
-            .secrets
-            .iter()
-            .filter_map(secret)
-            .map(|secret| &secret.value.0);
-        let sizes = code
-            .chain(secrets)
-            .map(|text| text.len() as u64)
-            .chain(data.map(|stored| stored.file.bytes));
+        let secrets = spec.secrets.iter().filter_map(secret);
+        let texts = code.chain(secrets.map(|secret| &secret.value.0));
+        let sizes = data.map(|stored| stored.file.bytes);
+        let sizes = sizes.chain(texts.map(|text| text.len() as u64));
         Self {
             name: &spec.name,
             request: amounts::request(spec),
@@ -84,6 +71,7 @@ pub(crate) struct Room<'a> {
     /// The part of the cache that running work holds, or is about to.
     pub(crate) busy: Memory,
     cached: Tally,
+    /// Has an entry for each namespace with a replica that may sleep.
     pub(super) namespaces: BTreeMap<&'a str, Tally>,
     functions: BTreeMap<&'a FunctionName, Tally>,
 }
@@ -91,13 +79,11 @@ pub(crate) struct Room<'a> {
 impl<'a> Room<'a> {
     /// Returns the room on `node` with its apps, but without replicas.
     pub(crate) fn new(state: &State, node: NodeId) -> Self {
+        let facts = state.node(node).map(|node| &node.facts);
         let apps = state.apps().reservations().filter(|(home, _)| *home == node);
         Self {
             has_cache: v0_8::has_cache(state, node),
-            capacity: state
-                .node(node)
-                .map(|node| amounts::for_replicas(&node.facts))
-                .unwrap_or_default(),
+            capacity: facts.map(amounts::for_replicas).unwrap_or_default(),
             apps: apps.map(|(_, memory)| memory).sum(),
             ..Self::default()
         }
@@ -109,6 +95,9 @@ impl<'a> Room<'a> {
     }
 
     pub(crate) fn add(&mut self, replica: &Footprint<'a>) {
+        if replica.may_sleep {
+            self.namespaces.entry(replica.name.namespace()).or_default();
+        }
         self.count(replica, Amounts::plus, u64::saturating_add);
     }
 
@@ -148,23 +137,20 @@ impl<'a> Room<'a> {
 
     /// Returns the memory that a replica can have without waiting for running work.
     pub(crate) fn available(&self) -> Memory {
-        MemoryAccount {
-            busy: self.busy,
-            ..self.account()
-        }
-        .available()
+        self.account().cache().saturating_sub(self.busy)
+    }
+
+    /// Returns the requests of the cached replicas plus `more`, in thousandths of the cache.
+    pub(crate) fn load(&self, more: Memory) -> u64 {
+        let account = self.account();
+        account.idle.saturating_add(more).bytes().saturating_mul(1000) / account.cache().bytes().max(1)
     }
 
     /// Returns the size that the cache would have if replicas had `reserved` this much.
     pub(crate) fn cache_with(&self, reserved: Amounts) -> Amounts {
-        let account = MemoryAccount {
-            reserved: reserved.memory,
-            ..self.account()
-        };
-        Amounts {
-            memory: account.cache(),
-            cpu: self.capacity.cpu.saturating_sub(reserved.cpu),
-        }
+        let mut cache = self.capacity.minus(reserved);
+        cache.memory = cache.memory.saturating_sub(self.apps);
+        cache
     }
 
     /// Returns the most that `replica` may request. The cached replicas of one function must fit together, because they
@@ -183,11 +169,8 @@ impl<'a> Room<'a> {
         if !self.caches(replica) || replica.is_leaving {
             return true;
         }
-        let own = self
-            .namespaces
-            .get(replica.name.namespace())
-            .copied()
-            .unwrap_or_default();
+        let own = self.namespaces.get(replica.name.namespace());
+        let own = own.copied().unwrap_or_default();
         let budget = self.capacity.memory.bytes() / FILES_DIVISOR;
         is_within(SLOTS, self.cached.replicas, own.replicas, 1)
             && (replica.request.memory <= self.account().free()

@@ -40,18 +40,13 @@ impl Reports {
     /// Returns the reports that a plan needs, including a substitute for each older node whose engine is down.
     pub(crate) fn for_plan(&self, state: &State) -> BTreeMap<NodeId, Arc<MemoryReport>> {
         let engine = EngineHealth::Down;
-        let mut reports: BTreeMap<_, _> = self
-            .memories()
-            .map(|(id, report)| (id, Arc::clone(report)))
-            .collect();
-        for node in state.nodes().keys().filter(|node| self.engine(**node) == engine) {
-            reports.entry(*node).or_insert_with(|| {
-                Arc::new(MemoryReport {
-                    engine,
-                    ..MemoryReport::default()
-                })
-            });
-        }
+        let substitute = Arc::new(MemoryReport {
+            engine,
+            ..MemoryReport::default()
+        });
+        let down = state.nodes().keys().filter(|node| self.engine(**node) == engine);
+        let mut reports: BTreeMap<_, _> = down.map(|node| (*node, Arc::clone(&substitute))).collect();
+        reports.extend(self.memories().map(|(node, report)| (node, Arc::clone(report))));
         reports
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
         };
     };
     let spec = function.spec_of(replica.version).unwrap_or(&function.spec);
-    let mut footprint = Footprint::with_files(state, spec, Some(function));
+    let mut footprint = Footprint::of(state, spec);
     footprint.is_leaving = replica.is_draining() || replica.version != function.version;
     if stored != Amounts::default() || replica.is_draining() || v0_8::unloads(state, replica.node, spec) {
         footprint.request = stored;

@@ -29,7 +29,7 @@ pub use reason::Reason;
 
 use crate::{
     functions::Function,
-    memory::{self, Footprint, Room, v0_8},
+    memory::{Footprint, Room, v0_8},
     nodes::{Node, NodePhase, reports::Reports},
     placement::{
         Placement, Replica,
@@ -86,7 +86,7 @@ pub struct Draft<'a> {
     rooms: BTreeMap<NodeId, OnceCell<Box<Room<'a>>>>,
     /// Stands in for the room of a node that has been removed.
     no_room: Room<'a>,
-    is_crowded: OnceCell<bool>,
+    sleeping_requests: OnceCell<BTreeMap<&'a str, u128>>,
     memory: BTreeMap<NodeId, Arc<MemoryReport>>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
@@ -102,7 +102,7 @@ impl<'a> Draft<'a> {
             stored: capacity::requested(state),
             rooms: state.nodes().keys().map(|id| (*id, OnceCell::new())).collect(),
             no_room: Room::default(),
-            is_crowded: OnceCell::new(),
+            sleeping_requests: OnceCell::new(),
             memory: BTreeMap::new(),
             short_of_memory: BTreeSet::new(),
             failed_cards: BTreeSet::new(),
@@ -219,10 +219,6 @@ impl<'a> Draft<'a> {
             .any(|replica| replica.function == *name)
     }
 
-    pub(crate) fn is_crowded(&self) -> bool {
-        *self.is_crowded.get_or_init(|| memory::is_crowded(self.state))
-    }
-
     /// Returns [`capacity::requested`] for `node`, including the planned replicas.
     pub(crate) fn stored(&self, node: NodeId) -> Amounts {
         self.stored.get(&node).copied().unwrap_or_default()
@@ -261,7 +257,7 @@ impl<'a> Draft<'a> {
 
     /// Adds one replica of `function` to `node`, and returns its placement.
     pub fn add(&mut self, node: NodeId, function: &'a Function) -> Placement {
-        let footprint = Footprint::with_files(self.state, &function.spec, Some(function));
+        let footprint = Footprint::of(self.state, &function.spec);
         let unclaimed = self.room(node).capacity.minus(self.stored(node));
         let mut stored = footprint.request;
         if let Some(room) = self.rooms.get_mut(&node).and_then(OnceCell::get_mut) {

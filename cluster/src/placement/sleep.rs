@@ -34,8 +34,8 @@ pub struct IdleTracker(BTreeMap<FunctionName, IdleRecord>);
 #[derive(Clone, Debug)]
 struct IdleRecord {
     since: Moment,
-    started: u64,
-    version: u64,
+    /// The number of calls that have started, and the function's version.
+    uses: (u64, u64),
     wanted: u32,
 }
 
@@ -63,35 +63,24 @@ impl IdleTracker {
         calls: &BTreeMap<FunctionName, Calls>,
         now: Moment,
     ) -> Vec<Action> {
-        self.0.retain(|name, _| state.function(name).is_some());
+        let previous = std::mem::take(&mut self.0);
         let mut actions = Vec::new();
         for (name, function) in state.functions() {
-            let limit = state.idle_limit(&function.spec);
-            let limit = limit.filter(|_| function.wanted > 0);
-            let Some(limit) = limit else {
-                self.0.remove(name);
+            let Some(limit) = state.idle_limit(&function.spec).filter(|_| function.wanted > 0) else {
                 continue;
             };
             let calls = calls.get(name).copied().unwrap_or_default();
-            let current = IdleRecord {
-                since: now,
-                started: calls.started,
-                version: function.version,
-                wanted: function.wanted,
-            };
-            let record = self.0.entry(name.clone()).or_insert_with(|| current.clone());
             // A starting replica is not idle, because its image may take a long time to arrive.
-            let is_starting = state
-                .replicas_of(name)
-                .any(|(_, replica)| replica.phase == Phase::Starting);
-            let is_used = is_starting
-                || calls.in_flight > 0
-                || record.started != current.started
-                || record.version != current.version
-                // A user has scaled the function up.
-                || record.wanted < current.wanted;
-            let since = if is_used { now } else { record.since };
-            *record = IdleRecord { since, ..current };
+            let mut replicas = state.replicas_of(name);
+            let is_busy =
+                calls.in_flight > 0 || replicas.any(|(_, replica)| replica.phase == Phase::Starting);
+            let (uses, wanted) = ((calls.started, function.version), function.wanted);
+            let since = match previous.get(name) {
+                // Scaling a function up counts as using it.
+                Some(record) if !is_busy && record.uses == uses && record.wanted >= wanted => record.since,
+                _ => now,
+            };
+            self.0.insert(name.clone(), IdleRecord { since, uses, wanted });
             let idle = now.since(since);
             if idle >= limit {
                 let seconds = idle.as_secs();

@@ -91,7 +91,7 @@ fn closed_class_runs_no_functions() {
         (world.state.replicas.iter().count(), world.plan().actions),
         (0, vec![])
     );
-    assert_eq!(pools(&world.state), []);
+    assert_eq!(pools(&world.state, &mut Default::default()), []);
     assert_eq!(world.state.exemption_for("admin", &name("dice.zoe")), None);
     let reason = world.state.suspension(&name("dice.zoe")).unwrap().message();
     assert_eq!(reason, "Class 4b is closed");

@@ -3,7 +3,7 @@ use crate::{
     NodeAction, SettingsAction,
     memory::{Footprint, Room},
     placement::capacity,
-    testing::{facts, spec},
+    testing::facts,
 };
 
 #[test]
@@ -138,30 +138,6 @@ fn a_reservation_ends_before_a_cached_successor_needs_its_memory() {
     let world = world.deployed(&cached("a", 500)).planned();
     assert_eq!(world.serving_versions("a").len(), 0);
     assert_eq!(world.settled().spread("a"), [(1, 1)]);
-}
-
-#[test]
-fn only_large_namespaces_are_spread_across_nodes() {
-    for (namespaces, per_node) in [(20, 5), (1, 1)] {
-        let mut world = nodes(4);
-        for number in 0..namespaces {
-            world = world.namespace(&format!("n{number:02}"), Default::default());
-        }
-        let names = || (0..200).map(|number| format!("f{number:03}.n{:02}", number % namespaces));
-        for name in names() {
-            world = world.deployed(&cached(&name, 24)).scaled(&name, 0);
-        }
-        for name in names() {
-            world = world.scaled(&name, 1).planned_only(&name);
-        }
-        for node in (1..=4).map(pi) {
-            assert_eq!(world.state.replicas_on(node).count(), 50);
-            assert_eq!(
-                capacity::room(&world.state, node, |_| true).namespaces.len(),
-                per_node
-            );
-        }
-    }
 }
 
 #[test]

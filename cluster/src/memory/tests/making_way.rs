@@ -1,7 +1,4 @@
-use std::sync::Arc;
-
 use super::*;
-use crate::testing::spec;
 
 /// Starts `b` and then `a` in `namespace`, and lets both become idle.
 fn with_two_idle(world: World, namespace: &str) -> Leader {

@@ -3,20 +3,24 @@
 mod fitting;
 mod making_way;
 mod moving;
+mod pool_sizes;
+mod spreading;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
     Memory, ReplicaId, Timestamp,
+    functions::source::{Runtime, Source},
     leader::sync::{Phase, SyncRequest},
     memory::{MemoryReport, Obstacle, Residence},
 };
 
 use super::v0_8;
 use crate::{
-    LeaderMemory,
+    FunctionAction, LeaderMemory,
     leader::sync::receive,
-    testing::{World, bramble, counters, moment, name, pi, report},
+    state::command::Expect,
+    testing::{World, bramble, counters, moment, name, pi, report, spec},
     views,
 };
 
@@ -35,6 +39,33 @@ fn reserved(function: &str, mib: u32) -> String {
 
 fn cached(function: &str, mib: u32) -> String {
     reserved(function, mib) + r#","labels":{"com.openfaas.scale.zero":"true"}"#
+}
+
+/// Returns the action that deploys `code`.
+fn program(function: &str, runtime: Runtime, code: &str) -> FunctionAction {
+    let image = runtime.to_string().to_lowercase();
+    let files = [(runtime.handler().to_owned(), code.to_owned())].into();
+    FunctionAction::DeploySource {
+        spec: spec(&format!(r#"{function},"image":"bramble/{image}""#)),
+        source: Arc::new(Source { runtime, files }),
+        expect: Expect::Any,
+    }
+}
+
+/// Returns four nodes with Python functions that are scaled to zero, and the functions' names.
+fn sleeping(functions: usize, namespaces: usize) -> (World, Vec<String>) {
+    let mut world = (0..namespaces).fold(nodes(4), |world, number| {
+        world.namespace(&format!("n{number}"), Default::default())
+    });
+    let names: Vec<_> = (0..functions)
+        .map(|number| format!("f{number}.n{}", number % namespaces))
+        .collect();
+    for name in &names {
+        world = world
+            .does(program(&cached(name, 24), Runtime::Python, "pass"))
+            .scaled(name, 0);
+    }
+    (world, names)
 }
 
 struct Leader {

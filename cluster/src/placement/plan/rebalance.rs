@@ -189,8 +189,8 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     } else if source.shortfall(Memory::ZERO) > Memory::ZERO {
         memory > Memory::ZERO && (memory <= target.free() || is_lopsided)
     } else {
-        // A crowded bramble keeps namespaces together on purpose.
-        evens_out && (is_lopsided || !draft.is_crowded())
+        // A move may take a function away from the sandboxes of its namespace.
+        evens_out && is_lopsided
     };
     (count(from) > count(to) + 1 || count(from) > count(to) && relieves).then_some(to)
 }

@@ -5,12 +5,12 @@ use std::{
     collections::{BTreeMap, BinaryHeap},
 };
 
-use api::{NodeId, memory::EngineHealth};
+use api::{Memory, NodeId, functions::sandboxes::SandboxKind, memory::EngineHealth};
 
 use super::{Draft, PlacementRequest, Reason};
 use crate::{
     functions::Function,
-    memory::{Footprint, Spread},
+    memory::{Affinity, Footprint, sleeping_requests},
     placement::Placement,
 };
 
@@ -38,7 +38,11 @@ struct Rank {
     count: u32,
     /// Whether a reservation would overcommit the node until running work ends.
     overcommits: bool,
-    spread: Spread,
+    affinity: Option<(bool, bool, usize)>,
+    /// The memory that would be left with all replicas loaded.
+    free: Reverse<Memory>,
+    /// The load, if the replicas would have to take turns.
+    overload: Option<u64>,
     node: NodeId,
 }
 
@@ -48,8 +52,8 @@ struct Ranking<'r> {
     footprint: Footprint<'r>,
     occasion: Occasion,
     predecessor: Option<NodeId>,
-    /// The lightest load of a suitable node, if the replica should stay with its namespace.
-    lightest: Option<u64>,
+    /// Set if the replica should stay with its namespace.
+    affinity: Option<Affinity>,
     nodes: BinaryHeap<Reverse<Rank>>,
 }
 
@@ -66,7 +70,7 @@ impl<'r> Ranking<'r> {
             footprint,
             occasion,
             predecessor: None,
-            lightest: None,
+            affinity: None,
             nodes: BinaryHeap::new(),
         };
         let nodes = || draft.state.nodes().keys().copied();
@@ -75,10 +79,14 @@ impl<'r> Ranking<'r> {
                 .keys()
                 .copied()
                 .find(|node| draft.replaces(*node, request.spec));
-            let suitable = nodes().filter(|node| draft.refusal(*node, request, &footprint).is_none());
-            ranking.lightest = suitable
-                .map(|node| draft.room(node).load(footprint.request.memory))
-                .min();
+            ranking.affinity = SandboxKind::of(request.spec, None).map(|_| {
+                let suitable = nodes().filter(|node| draft.refusal(*node, request, &footprint).is_none());
+                let rooms: Vec<_> = suitable.map(|node| draft.room(node)).collect();
+                let requests = draft
+                    .sleeping_requests
+                    .get_or_init(|| sleeping_requests(draft.state));
+                Affinity::new(&footprint, &rooms, requests)
+            });
         }
         for node in nodes() {
             ranking.push(draft, node, counts.get(&node).copied().unwrap_or(0));
@@ -89,7 +97,8 @@ impl<'r> Ranking<'r> {
     fn push(&mut self, draft: &Draft<'_>, node: NodeId, count: u32) {
         let room = draft.room(node);
         let is_cached = room.caches(&self.footprint);
-        let is_busy = self.footprint.request.memory > room.available();
+        let memory = self.footprint.request.memory;
+        let is_busy = memory > room.available();
         let is_late = draft.engine(node) != EngineHealth::Working;
         let is_useless = match self.occasion {
             Occasion::Missing | Occasion::Called => false,
@@ -103,11 +112,12 @@ impl<'r> Ranking<'r> {
                 leaves_predecessor: !is_cached || is_busy || self.predecessor != Some(node),
                 count,
                 overcommits: is_busy && !is_cached,
-                spread: room.spread(
-                    &self.footprint,
-                    self.lightest,
-                    self.lightest.is_some() && draft.is_crowded(),
-                ),
+                affinity: self
+                    .affinity
+                    .as_ref()
+                    .map(|affinity| affinity.rate(&self.footprint, room)),
+                free: Reverse(room.account().free().saturating_sub(memory)),
+                overload: (memory > room.account().free()).then(|| room.load(memory)),
                 node,
             }));
         }

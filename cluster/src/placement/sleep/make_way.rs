@@ -13,13 +13,8 @@ use super::IdleTracker;
 use crate::{
     PlacementAction,
     access::quota::Scaled,
-    functions::Function,
     memory::{Footprint, Room, v0_8},
-    placement::{
-        Replica,
-        capacity::{self, Amounts},
-        plan::Plan,
-    },
+    placement::{Replica, capacity, plan::Plan, schedule::Reason},
     state::{State, action::Action},
     time::Moment,
 };
@@ -40,10 +35,8 @@ impl State {
         spec: &'a FunctionSpec,
     ) -> impl Iterator<Item = &'a FunctionName> {
         self.functions_in(spec.name.namespace())
-            .filter(move |(name, other)| {
-                **name != spec.name && other.wanted > 0 && self.idle_limit(&other.spec).is_some()
-            })
-            .map(|(name, _)| name)
+            .filter(|(_, other)| other.wanted > 0 && self.idle_limit(&other.spec).is_some())
+            .filter_map(|(name, _)| (*name != spec.name).then_some(name))
     }
 
     /// Like [`Self::quota_violation`], but only if making way would not help.
@@ -59,7 +52,7 @@ impl State {
 pub(crate) struct MakeWay<'a> {
     state: &'a State,
     /// The candidates with their idle times, longest first.
-    idle: Vec<(&'a Function, Duration)>,
+    idle: Vec<(&'a FunctionName, Duration)>,
     /// The nodes as they will be once the chosen functions have made way.
     rooms: BTreeMap<NodeId, Room<'a>>,
     /// The functions that will have scaled by then, with their new numbers of replicas.
@@ -68,11 +61,11 @@ pub(crate) struct MakeWay<'a> {
 }
 
 impl<'a> MakeWay<'a> {
-    pub(crate) fn new(state: &'a State, tracker: &IdleTracker, now: Moment) -> Self {
+    /// Takes the candidates from a `tracker` that is up to date with `state`.
+    pub(crate) fn new(state: &'a State, tracker: &'a IdleTracker, now: Moment) -> Self {
         let records = tracker.0.iter();
         let mut idle: Vec<_> = records
-            .filter_map(|(name, record)| Some((state.function(name)?, now.since(record.since))))
-            .filter(|(function, idle)| function.wanted > 0 && *idle >= SETTLE)
+            .map(|(name, used)| (name, now.since(used.since)))
             .collect();
         idle.sort_by_key(|(_, idle)| Reverse(*idle));
         Self {
@@ -88,115 +81,92 @@ impl<'a> MakeWay<'a> {
     pub(crate) fn for_plan(&mut self, plan: &Plan, waiting: &BTreeMap<FunctionName, Moment>) {
         let state = self.state;
         for function in plan.over_quota.iter().filter_map(|name| state.function(name)) {
-            if self.in_quota(&function.spec, function.replicas_when_woken()) {
-                self.scaled
-                    .push((&function.spec.name, function.replicas_when_woken()));
-            }
+            self.in_quota(&function.spec, function.replicas_when_woken());
         }
         let mut refused: Vec<_> = plan.refusals.iter().collect();
         refused.sort_by_key(|(name, _)| (!waiting.contains_key(name), waiting.get(name)));
         for (name, reasons) in refused {
-            let nodes = reasons.iter().filter(|(_, reason)| reason.is_temporary());
-            let nodes: Vec<_> = nodes.map(|(node, _)| *node).collect();
-            let min_idle = if waiting.contains_key(name) {
-                SETTLE
-            } else {
-                MAKE_WAY_AFTER
-            };
             // A function that is going to sleep itself needs no room.
             if let Some(function) = state.function(name)
-                && !self.scaled.iter().any(|(other, _)| *other == name)
+                && !self.scaled.contains(&(name, 0))
             {
-                self.on_nodes(&Footprint::of(state, &function.spec), nodes, min_idle);
+                // Cached replicas hold nothing but their slots.
+                let nodes = reasons.iter().filter(|(node, reason)| {
+                    **reason == Reason::NoSlot || reason.is_temporary() && !v0_8::has_cache(state, **node)
+                });
+                // The first round finds room that is already being freed, and only a call gets the last round.
+                let last = waiting.contains_key(name).then_some(SETTLE);
+                let mut rounds = [Duration::MAX, MAKE_WAY_AFTER].into_iter().chain(last);
+                let new = Footprint::of(state, &function.spec);
+                _ = rounds.any(|idle| nodes.clone().any(|(node, _)| self.on_node(*node, &new, idle)));
             }
         }
     }
 
     /// Makes way for `replicas` of `spec` in their namespace's quota. Returns whether they will fit.
-    pub(crate) fn in_quota(&mut self, spec: &FunctionSpec, replicas: u32) -> bool {
-        let mut siblings = self.idle.iter().filter(|(other, _)| {
-            other.spec.name.namespace() == spec.name.namespace() && other.spec.name != spec.name
-        });
-        let mut scaled = self.scaled.clone();
-        let mut chosen = Vec::new();
-        while self
-            .state
-            .quota_violation_after(&scaled, spec, replicas)
-            .is_some()
-        {
-            let Some(&(function, _)) = siblings.next() else {
-                return false;
-            };
-            scaled.push((&function.spec.name, 0));
-            chosen.push(&function.spec.name);
+    pub(crate) fn in_quota(&mut self, spec: &'a FunctionSpec, replicas: u32) -> bool {
+        let (state, mut scaled) = (self.state, self.scaled.clone());
+        let mut others = self.idle_for(SETTLE, &spec.name).into_iter();
+        while state.quota_violation_after(&scaled, spec, replicas).is_some() {
+            match others.find(|other| other.namespace() == spec.name.namespace()) {
+                Some(other) => scaled.push((other, 0)),
+                None => return false,
+            }
         }
-        self.put_to_sleep(&chosen);
+        for (other, _) in scaled.split_off(self.scaled.len()) {
+            self.put_to_sleep(other);
+        }
+        self.scaled.push((&spec.name, replicas));
         true
     }
 
-    /// Makes way for `new` on the one of `nodes` where the functions in its way have been idle longest.
-    fn on_nodes(&mut self, new: &Footprint<'a>, mut nodes: Vec<NodeId>, min_idle: Duration) {
+    /// Makes way for `new` on `node`, among the functions that have been idle for `min_idle`. Returns whether it will fit.
+    fn on_node(&mut self, node: NodeId, new: &Footprint<'a>, min_idle: Duration) -> bool {
         let state = self.state;
         let stays = |replica: &Replica| {
-            !replica.is_draining()
-                && state
-                    .function(&replica.function)
-                    .is_some_and(|function| state.wanted(function) > 0)
+            let function = state.function(&replica.function);
+            replica.node == node && !replica.is_draining() && function.is_some_and(|it| state.wanted(it) > 0)
         };
-        for node in &nodes {
-            let room = self
-                .rooms
-                .entry(*node)
-                .or_insert_with(|| capacity::room(state, *node, stays));
-            if room.fits(new) {
-                return room.add(new);
-            }
+        let known = self.rooms.entry(node);
+        let mut room = known
+            .or_insert_with(|| capacity::room(state, node, stays))
+            .clone();
+        let others = self.idle_for(min_idle, new.name).into_iter();
+        let mut others = others
+            .flat_map(|name| state.replicas_of(name))
+            .filter(|(_, replica)| stays(replica))
+            .map(|(_, replica)| capacity::footprint(state, replica));
+        let mut chosen = Vec::new();
+        while !room.fits(new) {
+            let Some(old) = others.find(|old| room.caches(old) || old.request != Default::default()) else {
+                return false;
+            };
+            room.remove(&old);
+            chosen.push(old.name);
         }
-        // Cached replicas hold nothing but their slots.
-        nodes.retain(|node| {
-            !v0_8::has_cache(state, *node) || new.request.fits(self.rooms[node].limit_for(new))
-        });
-        if nodes.is_empty() {
-            return;
-        }
-        let mut trials: BTreeMap<NodeId, (Room<'a>, Vec<&FunctionName>)> = BTreeMap::new();
-        let found = self
-            .idle
-            .iter()
-            .filter(|(function, idle)| *idle >= min_idle && function.spec.name != *new.name)
-            .flat_map(|&(function, _)| state.replicas_of(&function.spec.name))
-            .filter(|(_, replica)| nodes.contains(&replica.node) && stays(replica))
-            .find_map(|(_, replica)| {
-                let (room, chosen) = trials
-                    .entry(replica.node)
-                    .or_insert_with(|| (self.rooms[&replica.node].clone(), Vec::new()));
-                let old = capacity::footprint(state, replica);
-                if room.caches(&old) || old.request != Amounts::default() {
-                    room.remove(&old);
-                    chosen.push(old.name);
-                }
-                room.fits(new).then_some(replica.node)
-            });
-        if let Some((node, (mut room, chosen))) = found.and_then(|node| trials.remove_entry(&node)) {
-            room.add(new);
-            self.rooms.insert(node, room);
-            self.put_to_sleep(&chosen);
-        }
+        room.add(new);
+        self.rooms.insert(node, room);
+        chosen.into_iter().for_each(|name| self.put_to_sleep(name));
+        true
     }
 
-    fn put_to_sleep(&mut self, names: &[&FunctionName]) {
-        for (function, idle) in self
-            .idle
-            .extract_if(.., |(function, _)| names.contains(&&function.spec.name))
-        {
+    /// Returns the candidates other than `own` that have been idle for `min_idle`, longest first.
+    fn idle_for(&self, min_idle: Duration, own: &FunctionName) -> Vec<&'a FunctionName> {
+        let idle = self.idle.iter().take_while(|(_, idle)| *idle >= min_idle);
+        idle.map(|(name, _)| *name).filter(|name| *name != own).collect()
+    }
+
+    /// Scales `name` to zero, if it is still a candidate.
+    fn put_to_sleep(&mut self, name: &FunctionName) {
+        for (name, idle) in self.idle.extract_if(.., |(other, _)| *other == name) {
             let reason = message!(
                 "scaling.idle-and-crowded",
                 "it has not been called for {seconds} s, and other functions need its memory",
                 seconds = idle.as_secs()
             );
-            self.scaled.push((&function.spec.name, 0));
+            self.scaled.push((name, 0));
             self.actions
-                .push(PlacementAction::scale(function.spec.name.clone(), 0, reason).into());
+                .push(PlacementAction::scale(name.clone(), 0, reason).into());
         }
     }
 }

@@ -56,7 +56,7 @@ fn containers_work_normally_under_a_node_cpu_limit() {
     with_capped_node("docker", |demo, group| {
         let client = demo.client();
         demo.open_lesson(1);
-        let pool = demo.wait_for_sandboxes(8);
+        let pool = demo.wait_for_sandboxes(12);
         change(
             &client,
             "POST",

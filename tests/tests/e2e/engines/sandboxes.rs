@@ -35,7 +35,7 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     let client = demo.client();
     let (lesson, _) = demo.open_lesson(1);
-    let pool = demo.wait_for_sandboxes(8);
+    let pool = demo.wait_for_sandboxes(12);
     let set_secret = |method, value| {
         change(
             &client,
@@ -56,7 +56,7 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
     let container = |name: &str| demo.wait(name, || demo.containers(name).concat().pop());
     let first = container("inspect-r1");
     assert!(pool.contains(&first));
-    let pool = demo.wait_for_sandboxes(8);
+    let pool = demo.wait_for_sandboxes(11);
     assert_eq!(
         docker(&[
             "exec",
@@ -81,7 +81,7 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
         (call().json()["secret"] == "badger").then_some(())
     });
     assert_eq!(call().json()["at_start"], expected);
-    assert_eq!(demo.wait_for_sandboxes(8), pool);
+    assert_eq!(demo.wait_for_sandboxes(11), pool);
 
     let pause = |paused| {
         change(
@@ -215,7 +215,7 @@ mod long {
         let demo = Demo::builder().engine("docker").start();
         let client = demo.client().with_timeout(Duration::from_secs(90));
         let (lesson, pupils) = demo.open_lesson(30);
-        demo.wait_for_sandboxes(8);
+        demo.wait_for_sandboxes(10);
         let call = |pupil: &str, number| {
             assert_eq!(
                 client.get(&format!("/function/f{number}.{pupil}")).text(),
