@@ -3,11 +3,14 @@
 
 use std::{env, fs, io, net::IpAddr, process::Stdio, time::Duration};
 
-use api::{Message, NodeId, message};
+use api::{Message, NodeId, access::namespaces::Network, message};
 use if_addrs::IfAddr;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 
-use super::rules::{HostNetwork, chain_rules, hooks, name_servers, transaction};
+use super::{
+    netlink::{AddressWatch, RuleCounter},
+    rules::{HostNetwork, chain_rules, hooks, name_servers, transaction},
+};
 use crate::engine::last_output;
 
 /// The time limit for a firewall command. `iptables-restore` waits while other programs change the firewall.
@@ -71,6 +74,9 @@ pub(super) struct Firewall {
     /// The rules that were last installed, and how iptables listed them right afterwards. If iptables later lists
     /// something different, another program has changed them.
     installed: Option<(Vec<String>, Vec<String>)>,
+    counter: RuleCounter,
+    /// The kernel's count of changes just before a listing last matched `installed`.
+    verified_at: Option<u32>,
 }
 
 impl Firewall {
@@ -79,6 +85,8 @@ impl Firewall {
             table: "filter",
             chain: format!("BRAMBLE-{}", node.tail()),
             installed: None,
+            counter: RuleCounter::default(),
+            verified_at: None,
         }
     }
 
@@ -95,12 +103,24 @@ impl Firewall {
     /// # Errors
     /// Returns the cause of the failure and its fix.
     pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), Message> {
+        let count = self.counter.read();
+        let is_untouched = count.is_some() && count == self.verified_at;
+        if is_untouched && self.installed.as_ref().is_some_and(|(set, _)| *set == rules) {
+            return Ok(());
+        }
+        self.verified_at = None;
         let listed = list(self.table).await?;
         let current: Vec<_> = chain_rules(&self.chain, &listed).map(str::to_owned).collect();
         if let Some((set, last_listing)) = &self.installed
             && *set == rules
             && *last_listing == current
         {
+            // The kernel does not count changes to the legacy tables.
+            let is_counted = listed
+                .lines()
+                .next()
+                .is_some_and(|line| line.contains("(nf_tables)"));
+            self.verified_at = count.filter(|_| is_counted);
             return Ok(());
         }
         if let Some(transaction) = transaction(&self.chain, &rules, &listed) {
@@ -126,21 +146,47 @@ impl Firewall {
     }
 }
 
+/// Returns the networks that this machine is on, by interface.
+fn local_networks() -> Vec<(String, Network)> {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let networks = interfaces.filter_map(|interface| match interface.addr {
+        IfAddr::V4(address) => {
+            let network = format!("{}/{}", address.ip, address.prefixlen).parse();
+            Some((interface.name, network.ok()?))
+        }
+        IfAddr::V6(_) => None,
+    });
+    networks.collect()
+}
+
+/// Caches this machine's networks. Listing them is slow, because every container has an interface.
+#[derive(Debug, Default)]
+pub(super) struct HostCache {
+    watch: AddressWatch,
+    networks: Vec<(String, Network)>,
+}
+
+impl HostCache {
+    /// Returns the same as [`HostNetwork::detect`].
+    pub(super) fn detect(&mut self, gateway: Option<IpAddr>) -> HostNetwork {
+        if self.watch.may_have_changed() || self.networks.is_empty() {
+            self.networks = local_networks();
+        }
+        HostNetwork::on(self.networks.clone(), gateway)
+    }
+}
+
 impl HostNetwork {
     /// Inspects this machine. `gateway` is the address at which functions reach the gateway.
     pub(super) fn detect(gateway: Option<IpAddr>) -> Self {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-        let networks = interfaces.filter_map(|interface| match interface.addr {
-            IfAddr::V4(address) => {
-                let network = format!("{}/{}", address.ip, address.prefixlen).parse();
-                Some((interface.name, network.ok()?))
-            }
-            IfAddr::V6(_) => None,
-        });
+        Self::on(local_networks(), gateway)
+    }
+
+    fn on(networks: Vec<(String, Network)>, gateway: Option<IpAddr>) -> Self {
         Self {
             gateway,
             name_servers: name_servers(&fs::read_to_string("/etc/resolv.conf").unwrap_or_default()),
-            networks: networks.collect(),
+            networks,
         }
     }
 

@@ -10,7 +10,7 @@
 //! | `sandboxes`, `turns` | pre-started containers, and the order of starts |
 //! | `create`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
-//! | `network`, `rules`, `firewall` | open and closed networks |
+//! | `network`, `rules`, `firewall`, `netlink` | open and closed networks |
 //! | `sleep`, `freezer` | idle containers |
 //! | `health_check` | an image's `HEALTHCHECK` |
 //! | `logs`, `output`, `log_shares` | reading, keeping and throttling container output |
@@ -39,6 +39,7 @@ pub mod labels;
 mod listing;
 mod log_shares;
 mod logs;
+mod netlink;
 mod network;
 mod output;
 mod priority;

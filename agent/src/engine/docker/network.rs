@@ -26,7 +26,7 @@ use tracing::warn;
 use super::{
     DockerEngine,
     client::ignore_statuses,
-    firewall::{Firewall, FirewallGap},
+    firewall::{Firewall, FirewallGap, HostCache},
     labels,
     rules::{HostNetwork, anti_spoofing_rules, app_links, rules},
 };
@@ -189,6 +189,7 @@ pub(super) struct Networks {
     /// The allowed destinations of each closed network, keyed by interface name.
     closed: BTreeMap<String, Egress>,
     published: ClosedInterfaces,
+    host: HostCache,
     firewall: Firewall,
     /// The open network's interface.
     open_interface: Option<String>,
@@ -215,6 +216,7 @@ impl Networks {
             addresses: None,
             closed: BTreeMap::new(),
             published,
+            host: HostCache::default(),
             firewall: Firewall::of(node),
             open_interface: None,
             nat: None,
@@ -295,9 +297,11 @@ impl Networks {
         if self.require_firewall().is_err() {
             return Ok(());
         }
-        let host = HostNetwork::detect(self.gateway());
+        let gateway = self.gateway();
+        let host = self.host.detect(gateway);
         if !self.closed.is_empty() && self.tolerated.is_none() {
-            host.check(self.closed.keys())?;
+            host.check(self.closed.keys())
+                .inspect_err(|_| self.host = HostCache::default())?;
         }
         let mut rules = rules(&self.closed, &host);
         if let Some((nat, gateway)) = self.nat.as_mut().zip(host.gateway) {
@@ -347,6 +351,8 @@ impl Networks {
 
     /// Installs the rules, and logs a failure instead of returning it.
     async fn check(&mut self) {
+        // A listing can miss an address while interfaces come and go, so it is not kept indefinitely.
+        self.host = HostCache::default();
         let problem = self.enforce().await.err().filter(|_| self.has_restrictions());
         if let Some(problem) = &problem
             && self.last_problem.as_ref() != Some(problem)

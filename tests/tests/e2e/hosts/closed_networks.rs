@@ -291,7 +291,8 @@ fn reused_ip_address_does_not_keep_old_firewall_rules() {
             assert!(reaches(second, camera, PORT).await, "{command}");
             assert!(!reaches(second, printer, PORT).await, "{command}");
         }
-        // Starting another function also restores the rules.
+        // Starting another function also restores the rules, even if the previous start found them intact.
+        fixture.start(4, &format!("internet,{camera}")).await;
         run("iptables -F");
         assert!(reaches(second, printer, PORT).await, "nothing prevents it now");
         let third = fixture.start(3, &format!("internet,{camera}")).await;
@@ -299,8 +300,15 @@ fn reused_ip_address_does_not_keep_old_firewall_rules() {
             assert!(!reaches(function, printer, PORT).await);
         }
 
-        fixture.stop(2).await;
-        fixture.stop(3).await;
+        // A start also notices that the node has joined another network.
+        assert!(reaches(third, INTERNET_ADDRESS, PORT).await);
+        run("ip addr add 203.0.113.1/24 dev eth0");
+        fixture.start(5, &format!("internet,{camera}")).await;
+        assert!(run("iptables-save").contains("-d 203.0.113.0/24"));
+
+        for replica in 2..=5 {
+            fixture.stop(replica).await;
+        }
         fixture.wait_for_no_rules().await;
     });
 }
