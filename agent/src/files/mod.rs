@@ -139,10 +139,10 @@ struct Inner<K: Kind> {
     client: Client,
     gateway: Gateway,
     installer: Installer,
+    /// Held while files are fetched or removed.
+    writing: Mutex<()>,
     /// The file versions that this agent has written. The map starts empty, so files written before a restart are
     /// fetched again.
-    stored: Mutex<Needed<K>>,
-    /// A copy of `stored` that can be read during a fetch.
     written: watch::Sender<Needed<K>>,
     /// The functions whose latest version cannot be written until wheels or data files arrive, each with the reason to
     /// show.
@@ -162,7 +162,7 @@ impl<K: Kind> FunctionFiles<K> {
             client,
             gateway,
             installer,
-            stored: Mutex::default(),
+            writing: Mutex::default(),
             written: watch::Sender::default(),
             delayed: watch::Sender::default(),
         }))
@@ -200,7 +200,7 @@ impl<K: Kind> FunctionFiles<K> {
             present = all.then_some(current);
             // Prune the cache only if every fetch succeeded, because a retry needs the files that have already arrived.
             if all {
-                let (_guard, home) = (self.0.stored.lock().await, self.0.home.clone());
+                let (_guard, home) = (self.0.writing.lock().await, self.0.home.clone());
                 _ = tokio::task::spawn_blocking(move || K::prune(&home)).await;
             }
             tokio::select! {
@@ -235,9 +235,18 @@ impl<K: Kind> FunctionFiles<K> {
         function: &FunctionName,
         wanted: &K::Versions,
     ) -> Result<(), EngineError> {
-        let mut stored = self.0.stored.lock().await;
-        let present = stored.get(function);
-        if present.is_some_and(|present| K::missing(wanted, present).is_none()) {
+        let is_present = || {
+            let written = self.0.written.borrow();
+            written
+                .get(function)
+                .is_some_and(|present| K::missing(wanted, present).is_none())
+        };
+        // A function that has its files must not wait for another's download.
+        if is_present() {
+            return Ok(());
+        }
+        let _guard = self.0.writing.lock().await;
+        if is_present() {
             return Ok(());
         }
         let response = timeout(RESPONSE_TIMEOUT, self.download(function)).await;
@@ -273,8 +282,7 @@ impl<K: Kind> FunctionFiles<K> {
         let missing = K::missing(wanted, &versions);
         self.0
             .written
-            .send_modify(|written| _ = written.insert(function.clone(), versions.clone()));
-        stored.insert(function.clone(), versions);
+            .send_modify(|written| _ = written.insert(function.clone(), versions));
         match missing {
             Some(reason) => Err(EngineError::Refused(reason)),
             None => Ok(()),
@@ -307,21 +315,24 @@ impl<K: Kind> FunctionFiles<K> {
         leaving: &impl Fn() -> Option<BTreeSet<FunctionName>>,
     ) -> bool {
         // The lock is held throughout, so that nothing is fetched into a directory while it is being removed.
-        let mut stored = self.0.stored.lock().await;
-        let Some(wanted) = wanted.borrow_and_update().clone() else {
-            return true;
+        let _guard = self.0.writing.lock().await;
+        let wanted: BTreeSet<String> = {
+            // The borrow holds back new orders, whose replicas could otherwise rely on files that are about to go.
+            let latest = wanted.borrow_and_update();
+            let Some(wanted) = latest.as_ref() else {
+                return true;
+            };
+            self.0
+                .written
+                .send_modify(|written| written.retain(|function, _| wanted.contains_key(function)));
+            self.0
+                .delayed
+                .send_modify(|delayed| delayed.retain(|function, _| wanted.contains_key(function)));
+            wanted.keys().map(ToString::to_string).collect()
         };
-        stored.retain(|function, _| wanted.contains_key(function));
-        if stored.len() < self.0.written.borrow().len() {
-            self.0.written.send_replace(stored.clone());
-        }
-        self.0
-            .delayed
-            .send_modify(|delayed| delayed.retain(|function, _| wanted.contains_key(function)));
         let Some(leaving) = leaving() else {
             return false;
         };
-        let wanted: BTreeSet<String> = wanted.keys().map(ToString::to_string).collect();
         let leaving: BTreeSet<String> = leaving.iter().map(ToString::to_string).collect();
         let home = self.0.home.clone();
         let removed = tokio::task::spawn_blocking(move || remove_all_but(&home, &wanted, &leaving)).await;
