@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// The default probe path, which watchdogs serve.
-const DEFAULT_PATH: &str = "/_/health";
+pub(super) const DEFAULT_PATH: &str = "/_/health";
 
 /// The user agent of probes. Watchdogs do not log requests that carry it.
 const USER_AGENT: &str = "kube-probe/bramble";

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ReplicaId, ToMessage, functions::spec::Probe, memory::tuning::BUSY_CHECK, message};
+use api::{Message, ReplicaId, ToMessage, memory::tuning::BUSY_CHECK, message};
 use futures_util::future::{join, join_all};
 use gateway::{Gateway, Hold};
 use tokio::{
@@ -31,7 +31,7 @@ use crate::{
         handles::{Report, SharedReplicas},
         monitor::Monitor,
         plan::{Now, Step},
-        probe::send_probe,
+        probe::{DEFAULT_PATH, send_probe},
         prober,
     },
 };
@@ -70,8 +70,8 @@ pub(crate) enum TaskEvent {
     },
 }
 
-/// The settings of a replica's prober. The prober is replaced when they change.
-type ProberConfig = (SocketAddr, String, Probe, Probe);
+/// A replica's address and run, and the ordered version, which defines its probes. A change replaces the prober.
+type ProberConfig = ((SocketAddr, String), Option<u64>);
 
 /// The channels that only the reconciler writes to.
 #[derive(Debug, Default)]
@@ -208,14 +208,6 @@ impl<E: Engine> Reconciler<E> {
         if let Some(policy) = replicas.start_policy() {
             self.engine.set_start_policy(policy);
         }
-        let running = replicas.running();
-        let configs: BTreeMap<ReplicaId, ProberConfig> = running
-            .into_iter()
-            .map(|(replica, (address, run))| {
-                let (readiness, liveness) = replicas.probes(replica);
-                (replica, (address, run, readiness, liveness))
-            })
-            .collect();
         for step in steps {
             // Loads and unloads are so frequent that logging them would wear out the SD card.
             let tracked = &replicas.tracked[&step.replica()];
@@ -225,7 +217,7 @@ impl<E: Engine> Reconciler<E> {
             }
             self.spawn_step(step);
         }
-        self.update_probers(configs);
+        self.update_probers(&replicas);
         let report = self.report(&replicas, now);
         let due = replicas.due(now);
         drop(replicas);
@@ -274,17 +266,28 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    fn update_probers(&mut self, probed: BTreeMap<ReplicaId, ProberConfig>) {
-        self.probers.retain(|replica, (current, task)| {
-            let is_unchanged = probed.get(replica) == Some(current);
+    fn update_probers(&mut self, replicas: &Replicas) {
+        let running = replicas.running();
+        self.probers.retain(|replica, ((process, version), task)| {
+            let is_unchanged = running.get(replica) == Some(&*process)
+                && replicas.desired(*replica).map(|desired| desired.version) == *version;
             if !is_unchanged {
                 task.abort();
             }
             is_unchanged
         });
-        for (replica, probed) in probed {
+        for (replica, process) in running {
             self.probers.entry(replica).or_insert_with(|| {
-                let (address, run, readiness, liveness) = probed.clone();
+                let (address, run) = process.clone();
+                let desired = replicas.desired(replica);
+                let (mut readiness, mut liveness) = replicas.probes(replica);
+                if desired.is_some_and(|desired| desired.source.is_some()) {
+                    // Bramble's watchdog serves this path. Naming it avoids the slow search for a lock file.
+                    for probe in [&mut readiness, &mut liveness] {
+                        probe.path.get_or_insert_with(|| DEFAULT_PATH.to_owned());
+                    }
+                }
+                let probed = (process, desired.map(|desired| desired.version));
                 let prober = prober::run(
                     self.engine.clone(),
                     self.event_sender.clone(),
