@@ -64,6 +64,10 @@ const JOIN_WARNING_DELAY: Duration = Duration::from_secs(15);
 /// The maximum size of a response, far above the routes and orders for a thousand nodes.
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
+/// Building requests and applying orders may take the time divided by this number. The leader does about as much work
+/// for every node.
+const TIME_DIVISOR: u32 = 32;
+
 pub(crate) struct SyncLoop {
     config: Arc<AgentConfig>,
     members: Members,
@@ -94,6 +98,7 @@ pub(crate) struct SyncLoop {
     retry_delay: Duration,
     /// How long a sync request must have been open before a newer one may replace it.
     replace_after: Duration,
+    pace: tick::Pace,
 }
 
 /// The outcome of one sync request to a controller.
@@ -154,6 +159,7 @@ impl SyncLoop {
             is_disconnected: false,
             retry_delay: RETRY_DELAYS.0,
             replace_after: Duration::ZERO,
+            pace: tick::Pace::one_in(TIME_DIVISOR),
         }
     }
 
@@ -191,12 +197,15 @@ impl SyncLoop {
     }
 
     async fn exchange(&mut self) -> Exchange {
+        self.pace.rest().await;
+        let building = Instant::now();
         let Some(peer) = self.leader.or_else(|| self.controller()) else {
             return Exchange::Retry;
         };
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
         let request = versioned::encode(&self.request(report.clone(), peer));
+        self.pace.record(building);
         let started = Instant::now();
         let has_changes = async {
             tokio::select! {
@@ -207,6 +216,7 @@ impl SyncLoop {
             if started.elapsed() < self.replace_after {
                 sleep_until(started + self.replace_after).await;
             }
+            self.pace.rest().await;
         };
         let mut leadership = self.members.leadership();
         let leader_changed = async {
@@ -260,7 +270,9 @@ impl SyncLoop {
                         notice.name.clone_from(&orders.name);
                     }
                 });
+                let applying = Instant::now();
                 let is_accepted = self.apply_orders(orders);
+                self.pace.record(applying);
                 if is_final {
                     Exchange::Finished
                 } else if is_accepted {

@@ -16,7 +16,7 @@ use gateway::{Gateway, Hold};
 use tokio::{
     sync::{mpsc, watch},
     task::AbortHandle,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -36,12 +36,8 @@ use crate::{
     },
 };
 
-/// While the end of any call can cause a pass, the reconciler rests this many times as long as the last pass took. The
-/// node has CPU priority over functions, so continuous passes would slow them down.
-const REST_FACTOR: u32 = 4;
-
-/// The longest rest, because a call to a frozen replica may have to wait for it.
-const MAX_REST: Duration = Duration::from_millis(15);
+/// Passes may take the time divided by this number.
+const TIME_DIVISOR: u32 = 8;
 
 /// The capacity of the channel that carries task events to the reconciler.
 const EVENT_CAPACITY: usize = 256;
@@ -158,20 +154,16 @@ impl<E: Engine> Reconciler<E> {
     }
 
     async fn run_passes(&mut self) {
+        let mut pace = tick::Pace::one_in(TIME_DIVISOR);
         loop {
             let started = Instant::now();
             let due = self.reconcile();
-            let rested_at = Instant::now() + (started.elapsed() * REST_FACTOR).min(MAX_REST);
-            let called = async {
-                self.gateway.needs_start().await;
-                if self.watches_activity && Instant::now() < rested_at {
-                    sleep_until(rested_at).await;
-                }
-            };
+            pace.record(started);
+            pace.rest().await;
             let wait = due.map_or(Duration::MAX, |due| due.saturating_sub(self.replicas.now()));
             let mut next = tokio::select! {
                 () = self.replicas.woken() => None,
-                () = called => None,
+                () = self.gateway.needs_start() => None,
                 () = sleep(wait) => None,
                 event = self.events.recv() => event,
             };

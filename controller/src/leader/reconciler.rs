@@ -8,7 +8,8 @@ use std::{sync::Arc, time::Duration};
 use cluster::access::namespaces::enforce_default_egress;
 use futures_util::{StreamExt, stream};
 use raft::Leadership;
-use tokio::sync::watch;
+use tick::Pace;
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -24,6 +25,9 @@ const MAX_CONSECUTIVE_PLANS: u32 = 16;
 /// The number of actions that are proposed together, so that they share a write to the cards.
 const CONCURRENT_PROPOSALS: usize = 64;
 
+/// Passes may take the time divided by this number. Fewer passes also mean fewer writes to the cards.
+const TIME_DIVISOR: u32 = 8;
+
 /// Reconciles until `stop` is cancelled, then checkpoints the invocation counts.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut state = bramble.raft.watch();
@@ -31,7 +35,9 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut tick = tick::every(TICK);
     let mut led_in_term = None;
     let mut plans = 0;
+    let mut pace = Pace::one_in(TIME_DIVISOR);
     loop {
+        pace.rest().await;
         tokio::select! {
             () = stop.cancelled() => break,
             _ = tick.tick() => plans = 0,
@@ -49,7 +55,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         }
         if term.is_some() && !bramble.standstill.is_active() {
             plans += 1;
-            pass(bramble, &mut state).await;
+            pass(bramble, &mut state, &mut pace).await;
             store_default_namespace(bramble).await;
         }
     }
@@ -67,12 +73,14 @@ fn leading_term(leadership: &watch::Receiver<Leadership>) -> Option<u64> {
 }
 
 /// Runs one pass over the whole state, and proposes the resulting actions.
-async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>>) {
+async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>>, pace: &mut Pace) {
+    let started = Instant::now();
     // Release the state before proposing, because applying a command copies it if another `Arc` is still held.
     let actions = {
         let state = state.borrow_and_update().clone();
         bramble.memory().pass(&state, bramble.id, bramble.clock.now())
     };
+    pace.record(started);
     if bramble.memory().has_urgent() {
         bramble.urgent.send_replace(());
     }

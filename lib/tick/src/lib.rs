@@ -1,13 +1,17 @@
-//! Periodic timers that fire together.
+//! Periodic timers that fire together, and a [`Pace`] for busy loops.
 //!
 //! Waking a thread costs more than most periodic checks do. All of these timers count their periods from the same
 //! instant, so loops whose periods are multiples of each other wake up together.
 //!
 //! The next tick may be due immediately. Use a normal sleep for a pause that needs a minimum length.
 
+mod pace;
+
 use std::{sync::LazyLock, time::Duration};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
+
+pub use pace::Pace;
 
 static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
