@@ -4,4 +4,5 @@ pub(crate) mod channels;
 pub(crate) mod counts;
 pub(crate) mod heartbeat;
 pub(crate) mod members;
+mod reported;
 pub(crate) mod sync;

@@ -35,6 +35,7 @@ use crate::{
         counts::Counts,
         heartbeat::Heartbeat,
         members::Members,
+        reported::Reported,
     },
     machine::{facts::Machine, light::Stage},
     publish::publish,
@@ -86,6 +87,8 @@ pub(crate) struct SyncLoop {
     /// Until this time, requests to `synced_with` may be brief, which means that they omit the counters of idle
     /// functions.
     brief_until: Instant,
+    /// The replica reports that `synced_with` has, if it accepts changes to them.
+    reported: Option<Reported>,
     /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
     unresponsive: Option<(NodeId, Instant)>,
     /// The first-visit code that is currently displayed.
@@ -152,6 +155,7 @@ impl SyncLoop {
             leader: None,
             synced_with: None,
             brief_until: Instant::now(),
+            reported: None,
             unresponsive: None,
             shown_code: None,
             shows_join_problem: false,
@@ -204,7 +208,9 @@ impl SyncLoop {
         };
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
-        let request = versioned::encode(&self.request(report.clone(), peer));
+        let mut request = self.request(report.clone(), peer);
+        self.omit_reported(&mut request);
+        let body = versioned::encode(&request);
         self.pace.record(building);
         let started = Instant::now();
         let has_changes = async {
@@ -228,7 +234,7 @@ impl SyncLoop {
             std::future::pending().await
         };
         let response = tokio::select! {
-            response = send_request(&self.client, peer, request) => response,
+            response = send_request(&self.client, peer, body) => response,
             () = has_changes => return Exchange::Resend,
             () = leader_changed => {
                 (self.leader, self.next_controller) = (None, 0);
@@ -248,7 +254,10 @@ impl SyncLoop {
             }
             Ok(SyncResponse::Orders(orders)) => {
                 self.synced_with = Some(peer.id);
-                if !orders.brief {
+                if let Some(all) = request.replicas {
+                    self.reported = orders.accepts_changed_replicas.then(|| Reported::new(all));
+                }
+                if !request.brief {
                     self.brief_until = if orders.accepts_brief {
                         started + BRIEF_WAIT
                     } else {
@@ -398,6 +407,7 @@ impl SyncLoop {
             accepts_route_changes: true,
             memory: Some(self.outputs.orders.memory_report(&self.gateway)),
             replicas: report.replicas,
+            changed_replicas: None,
             counters: if brief {
                 self.gateway.busy_counters()
             } else {
@@ -415,6 +425,20 @@ impl SyncLoop {
             } else {
                 self.counts.totals()
             },
+        }
+    }
+
+    /// Reduces the replicas of a brief request to those that have changed, if possible.
+    fn omit_reported(&mut self, request: &mut SyncRequest) {
+        if request.brief
+            && let Some((reported, all)) = self.reported.as_mut().zip(request.replicas.as_ref())
+        {
+            request.changed_replicas = reported.changes(all);
+        }
+        if request.changed_replicas.is_some() {
+            request.replicas = None;
+        } else {
+            self.reported = None;
         }
     }
 

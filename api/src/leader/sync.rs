@@ -10,7 +10,7 @@
 //! the node already has, judging by its generation and route revision. The desired set (the replicas that the node
 //! should run) is never sent in part. If only the routes to some functions have changed, only those routes are sent.
 //!
-//! Counters and totals grow with the number of functions, so exchanges in quick succession are
+//! Reports, counters and totals grow with the number of functions, so exchanges in quick succession are
 //! [brief](SyncRequest::brief) and omit most of this data.
 
 use std::{
@@ -142,8 +142,12 @@ pub struct SyncRequest {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_route_changes: bool,
     /// All replicas on this node, or `None` if the agent has not yet been able to get the list from its container
-    /// engine.
+    /// engine, or sends `changed_replicas` instead.
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
+    /// In a brief request, the replicas that have appeared or changed since the leader last responded to a list of all
+    /// `replicas`. A node sends that list again as soon as a replica is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
     /// The state of the node's memory and engine; `None` before version 0.9.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
@@ -418,7 +422,10 @@ pub struct Orders {
     /// Whether this leader understands [brief](SyncRequest::brief) requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_brief: bool,
-    /// Whether `totals` was left out, because the request was brief.
+    /// Whether this leader understands [`SyncRequest::changed_replicas`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_changed_replicas: bool,
+    /// Whether `totals` was left out, because the request was brief or many totals were sent recently.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brief: bool,
     /// Invocation totals that are not yet in the Raft log. Nodes keep a copy so that the totals survive the loss of

@@ -202,6 +202,7 @@ fn sync_requests_match_their_golden_files() {
         generation: Some(Generation { epoch: 1, number: 42 }),
         routes: Some(Generation { epoch: 1, number: 40 }),
         accepts_route_changes: false,
+        changed_replicas: None,
         memory: None,
         brief: false,
         replicas: Some(BTreeMap::from([(
@@ -268,6 +269,11 @@ fn sync_requests_match_their_golden_files() {
         ..fixtures::report(facts())
     };
     matches_golden("sync-request-brief", &brief);
+    let with_changes = SyncRequest {
+        changed_replicas: Some(BTreeMap::new()),
+        ..brief
+    };
+    matches_golden("sync-request-changes", &with_changes);
     let with_update = SyncRequest {
         update: Some(UpdateReport {
             number: 17,
@@ -390,6 +396,7 @@ fn sync_responses_match_their_golden_files() {
         job_limit_s: None,
         app_memory: None,
         accepts_brief: false,
+        accepts_changed_replicas: false,
         brief: false,
         power: None,
         name: Some("window".to_owned()),

@@ -1,6 +1,7 @@
 //! The leader's unreplicated data and its planning pass. A new leader rebuilds the data from the next reports.
 
 mod demand;
+mod workload;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +11,7 @@ use std::{
 use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
     functions::sandboxes::Pool,
-    leader::sync::{BRIEF_COUNTERS, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    leader::sync::{FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
     memory::{EngineHealth, Obstacle},
     nodes::light::Light,
 };
@@ -41,7 +42,7 @@ use crate::{
     placement::{
         FunctionPrecondition,
         autoscale::{Autoscaler, Load, decision},
-        occupancy::{OccupancyRecord, occupancy},
+        occupancy::occupancy,
         plan::{Rebalancer, plan},
         schedule::Draft,
         sleep::IdleTracker,
@@ -53,6 +54,7 @@ use crate::{
     },
     time::Moment,
 };
+use workload::Workload;
 
 /// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
 pub(crate) const RECENT_BOOT_S: u64 = 120;
@@ -123,14 +125,6 @@ pub struct LeaderMemory {
     pub problems: Vec<api::nodes::sensors::Severity>,
 }
 
-/// The latest report about a node's replicas and calls.
-#[derive(Clone, Debug, Default)]
-struct Workload {
-    occupancy: OccupancyRecord,
-    counters: Vec<FunctionCounters>,
-    replicas: BTreeMap<ReplicaId, ReplicaReport>,
-}
-
 impl LeaderMemory {
     /// Creates the memory of a leader elected at `now`.
     pub fn new(state: &State, now: Moment) -> Self {
@@ -195,20 +189,12 @@ impl LeaderMemory {
     /// Stores the report that the node `from` has sent.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);
-        let known = self
+        let mut workload = self
             .workloads
             .remove(&from)
             .filter(|_| is_same_start)
             .unwrap_or_default();
-        let workload = Workload {
-            occupancy: known.occupancy.after(request, now),
-            counters: if request.brief {
-                with_busy(known.counters, &request.counters)
-            } else {
-                request.counters.clone()
-            },
-            replicas: request.replicas.clone().unwrap_or_default(),
-        };
+        workload.update(request, now);
         self.workloads.insert(from, workload);
         self.reports.record(from, request, now);
         self.liveness.record_contact(from, now);
@@ -343,9 +329,6 @@ impl LeaderMemory {
     /// images, the status light signal, urgent replicas and sandboxes. After loss of quorum, also adds any overdue
     /// order to shut down or reboot, which can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
-        if !orders.brief && totals::are_sent_to(state, to) {
-            orders.totals = self.totals.unsaved(state);
-        }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
         // Recompute the urgent replicas, because these orders may contain a replica that was assigned after the last
         // planning pass.
@@ -358,6 +341,9 @@ impl LeaderMemory {
         lights::add_light(orders, state, self, to, now);
         if self.standstill && orders.power.is_none() {
             orders.power = overdue_order(state, to, self.reports.incarnation(to));
+        }
+        if !orders.brief && totals::are_sent_to(state, to) {
+            self.add_totals(orders, state, to);
         }
     }
 
@@ -538,21 +524,6 @@ fn urgent(state: &State, waiting: &BTreeMap<FunctionName, Moment>) -> BTreeMap<N
         }
     }
     urgent
-}
-
-/// Updates a node's `counters` from a brief report, which lists only the `busy` functions.
-fn with_busy(mut counters: Vec<FunctionCounters>, busy: &[FunctionCounters]) -> Vec<FunctionCounters> {
-    let names: BTreeSet<_> = busy.iter().map(|busy| &busy.function).collect();
-    counters.retain(|known| !names.contains(&known.function));
-    for omitted in &mut counters {
-        omitted.waiting = 0;
-        if busy.len() < BRIEF_COUNTERS {
-            omitted.in_flight = 0;
-            omitted.replicas.clear();
-        }
-    }
-    counters.extend_from_slice(busy);
-    counters
 }
 
 /// Adds preconditions to a scaling action, because a user may have just set a different number of replicas.

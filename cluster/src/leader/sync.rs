@@ -113,7 +113,7 @@ fn order(node: &Node, request: &SyncRequest) -> Option<PowerAction> {
 /// Returns an action that updates the state with the replica phases that the node `from` has reported. Replicas that
 /// are not in the state are ignored, because the agent stops them itself.
 fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Option<Action> {
-    let reports = request.replicas.as_ref()?;
+    let reports = request.replicas.as_ref().or(request.changed_replicas.as_ref())?;
     let number = |generation: api::Generation| (generation.epoch, generation.number);
     let up_to_date = request
         .generation
@@ -121,6 +121,9 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
     let mut changes = BTreeMap::new();
     let mut gone = BTreeSet::new();
     for (id, replica) in state.replicas_on(from) {
+        if request.replicas.is_none() && !reports.contains_key(&id) {
+            continue;
+        }
         if !replica.is_draining() {
             changes.extend(change(replica, reports.get(&id)).map(|change| (id, change)));
         } else if up_to_date && !reports.contains_key(&id) {
@@ -222,6 +225,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         job_limit_s: Some(state.job_limits().time_limit_s)
             .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),
         accepts_brief: true,
+        accepts_changed_replicas: true,
         brief: request.brief,
         totals: Totals::default(),
         first_visit_code: state.first_visit_code().map(str::to_owned),

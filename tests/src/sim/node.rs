@@ -243,6 +243,7 @@ impl Node {
             systems_on_stick: Vec::new(),
             urgent: None,
             accepts_route_changes: true,
+            changed_replicas: None,
             memory: Some(agent.replicas.memory_report()),
             brief: false,
             totals: agent.leader_totals.clone(),

@@ -137,6 +137,7 @@ impl Leader {
             job_limit_s: None,
             app_memory: None,
             accepts_brief: false,
+            accepts_changed_replicas: false,
             brief: false,
             light: Light::default(),
             holdings: None,

@@ -535,3 +535,48 @@ fn call_totals_are_copied_to_a_limited_number_of_nodes() {
     let sent = [33, 34, 35].map(|number| crate::leader::totals::are_sent_to(&world.state, pi(number)));
     assert_eq!(sent, [true, false, true]);
 }
+
+#[test]
+fn replicas_that_a_brief_request_omits_are_unchanged() {
+    let world = bramble().nodes(1).deployed("env").settled();
+    let mut memory = LeaderMemory::new(&world.state, moment(0));
+    let mut request = report(&world.state, 1);
+    let mut send = |request: &SyncRequest| {
+        let actions = receive(&world.state, &mut memory, pi(1), request, moment(1)).unwrap();
+        (actions.len(), memory.report(pi(1), ReplicaId(1)).unwrap().phase)
+    };
+    assert_eq!(send(&request), (0, Phase::Ready));
+
+    let mut replicas = request.replicas.take().unwrap();
+    request.brief = true;
+    request.changed_replicas = Some(BTreeMap::new());
+    assert_eq!(send(&request), (0, Phase::Ready));
+
+    replicas.get_mut(&ReplicaId(1)).unwrap().phase = Phase::Failing;
+    request.changed_replicas = Some(replicas);
+    assert_eq!(send(&request), (1, Phase::Failing));
+}
+
+#[test]
+fn totals_of_many_functions_are_sent_less_often() {
+    let names: Vec<_> = (0..100).map(|number| format!("f{number}")).collect();
+    let world = names
+        .iter()
+        .fold(bramble().nodes(1), |world, name| world.deployed(name));
+    let mut request = report(&world.state, 1);
+    request.counters = names.iter().map(|function| counters(function, 1, 0)).collect();
+    let now = crate::leader::lights::Now {
+        wall: api::Timestamp::default(),
+        minute_of_day: 0,
+    };
+    for (memory_report, second) in [(None, (false, 100)), (Some(Default::default()), (true, 0))] {
+        request.memory = memory_report;
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        for expected in [(false, 100), second, (false, 100)] {
+            receive(&world.state, &mut memory, pi(1), &request, moment(1)).unwrap();
+            let mut orders = orders_now(&world.state, pi(1), &request).unwrap();
+            memory.complete(&mut orders, &world.state, pi(1), now);
+            assert_eq!((orders.brief, orders.totals.0.len()), expected);
+        }
+    }
+}
