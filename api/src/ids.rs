@@ -161,8 +161,9 @@ pub struct FunctionName(Arc<NameParts>);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct NameParts {
-    namespace: Box<str>,
-    name: Box<str>,
+    /// The namespace, a space and the name. A space sorts first, so one comparison orders by namespace and then by name.
+    key: Box<str>,
+    namespace_length: usize,
 }
 
 /// The namespace to use if a client does not specify one. OpenFaaS has the same default.
@@ -185,19 +186,19 @@ impl FunctionName {
             }
         }
         Ok(Self(Arc::new(NameParts {
-            namespace: namespace.into(),
-            name: name.into(),
+            key: [namespace, " ", name].concat().into(),
+            namespace_length: namespace.len(),
         })))
     }
 
     /// Returns the function's name, without its namespace.
     pub fn name(&self) -> &str {
-        &self.0.name
+        &self.0.key[self.0.namespace_length + 1..]
     }
 
     /// The namespace.
     pub fn namespace(&self) -> &str {
-        &self.0.namespace
+        &self.0.key[..self.0.namespace_length]
     }
 }
 
@@ -248,6 +249,16 @@ mod tests {
         assert_eq!(
             "env.class-4b".parse::<FunctionName>().unwrap().namespace(),
             "class-4b"
+        );
+    }
+
+    #[test]
+    fn function_names_sort_by_namespace_first() {
+        let names = ["b.a", "b-1.a", "z.a", "a.a-1", "a.a1", "a.b"];
+        assert!(
+            names
+                .map(|name| name.parse::<FunctionName>().unwrap())
+                .is_sorted()
         );
     }
 
