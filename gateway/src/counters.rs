@@ -190,6 +190,8 @@ pub(crate) struct ReplicaLoad {
     pub(crate) changed: Arc<Notify>,
     /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
+    /// The time until which a remote replica is expected to respond promptly, on the same clock.
+    prompt_until_ms: AtomicU64,
     /// The maximum number of concurrent calls; 0 means no limit.
     limit: AtomicU32,
     /// The queue in which calls on this node wait while the replica is at its concurrency limit.
@@ -198,6 +200,12 @@ pub(crate) struct ReplicaLoad {
 
 /// How long to avoid a replica after it was busy or refused a connection. This gives the leader time to react.
 const AVOID_MS: u64 = 5_000;
+
+/// The longest time for a response that counts as prompt.
+const PROMPT_MS: u64 = 100;
+
+/// How long a prompt response suggests that the replica is still loaded, even on a crowded node.
+const STAYS_PROMPT_MS: u64 = 2_000;
 
 impl ReplicaLoad {
     pub(crate) fn new(signals: &Arc<Signals>) -> Arc<Self> {
@@ -234,6 +242,18 @@ impl ReplicaLoad {
     /// Returns whether the replica was recently busy or refused a connection.
     pub(crate) fn is_avoided(&self, now_ms: u64) -> bool {
         self.avoid_until_ms.load(Relaxed) > now_ms
+    }
+
+    /// Records that a call that was forwarded at `sent_ms` got its response at `now_ms`.
+    pub(crate) fn record_response(&self, sent_ms: u64, now_ms: u64) {
+        if now_ms <= sent_ms + PROMPT_MS {
+            self.prompt_until_ms.store(now_ms + STAYS_PROMPT_MS, Relaxed);
+        }
+    }
+
+    /// Returns whether the replica has recently responded promptly.
+    pub(crate) fn is_prompt(&self, now_ms: u64) -> bool {
+        self.prompt_until_ms.load(Relaxed) > now_ms
     }
 
     /// Returns the calls in flight that this gateway knows about.

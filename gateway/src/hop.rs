@@ -207,11 +207,14 @@ impl Inner {
         }
         let rest = &outgoing.target.as_str()[rest_at..];
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
-        let mut response = match remote.send(&self.client, outgoing, &path).await {
+        let sent_ms = self.now_ms();
+        let is_prompt = target.load.is_prompt(sent_ms);
+        let mut response = match remote.send(&self.client, outgoing, &path, is_prompt).await {
             Some(sent) => sent?,
             // Boxed, so that other calls do not pay for the size of this future.
             None => Box::pin(self.request(remote.peer, path, outgoing)).await?,
         };
+        target.load.record_response(sent_ms, self.now_ms());
         // Gateways always add their node's name. A response without it means that the peer no longer accepts this node,
         // and rejected the request before it reached the gateway.
         match response.headers.get(REFUSED) {

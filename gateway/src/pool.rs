@@ -136,6 +136,11 @@ impl Pool {
         }
     }
 
+    /// Whether the pool has several connections, and all but one are busy.
+    pub(crate) fn is_down_to_last(&self) -> bool {
+        Arc::strong_count(&self.connection_count) > 2 && self.idle.lock().len() == 1
+    }
+
     /// Sends a request on `link`, which returns to the pool after the response.
     pub(crate) async fn exchange(
         self: &Arc<Self>,

@@ -2,6 +2,9 @@
 //!
 //! A call never waits for a serial connection. If none is idle, the call uses HTTP/2. After enough such calls, another
 //! serial connection is opened in the background.
+//!
+//! The last idle connection is kept for replicas that respond promptly. Calls that wait for a load would otherwise take
+//! them all, and leave warm calls to HTTP/2, which shares its threads with the work of loading.
 
 use std::{sync::Arc, time::Duration};
 
@@ -92,12 +95,14 @@ impl Remote {
         client: &Client,
         outgoing: &Outgoing,
         path: &str,
+        is_prompt: bool,
     ) -> Option<Result<BoxedResponse, AttemptError>> {
         let head = outgoing.head(path, b"node");
         if outgoing.upgrade.is_some() || !head.is_ordinary(outgoing.source.whole_length()?) {
             return None;
         }
-        let Some(link) = self.idle.take(IDLE_TIMEOUT) else {
+        let may_take = is_prompt || !self.idle.is_down_to_last();
+        let Some(link) = may_take.then(|| self.idle.take(IDLE_TIMEOUT)).flatten() else {
             if self.demand.lock().record_miss(Instant::now()) {
                 self.open(client);
             }

@@ -210,3 +210,28 @@ async fn download_is_aborted_when_either_node_blocks_the_other() {
         timeout(Duration::from_secs(4), cut).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn slow_calls_leave_a_serial_connection_for_a_prompt_replica() {
+    let (mut bramble, replica) = busy_bramble().await;
+    bramble.place("slow", 2, 1, replica.address);
+    let _first = spawn_serial_call(&bramble, &replica, "/hang").await;
+    open_serial_connection(&bramble).await;
+
+    let before = http2_request_count(&bramble).await;
+    let mut calls = 1;
+    while http2_request_count(&bramble).await == before {
+        let request = Request::post("/function/slow/hang").body(Bytes::new()).unwrap();
+        tokio::spawn(fetch(bramble.nodes[0].public, request));
+        calls += 1;
+        replica.until_busy(calls).await;
+    }
+
+    // On a busy machine, the replica may need several calls to appear prompt.
+    for _ in 0..8 {
+        if call_and_detect_serial(&bramble, post("/name", "")).await.1 {
+            return;
+        }
+    }
+    panic!("the slow calls took every serial connection");
+}
