@@ -4,6 +4,7 @@ pub mod builds;
 pub mod fit;
 pub mod health_check;
 pub mod images;
+pub mod imports;
 pub mod logs;
 pub mod openfaas;
 pub mod sandboxes;
