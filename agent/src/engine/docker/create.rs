@@ -6,14 +6,17 @@ use api::{
     Cpu, Memory, NodeId, ReplicaId,
     access::{namespaces::Egress, shares::LOG_SHARE_LABEL},
     apps::HOSTS_LABEL,
-    functions::spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
+    functions::{
+        source::Runtime,
+        spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
+    },
 };
 use bollard::models::{
     ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, ResourcesUlimits, RestartPolicy,
     RestartPolicyNameEnum,
 };
 
-use super::labels::Labels;
+use super::labels::{Labels, MEMORY_LIMIT};
 use crate::{
     engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_MAX_OPEN_FILES},
     images::builtin::Kit,
@@ -45,6 +48,18 @@ pub(super) struct Capabilities {
     pub(super) cores: u32,
     /// The node's memory for replicas; `None` where the kernel does not limit memory.
     pub(super) memory: Option<Memory>,
+}
+
+impl Capabilities {
+    /// Returns the CPU limit that this node applies when asked for `limit`.
+    pub(super) fn cpu_limit(&self, limit: Option<Cpu>) -> Option<Cpu> {
+        limit
+            .filter(|cpu| self.cpu_quota && cpu.millis() > 0)
+            // A CPU limit above the virtual Pi's cap would have no effect, and cgroup v1 rejects such a limit.
+            .filter(|cpu| self.cpu_cap.is_none_or(|cap| *cpu < cap))
+            // Docker accepts at least a hundredth of a core, and at most the node's cores.
+            .map(|cpu| Cpu::from_millis(cpu.millis().clamp(10, self.cores.max(1).saturating_mul(1000))))
+    }
 }
 
 /// Returns the name of a replica's container.
@@ -100,7 +115,22 @@ pub(super) fn labels(
             .get(LOG_SHARE_LABEL)
             .map(|share| (LOG_SHARE_LABEL.to_owned(), share.clone())),
     );
+    all_labels.extend(
+        spec.memory_limit()
+            .map(|limit| (MEMORY_LIMIT.to_owned(), limit.bytes().to_string())),
+    );
     all_labels
+}
+
+/// Returns the basic settings of a sandbox. It starts with the node's highest limits, which makes its `/tmp` large
+/// enough for any function. They must be lowered before a function is assigned.
+pub(super) fn sandbox(
+    network: &str,
+    gateway: Option<IpAddr>,
+    egress: &Egress,
+    capabilities: &Capabilities,
+) -> ContainerCreateBody {
+    confined(network, gateway, egress, capabilities.memory, None, capabilities)
 }
 
 /// Returns the network, limits and restrictions that replicas and sandboxes have in common.
@@ -136,20 +166,19 @@ pub(super) fn mount_secrets(body: &mut ContainerCreateBody, directory: &Path) {
 }
 
 /// Mounts `directory` as the function's source code, and limits the number of open files. Writes go to a tmpfs of half
-/// the memory limit, so that a loop that writes files cannot fill the SD card.
+/// the container's initial memory limit, so that a loop that writes files cannot fill the SD card.
 pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/home/app/function");
     let private = "bramble_private_tmp=/tmp:/dev/shm";
     body.env.get_or_insert_default().push(private.to_owned());
     let host = body.host_config.get_or_insert_default();
-    let tmpfs_bytes = host.memory.unwrap_or_default() / 2;
     host.readonly_rootfs = Some(true);
     // Limit the number of files, because even an empty file takes about 1 KiB of memory. The limit is the number of 4
-    // KiB files that would fit.
-    let inodes = tmpfs_bytes / 4096;
-    host.tmpfs = Some(tmp(&format!(
-        "{TMPFS_OPTIONS},nr_inodes={inodes},size={tmpfs_bytes}"
-    )));
+    // KiB files that would fit. Without these options, the kernel applies the same rule to the machine's memory.
+    let size = host
+        .memory
+        .map(|bytes| format!(",nr_inodes={},size={}", bytes / 2 / 4096, bytes / 2));
+    host.tmpfs = Some(tmp(&format!("{TMPFS_OPTIONS}{}", size.unwrap_or_default())));
     let files = i64::try_from(SOURCE_MAX_OPEN_FILES).ok();
     host.ulimits = Some(vec![ResourcesUlimits {
         name: Some("nofile".to_owned()),
@@ -195,11 +224,15 @@ pub(super) fn grant_capabilities(body: &mut ContainerCreateBody, user: &str) {
 
 /// Returns the environment variables that a replica of `spec` gets in addition to its image's.
 pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
+    // The limit in a sandbox's control group also covers the parent interpreter.
+    let limit = Runtime::from_image(&spec.image).and(spec.memory_limit());
+    let limit = limit.map(|limit| limit.bytes().to_string());
     let defaults = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
         ("OPENFAAS_NAMESPACE", Some(spec.name.namespace())),
         ("kv_url", Some("http://gateway:8080/kv")),
         ("fprocess", spec.process.as_deref()),
+        ("bramble_memory_limit", limit.as_deref()),
     ];
     let defaults = defaults
         .into_iter()
@@ -238,17 +271,9 @@ pub(super) fn host_config(
         None => DEFAULT_MEMORY_REQUEST,
     };
     let bytes = |memory: Memory| i64::try_from(memory.bytes()).unwrap_or(i64::MAX);
-    let nano_cpus = cpu_limit
-        .filter(|cpu| capabilities.cpu_quota && cpu.millis() > 0)
-        // A CPU limit above the virtual Pi's cap would have no effect, and cgroup v1 rejects such a limit.
-        .filter(|cpu| capabilities.cpu_cap.is_none_or(|cap| *cpu < cap))
-        .map(|cpu| {
-            // Docker accepts at least a hundredth of a core, and at most the node's cores.
-            i64::from(
-                cpu.millis()
-                    .clamp(10, capabilities.cores.max(1).saturating_mul(1000)),
-            ) * 1_000_000
-        });
+    let nano_cpus = capabilities
+        .cpu_limit(cpu_limit)
+        .map(|cpu| i64::from(cpu.millis()) * 1_000_000);
     HostConfig {
         network_mode: Some(network.to_owned()),
         extra_hosts: gateway.map(|address| GATEWAY_NAMES.map(|name| format!("{name}:{address}")).to_vec()),
@@ -414,6 +439,29 @@ mod tests {
         assert_eq!(host.readonly_rootfs, Some(true));
         let tmp = &host.tmpfs.unwrap()["/tmp"];
         assert!(tmp.ends_with(",nr_inodes=8192,size=33554432"), "{tmp}");
+    }
+
+    #[test]
+    fn tmp_of_a_sandbox_suits_the_largest_function() {
+        let options = |mut body: ContainerCreateBody| {
+            mount_source(&mut body, Path::new("/run/sources/env"));
+            body.host_config.unwrap().tmpfs.unwrap()["/tmp"].clone()
+        };
+        let vacant = |memory| {
+            sandbox(
+                "net",
+                None,
+                &Egress::ALL,
+                &Capabilities {
+                    memory,
+                    ..Capabilities::default()
+                },
+            )
+        };
+        let memory = Some(Memory::from_mib(724));
+        let largest = container_with_memory(r#","limits":{"memory":"4Gi"}"#, memory);
+        assert_eq!(options(vacant(memory)), options(largest));
+        assert_eq!(options(vacant(None)), TMPFS_OPTIONS, "size=0 would mean no limit");
     }
 
     #[test]

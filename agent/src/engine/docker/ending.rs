@@ -12,8 +12,11 @@ use bollard::{
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 
-use super::logs;
+use super::{containers::label, labels, logs};
 use crate::engine::{ExitInfo, LogSelection, last_output};
+
+/// The exit code of a program that was killed with SIGKILL.
+pub(super) const KILLED: i64 = 137;
 
 /// The cached exit details of existing containers.
 #[derive(Debug, Default)]
@@ -32,7 +35,8 @@ impl ExitCache {
     }
 
     /// Returns how the container exited.
-    pub(super) async fn get(&self, docker: &Docker, id: &str, tag: Option<&str>) -> Result<ExitInfo, Error> {
+    pub(super) async fn get(&self, docker: &Docker, container: &ContainerSummary) -> Result<ExitInfo, Error> {
+        let id = container.id.as_deref().unwrap_or_default();
         if let Some(cached) = self.0.lock().get(id) {
             return Ok(cached.clone());
         }
@@ -42,13 +46,18 @@ impl ExitCache {
         let state = details.state.unwrap_or_default();
         let limit = details.host_config.and_then(|host| host.memory).unwrap_or(0);
         let limit = u64::try_from(limit).ok().filter(|bytes| *bytes > 0);
+        let own_limit = label(container, labels::MEMORY_LIMIT).and_then(|bytes| bytes.parse().ok());
+        let limit = limit.map(|limit| limit.min(own_limit.unwrap_or(limit)));
+        let tag = label(container, labels::TAG).map(String::as_str);
+        // In a recycled sandbox, Docker's flag may stem from an earlier function.
+        let is_flag_relevant = tag.is_none() || state.exit_code == Some(KILLED);
         let last_output = read_last_output(docker, id, tag).await;
         let exit = ExitInfo {
             code: state
                 .exit_code
                 .and_then(|code| i32::try_from(code).ok())
                 .unwrap_or(-1),
-            out_of_memory: state.oom_killed == Some(true)
+            out_of_memory: (is_flag_relevant && state.oom_killed == Some(true))
                 || (limit.is_some() && function_was_killed(&last_output)),
             memory_limit: limit.map(Memory::from_bytes),
             last_output,
@@ -66,7 +75,7 @@ fn function_was_killed(last_output: &str) -> bool {
 }
 
 /// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
-async fn read_last_output(docker: &Docker, id: &str, tag: Option<&str>) -> String {
+pub(super) async fn read_last_output(docker: &Docker, id: &str, tag: Option<&str>) -> String {
     let wanted = LogSelection {
         tail: Some(5),
         ..LogSelection::default()

@@ -26,6 +26,8 @@ pub const GENERATION: &str = "bramble.generation";
 pub const GRACE: &str = "bramble.grace";
 /// The replica's memory request, in bytes; absent before version 0.6.
 pub const MEMORY: &str = "bramble.memory";
+/// The function's own memory limit, in bytes. Docker does not know it in a sandbox. Absent before version 0.9.
+pub const MEMORY_LIMIT: &str = "bramble.memory-limit";
 /// The destinations allowed besides the gateway; absent if there is no restriction. Also set on closed networks.
 pub const EGRESS: &str = "bramble.egress";
 /// Identifies the runtime image and the mounts of a function with source code; absent before version 0.7.

@@ -121,6 +121,21 @@ fn one_namespace_cannot_use_up_a_nodes_slots_or_file_budget() {
 }
 
 #[test]
+fn data_files_in_a_fifth_of_the_functions_cost_no_slots() {
+    let (world, spec) = (nodes(1), spec(&cached("a", 24)));
+    let mut room = Room::new(&world.state, pi(1));
+    // This is one node's part of 1,000 functions, even after one of four nodes has failed.
+    for number in 0..334 {
+        let replica = Footprint {
+            file_bytes: if number % 5 == 0 { 256 << 10 } else { 32 << 10 },
+            ..Footprint::of(&world.state, &spec)
+        };
+        assert!(room.has_slot_for(&replica), "{number}");
+        room.add(&replica);
+    }
+}
+
+#[test]
 fn a_new_version_starts_beside_its_predecessor() {
     let world = nodes(1)
         .deployed(&cached("a", 500))

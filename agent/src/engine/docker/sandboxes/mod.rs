@@ -5,6 +5,7 @@
 
 mod assign;
 mod folder;
+mod limits;
 mod pool;
 mod recycle;
 
