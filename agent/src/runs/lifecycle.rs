@@ -100,7 +100,7 @@ impl Lifecycle {
     }
 
     /// Returns how the program ended, or `None` if it was stopped or failed because the bramble was unavailable.
-    fn outcome(&self, Ending { code, failure }: &Ending) -> Option<RunOutcome> {
+    fn outcome(&self, Ending { code, failure, .. }: &Ending) -> Option<RunOutcome> {
         let is_stopped = self.run.stopping.is_cancelled() || *code == INTERRUPTED;
         (!is_stopped && !failure.as_ref().is_some_and(is_outage))
             .then(|| RunError::from_exit(*code, failure.as_ref()).into())
@@ -117,7 +117,7 @@ impl Lifecycle {
         let stopped = self.run.stopping.is_cancelled();
         let reason = self.run.state.borrow().stop_reason.clone();
         let exit = match ending {
-            Ok(Ending { code, failure }) => {
+            Ok(Ending { code, failure, .. }) => {
                 // Wait for the watchdog's last frame. By then, it has removed the working folder, which may contain the
                 // model answer.
                 Collected::receive(frames, WATCHDOG_TIMEOUT).await;
@@ -148,8 +148,14 @@ impl Lifecycle {
         let stopped = self.run.stopping.is_cancelled();
         let mut problems = Vec::from_iter(self.run.state.borrow().stop_reason.clone());
         let (code, failure, version) = match ending {
-            Ok(Ending { code, failure }) => {
-                if code == KILLED {
+            Ok(Ending {
+                code,
+                failure,
+                is_full,
+            }) => {
+                if is_full {
+                    problems.push(files_too_large());
+                } else if code == KILLED {
                     problems.push(if stopped { killed_by_stop() } else { killed() });
                 }
                 let files = Collected::receive(frames, WATCHDOG_TIMEOUT).await;
@@ -236,6 +242,13 @@ impl Lifecycle {
         };
         Some(timeout(REPORT_TIMEOUT, exchange).await.ok()??.message())
     }
+}
+
+fn files_too_large() -> Message {
+    message!(
+        "runs.files-fill-memory",
+        "the program ran out of memory, because the files that it wrote were too large or too many"
+    )
 }
 
 fn killed_by_stop() -> Message {

@@ -7,6 +7,7 @@
 //! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. |
 //! | Node | `resize ROWS COLUMNS`, `stop` | |
 //! | Watchdog | `read` | A chunk of input has been forwarded. |
+//! | Watchdog | `full` | Files have used up the memory. |
 //! | Watchdog | `exit CODE` | All processes have exited. The changed files follow. |
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
@@ -47,6 +48,8 @@ static COLLECTING: Semaphore = Semaphore::const_new(3);
 pub(super) struct Ending {
     pub(super) code: u16,
     pub(super) failure: Option<FailureEvent>,
+    /// Whether files used up the replica's memory during the run.
+    pub(super) is_full: bool,
 }
 
 /// The file changes that a program made in its working folder.
@@ -116,7 +119,7 @@ pub(super) async fn receive(
     run: &Run,
     watchdog: &mut Frames<impl AsyncRead + Unpin>,
 ) -> Result<Ending, Message> {
-    let mut failure = None;
+    let (mut failure, mut is_full) = (None, false);
     while let Some(Ok((kind, payload))) = watchdog.next().await {
         if kind == Kind::Event
             && let Ok(event) = serde_json::from_slice(&payload)
@@ -133,9 +136,14 @@ pub(super) async fn receive(
                 (b"read", _) => run
                     .state
                     .send_modify(|state| state.unread = state.unread.saturating_sub(1)),
+                (b"full", _) => is_full = true,
                 (b"exit", code) => {
                     let code = text(code).parse().map_err(|_| replica_lost())?;
-                    return Ok(Ending { code, failure });
+                    return Ok(Ending {
+                        code,
+                        failure,
+                        is_full,
+                    });
                 }
                 (b"failed", reason) => {
                     return Err(message!(

@@ -18,8 +18,8 @@ mod python;
 mod shell;
 mod working_folder;
 
-use std::env;
 use std::ffi::OsString;
+use std::{env, fs};
 
 use self::console::Console;
 use crate::args;
@@ -27,6 +27,10 @@ use crate::tools::Failure;
 
 /// The content type of text responses, including errors.
 const TEXT: &str = "text/plain; charset=utf-8";
+
+/// Makes the kernel kill a runtime before its watchdog, which has 500. When files fill the memory, the watchdog may be
+/// the largest process, but only it can delete them. Console runs already have a higher score.
+const OOM_SCORE: &str = "750";
 
 /// Implements `functions runtime LANGUAGE FOLDER`.
 ///
@@ -48,7 +52,11 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
         name: folder.clone(),
         source,
     })?;
-    match (language.as_str(), Console::from_environment()) {
+    let console = Console::from_environment();
+    if console.is_none() && env::var_os("bramble_memory_limit").is_some() {
+        _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE);
+    }
+    match (language.as_str(), console) {
         ("python", _) => python::run(folder),
         ("javascript", None) => javascript::run(),
         ("javascript", Some(_)) => javascript::run_in_console(),

@@ -30,6 +30,7 @@ pub(crate) const METRICS_PORT: &str = "bramble_metrics_port";
 /// source mode, the watchdog empties these folders for each new version of the code. The variable is not passed to the
 /// function.
 pub(crate) const PRIVATE_TMP: &str = "bramble_private_tmp";
+pub(crate) const MEMORY_LIMIT: &str = "bramble_memory_limit";
 
 /// The default maximum length of a log line, matching OpenFaaS's `of-watchdog`.
 const DEFAULT_MAX_LINE_LENGTH: usize = 64 * 1024;
@@ -83,6 +84,7 @@ pub(crate) struct Config {
     pub(crate) ready_path: Option<PathAndQuery>,
     pub(crate) lock_path: PathBuf,
     pub(crate) private_tmp: Vec<PathBuf>,
+    pub(crate) memory_limit_bytes: Option<u64>,
     pub(crate) exit_with_stdin: bool,
     /// Warnings about ignored settings, which are logged at startup.
     pub(crate) warnings: Vec<String>,
@@ -254,6 +256,7 @@ impl Config {
             private_tmp: std::env::split_paths(variables.get(PRIVATE_TMP).unwrap_or_default())
                 .filter(|path| path.is_absolute())
                 .collect(),
+            memory_limit_bytes: variables.parsed(MEMORY_LIMIT, "number")?,
             exit_with_stdin: variables.flag(EXIT_WITH_STDIN),
             warnings: LENIENT
                 .iter()

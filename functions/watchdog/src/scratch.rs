@@ -23,11 +23,35 @@ const LOCK: &str = ".lock";
 const MIN_FREE_BYTES: u64 = 1 << 20;
 const MIN_FREE_FILES: u64 = 64;
 
-pub(crate) struct Scratch(pub(crate) Vec<PathBuf>);
+/// Roughly the kernel memory that even an empty file takes.
+const BYTES_PER_FILE: u64 = 1024;
+
+pub(crate) struct Scratch {
+    pub(crate) folders: Vec<PathBuf>,
+    /// The function's memory limit, if the folders are in memory.
+    pub(crate) memory_limit_bytes: Option<u64>,
+}
+
+/// Temporary files that take more than half of the memory limit, and are therefore to blame if memory runs out.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Excess {
+    pub(crate) bytes: u64,
+    pub(crate) limit_bytes: u64,
+}
 
 impl Scratch {
+    pub(crate) fn excess(&self) -> Option<Excess> {
+        let limit_bytes = self.memory_limit_bytes?;
+        let sizes = self.folders.iter().flat_map(statvfs).map(|stats| {
+            stats.f_blocks.saturating_sub(stats.f_bfree) * stats.f_frsize
+                + stats.f_files.saturating_sub(stats.f_ffree) * BYTES_PER_FILE
+        });
+        let bytes = sizes.sum::<u64>().min(limit_bytes);
+        (bytes > limit_bytes / 2).then_some(Excess { bytes, limit_bytes })
+    }
+
     pub(crate) fn is_full(&self) -> bool {
-        self.0.iter().flat_map(statvfs).any(|stats| {
+        self.folders.iter().flat_map(statvfs).any(|stats| {
             (stats.f_blocks > 0 && stats.f_bavail.saturating_mul(stats.f_frsize) < MIN_FREE_BYTES)
                 || (stats.f_files > 0 && stats.f_ffree < MIN_FREE_FILES)
         })
@@ -35,30 +59,24 @@ impl Scratch {
 
     /// Whether the function's code has left anything behind.
     pub(crate) fn is_used(&self) -> bool {
-        self.0.iter().flat_map(|root| entries(root)).any(|path| {
+        self.folders.iter().flat_map(|root| entries(root)).any(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             name != LOCK && !name.starts_with(INTERNAL)
         })
     }
 
     pub(crate) fn clear(&self) {
-        for root in &self.0 {
-            let mut pending = entries(root);
+        for root in &self.folders {
             let (internal, lock) = (root.join(INTERNAL), root.join(LOCK));
-            if internal
+            let has_internal = internal
                 .symlink_metadata()
-                .is_ok_and(|internal| internal.is_dir())
-            {
-                pending.extend(entries(&internal));
-                let runs = internal.join(RUNS);
-                pending.retain(|path| *path != internal && *path != runs);
-            }
-            pending.retain(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0));
-            let mut failure = None;
-            while let Some(path) = pending.pop() {
-                failure = remove(root, &path, &mut pending).err().or(failure);
-            }
-            if let Some(error) = failure {
+                .is_ok_and(|internal| internal.is_dir());
+            let runs = internal.join(RUNS);
+            let unwanted = entries(root)
+                .chain(has_internal.then(|| entries(&internal)).into_iter().flatten())
+                .filter(|path| !has_internal || (*path != internal && *path != runs))
+                .filter(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0));
+            if let Err(error) = remove_all(root, unwanted) {
                 log!("Cannot empty {}: {error}", root.display());
             }
         }
@@ -67,10 +85,7 @@ impl Scratch {
 
 /// Removes everything in `root`, including the runtimes' own files.
 pub(crate) fn empty(root: &Path) -> io::Result<()> {
-    let mut pending = entries(root);
-    while let Some(path) = pending.pop() {
-        remove(root, &path, &mut pending)?;
-    }
+    remove_all(root, entries(root))?;
     match fs::read_dir(root)?.next() {
         Some(_) => Err(io::ErrorKind::DirectoryNotEmpty.into()),
         None => Ok(()),
@@ -87,10 +102,20 @@ fn unlock(folder: &Path) {
     }
 }
 
-fn entries(folder: &Path) -> Vec<PathBuf> {
+/// Lists a folder bit by bit, because its files may have left no memory for a list of their names.
+fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     unlock(folder);
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).collect()
+    entries.map(|entry| entry.path())
+}
+
+/// Removes as many of `paths` as possible, and returns the first error.
+fn remove_all(root: &Path, mut paths: impl Iterator<Item = PathBuf>) -> io::Result<()> {
+    let (mut pending, mut result) = (Vec::new(), Ok(()));
+    while let Some(path) = pending.pop().or_else(|| paths.next()) {
+        result = result.and(remove(root, &path, &mut pending));
+    }
+    result
 }
 
 /// Removes `path` without following links. Instead of recursing, this moves subfolders up to `root` and adds them to
@@ -101,13 +126,13 @@ fn remove(root: &Path, path: &Path, pending: &mut Vec<PathBuf>) -> io::Result<()
     }
     for entry in entries(path) {
         let metadata = entry.symlink_metadata()?;
-        if metadata.is_dir() {
+        if !metadata.is_dir() {
+            fs::remove_file(entry)?;
+        } else if fs::remove_dir(&entry).is_err() {
             let moved = root.join(format!(".discarded-{}", metadata.ino()));
             unlock(&entry);
             fs::rename(entry, &moved)?;
             pending.push(moved);
-        } else {
-            fs::remove_file(entry)?;
         }
     }
     fs::remove_dir(path)

@@ -157,6 +157,16 @@ fn cpu_limit() -> Option<f64> {
     (quota > 0.0).then_some(quota / period)
 }
 
+/// Returns how many processes the kernel has killed in this container for lack of memory, including those of earlier
+/// functions.
+pub(crate) fn out_of_memory_kills() -> Option<u64> {
+    let text = fs::read_to_string("/sys/fs/cgroup/memory.events")
+        .or_else(|_| fs::read_to_string("/sys/fs/cgroup/memory/memory.oom_control"))
+        .ok()?;
+    text.lines()
+        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+}
+
 fn entries(folder: String) -> impl Iterator<Item = PathBuf> {
     fs::read_dir(folder)
         .into_iter()

@@ -17,6 +17,8 @@ use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 use super::folder::{self, WorkingFolder};
 use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use super::program::{self, Streams};
+use crate::config::MEMORY_LIMIT;
+use crate::scratch::Scratch;
 use crate::usage::{self, Sample, Spent};
 
 /// The output rate limits, in bytes per second. A program that writes faster is slowed down, and no output is lost.
@@ -105,6 +107,7 @@ impl Supervisor {
             size => (Streams::terminal(&mut command, size)?, TERMINAL_RATE),
         };
         set_child_subreaper(Some(getpid()))?;
+        let kills = usage::out_of_memory_kills();
         let check_start = check.is_some().then(Sample::take);
         let pid = Pid::from_child(&command.spawn()?);
         // Dropping the command closes the supervisor's duplicates of the program's stdin, stdout and stderr.
@@ -135,6 +138,9 @@ impl Supervisor {
         // Stop listening. Connections that are already in the backlog will still be accepted.
         listening.shutdown(std::net::Shutdown::Read)?;
         readers.into_iter().for_each(|reader| _ = reader.join());
+        if usage::out_of_memory_kills() != kills {
+            self.report_excess(home)?;
+        }
         self.link.control("exit", code.to_string())?;
         let version = folder.version;
         if check.is_none() {
@@ -235,6 +241,20 @@ impl Supervisor {
                 _ => {}
             }
         }
+    }
+
+    /// Tells the node if the files on the file system of `home` are to blame for a lack of memory.
+    fn report_excess(&self, home: &Path) -> io::Result<()> {
+        let scratch = Scratch {
+            folders: vec![home.to_owned()],
+            memory_limit_bytes: env::var(MEMORY_LIMIT).ok().and_then(|bytes| bytes.parse().ok()),
+        };
+        if scratch.excess().is_some() {
+            self.link.control("full", "")?;
+            // Listing the files may need more memory than is left. The watchdog must survive to delete them.
+            _ = fs::write("/proc/self/oom_score_adj", "1000");
+        }
+        Ok(())
     }
 
     /// Sends an event if a checked program that is about to be stopped was kept waiting.

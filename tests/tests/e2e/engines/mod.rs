@@ -15,6 +15,7 @@ pub(crate) mod packages;
 mod parallel;
 mod protection;
 mod recycling;
+mod sandbox_limits;
 mod sandboxes;
 mod streaming;
 mod updates;

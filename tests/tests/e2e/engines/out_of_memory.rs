@@ -20,7 +20,7 @@ import os, signal
 def handle(event, context):
     if event.body != b"fill":
         return "alive"
-    if open("/proc/self/oom_score_adj").read() != "500\n":
+    if int(open("/proc/self/oom_score_adj").read()) < 500:
         return "the kernel would not prefer this process"
     # A card's node has a score of -500 and a demo's has 0, so this restores the distance.
     os.write(os.open("/proc/self/oom_score_adj", os.O_WRONLY), b"1000")

@@ -8,7 +8,7 @@ import marshal
 import posix
 import select
 
-from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, request, script, writes
+from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, request, script, setting, writes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -227,6 +227,8 @@ def capacity() -> int:
             return default
 
     limit = number("/proc/self/limits", "Max data size", 0) or number("/sys/fs/cgroup/memory.max", "", 128 << 20)
+    # The control group's limit also covers the parent interpreter.
+    limit = min(limit, int(setting("bramble_memory_limit") or limit))
     size = number("/proc/self/status", "VmRSS:", 10_000) << 10
     return max(2, min(32, 2 * limit // size))
 

@@ -9,6 +9,7 @@ use super::frame::{Frame, MAX_BODY_BYTES, MAX_HEAD_BYTES};
 use super::interpreter::Location;
 use crate::children::ExitStatus;
 use crate::duration::GoDuration;
+use crate::scratch::Excess;
 
 /// The maximum length of an argument in `x-function-error-i18n`, in characters.
 const MAX_ARGUMENT_LENGTH: usize = 200;
@@ -37,6 +38,8 @@ pub(super) enum Failure {
     /// The job's version of the code was replaced, and this Pi does not have it.
     VersionGone,
     Exited(ExitStatus, Option<Location>),
+    /// The replica ran out of memory because of its temporary files.
+    FilesTooLarge(Excess),
     InvalidStatus(String),
     InvalidHeader(String),
 }
@@ -133,14 +136,23 @@ impl Failure {
             ),
             Self::Exited(reason, None) => Message(
                 "watchdog.exited",
-                "The function exited during this call ({reason}). This can happen when it exceeds its memory limit; \
-                 check its log for details.",
+                "The function exited during this call ({reason}). This can happen when it exceeds its memory limit, \
+                 which includes the files that it writes; check its log for details.",
                 vec![("reason", reason.to_string())],
             ),
             Self::Exited(reason, Some(_)) => Message(
                 "watchdog.exited-here",
                 "the interpreter exited here ({reason}).",
                 vec![("reason", reason.to_string())],
+            ),
+            Self::FilesTooLarge(excess) => Message(
+                "watchdog.files-too-large",
+                "The function ran out of memory, because the files that it wrote took about {size} of its {limit} \
+                 MiB. They have been deleted from /tmp. Write fewer or smaller files, or raise the memory limit.",
+                vec![
+                    ("size", (excess.bytes >> 20).to_string()),
+                    ("limit", (excess.limit_bytes >> 20).to_string()),
+                ],
             ),
             Self::InvalidStatus(status) => Message(
                 "watchdog.invalid-status",
@@ -242,6 +254,7 @@ mod tests {
             Failure::TimedOut(GoDuration(Duration::ZERO), location()),
             Failure::Exited(ExitStatus::Exited(1), None),
             Failure::Exited(ExitStatus::Exited(1), location()),
+            Failure::FilesTooLarge(Excess::default()),
             Failure::InvalidStatus(String::new()),
             Failure::InvalidHeader(String::new()),
         ];

@@ -49,7 +49,8 @@ use crate::log::log;
 use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
 use crate::response::Content;
-use crate::scratch::{self, Scratch};
+use crate::scratch::{self, Excess, Scratch};
+use crate::usage::out_of_memory_kills;
 
 /// The handler's file name in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
@@ -64,6 +65,24 @@ const RUN: Name = Name::new("x-function-run");
 /// How long a call waits for the code version requested in the [`VERSION`] header to arrive.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A call that succeeds within this time is not checked for a lack of memory, so that it costs nothing extra. A slower
+/// one may have lost a process without noticing, as shell scripts do.
+const QUICK_CALL: Duration = Duration::from_millis(10);
+
+/// Protects the temporary files and source code of a console run until it is dropped.
+struct RunGuard {
+    source: Rc<Source>,
+    _running: Rc<()>,
+    _version: Rc<Pool>,
+}
+
+impl Drop for RunGuard {
+    fn drop(&mut self) {
+        self.source.runs.set(self.source.runs.get() - 1);
+        self.source.recover_memory(false);
+    }
+}
+
 pub(crate) struct Source {
     launcher: Rc<Launcher>,
     exec_timeout: Option<Duration>,
@@ -73,6 +92,12 @@ pub(crate) struct Source {
     scratch: Scratch,
     /// Whether the temporary files must be deleted at the next opportunity.
     needs_cleaning: Cell<bool>,
+    /// The number of console runs in progress.
+    runs: Cell<usize>,
+    /// The latest reading of [`out_of_memory_kills`].
+    kills: Cell<Option<u64>>,
+    /// The last time that temporary files used up the memory.
+    overflow: Cell<Option<(Instant, Excess)>>,
     /// Every running call holds a clone, whichever code version it uses, so the reference count shows whether any calls
     /// are in flight.
     running: Rc<()>,
@@ -96,7 +121,13 @@ impl Source {
             current: RefCell::new(Pool::new(&launcher, "")),
             launcher,
             workers: Workers::new(),
-            scratch: Scratch(config.private_tmp.clone()),
+            scratch: Scratch {
+                folders: config.private_tmp.clone(),
+                memory_limit_bytes: config.memory_limit_bytes,
+            },
+            runs: Cell::default(),
+            kills: Cell::new(out_of_memory_kills()),
+            overflow: Cell::default(),
             needs_cleaning: Cell::default(),
             running: Rc::default(),
         })
@@ -110,6 +141,7 @@ impl Source {
             _ = pool
                 .exchange(LOAD, Vec::new(), Bytes::new(), START_TIMEOUT, None)
                 .await;
+            self.recover_memory(false);
         }
     }
 
@@ -121,13 +153,18 @@ impl Source {
     /// Switches to the newest code version before a console run. Returns `None` if the requested version has not
     /// arrived yet. Otherwise returns a guard that prevents the run's temporary files and source code from being
     /// deleted.
-    pub(crate) fn begin_run(&self, run: &Head) -> Option<impl Sized + use<>> {
+    pub(crate) fn begin_run(self: &Rc<Self>, run: &Head) -> Option<impl Sized + use<>> {
         let requested = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
         let pool = self
             .refresh()
             .ok()
             .filter(|pool| pool.version.parse().ok() >= requested)?;
-        Some((self.running.clone(), Pool::new(&self.launcher, &pool.version)))
+        self.runs.set(self.runs.get() + 1);
+        Some(RunGuard {
+            source: self.clone(),
+            _running: self.running.clone(),
+            _version: Pool::new(&self.launcher, &pool.version),
+        })
     }
 
     pub(crate) async fn call(
@@ -185,21 +222,50 @@ impl Source {
         let (source, running) = (self.clone(), self.running.clone());
         let exchange = async move {
             let _guards = (permit, running);
+            let started = Instant::now();
             let result = pool
                 .exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client))
                 .await;
-            // SIGKILL can mean that the replica ran out of memory. Temporary files count towards the memory limit, so
-            // schedule their deletion.
-            if matches!(result, Err(Failure::Exited(ExitStatus::Killed(9), _)))
-                && pool.version == source.current.borrow().version
-            {
-                source.needs_cleaning.set(true);
-            }
-            result
+            source.check_files(&pool, started, result)
         };
         // Use a separate task, so that an infinite loop is stopped even if the caller disconnects.
         let frame = spawn_local(exchange).await;
         parse_response(frame.expect("the task does not panic and is never aborted")?)
+    }
+
+    /// Ensures that a call's temporary files cannot break the next call. Replaces `result` if they broke this one.
+    fn check_files(
+        &self,
+        pool: &Pool,
+        started: Instant,
+        result: Result<Frame, Failure>,
+    ) -> Result<Frame, Failure> {
+        let has_failed = !matches!(&result, Ok(frame) if !frame.head.starts_with(b"5"));
+        if !has_failed && started.elapsed() < QUICK_CALL {
+            return result;
+        }
+        // SIGKILL can mean that the replica ran out of memory, to which even a few files contribute.
+        let is_killed = matches!(result, Err(Failure::Exited(ExitStatus::Killed(9), _)));
+        self.recover_memory(is_killed);
+        if let Some((_, excess)) = self.overflow.get().filter(|(at, _)| *at >= started) {
+            return Err(Failure::FilesTooLarge(excess));
+        }
+        let lacks_room = has_failed && self.scratch.memory_limit_bytes.is_some() && self.scratch.is_full();
+        if (is_killed || lacks_room) && pool.version == self.current.borrow().version {
+            self.needs_cleaning.set(true);
+        }
+        result
+    }
+
+    /// Deletes the temporary files at once if they have caused a kill, because the watchdog could be the next victim.
+    fn recover_memory(&self, is_killed: bool) {
+        let kills = out_of_memory_kills();
+        if (self.kills.replace(kills) != kills || is_killed)
+            && let Some(excess) = self.scratch.excess()
+        {
+            self.overflow.set(Some((Instant::now(), excess)));
+            self.clean(&self.current.borrow(), false);
+        }
     }
 
     /// Selects the interpreter pool for a request. Waits briefly for the requested version, which may never arrive.
@@ -245,6 +311,10 @@ impl Source {
     /// Switches to the version named in the file `current` and returns that version's interpreter pool. The file is
     /// read every time, because modification times are unreliable on an offline Pi, which has no real-time clock.
     fn refresh(&self) -> io::Result<Rc<Pool>> {
+        if self.runs.get() > 0 {
+            // The user sees a run end before its guard is dropped.
+            self.recover_memory(false);
+        }
         let version = fs::read_to_string(self.launcher.folder.join("current"))?;
         let (version, mut current) = (version.trim(), self.current.borrow_mut());
         let is_new = version != current.version && !self.changes_language(&current.version, version);
@@ -261,7 +331,7 @@ impl Source {
 
     /// Deletes the temporary files. This is postponed while calls are running, unless the folders are full.
     fn clean(&self, current: &Pool, is_new: bool) {
-        let is_full = self.scratch.is_full();
+        let is_full = self.scratch.is_full() || self.scratch.excess().is_some();
         if is_full {
             scratch::kill_writers();
         } else if Rc::strong_count(&self.running) > 1 {
