@@ -82,6 +82,15 @@ pub struct Report {
     /// The version of Docker Engine, if it responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker_version: Option<String>,
+    /// The time from starting a Python function in a running container to its first response, in microseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cold_start_us: Option<u32>,
+    /// The time for each further call to that function, without the gateway, in microseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warm_call_us: Option<u32>,
+    /// The number of small synced writes that the card manages per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub card_writes_per_s: Option<u32>,
     /// One result for each part of the node.
     pub checks: Vec<Check>,
     /// Whether the test blinked the status light and is still waiting for the user to say whether they saw it.

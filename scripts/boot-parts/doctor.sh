@@ -26,6 +26,7 @@ passes_self_test() {
     has_verdict "$report" "$part" passed warning
   done
   [[ $text == *"read back intact"* ]] || fail "the self-test did not write to the card"
+  [[ $text == *"for a cold start"* ]] || fail "the self-test did not time a function"
   has_verdict "$report" docker passed
   has_verdict "$report" memory_limits passed
   has_verdict "$report" power passed not_applicable

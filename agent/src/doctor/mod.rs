@@ -15,7 +15,7 @@ use std::{
 };
 
 use api::{Memory, Message, NodeId, ToMessage, message, nodes::sensors::Sensors};
-use hardware::doctor::{CardTest, Facts, LightTest, Machine, PeerTest, RedactedText, probes};
+use hardware::doctor::{CardTest, DockerTest, Facts, LightTest, Machine, PeerTest, RedactedText, probes};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
@@ -141,6 +141,17 @@ impl Subject {
         } else {
             None
         };
+        let calls = match docker {
+            Some(DockerTest::Ran { .. }) if self_test::has_python() => Some(
+                Box::pin(self_test::time_calls(
+                    self.docker.as_deref(),
+                    &self.builtin_dir,
+                    self.id,
+                ))
+                .await,
+            ),
+            _ => None,
+        };
         let (machine, stressed_for) = self.test_power(machine).await;
         let light = match &self.light {
             Some(light) => {
@@ -161,6 +172,7 @@ impl Subject {
             is_leader: self.is_leader,
             peers,
             docker,
+            calls,
             light,
             settings_problems: self
                 .settings_problems

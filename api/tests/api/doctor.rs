@@ -28,6 +28,7 @@ fn report() -> Report {
             fix: "Replace the card.".into(),
         }],
         light_unconfirmed: true,
+        ..Report::default()
     }
 }
 
@@ -41,6 +42,13 @@ fn self_test_messages_match_their_golden_files() {
         &Order::Light(LightAnswer { blinked: true }),
     );
     golden(CRATE, "self-test-report", &report());
+    let timed = Report {
+        cold_start_us: Some(180_000),
+        warm_call_us: Some(900),
+        card_writes_per_s: Some(500),
+        ..report()
+    };
+    golden(CRATE, "self-test-report-timed", &timed);
     let now = Timestamp::from_millis(1_795_000_000_000);
     golden(CRATE, "clock-reading", &ClockReading { now });
 }

@@ -40,6 +40,8 @@ pub struct Facts {
     pub peers: Vec<PeerTest>,
     /// The result of starting containers, or `None` if the node does not use Docker.
     pub docker: Option<DockerTest>,
+    /// The result of calling a function, or `None` if no container ran.
+    pub calls: Option<Result<CallTimes, RedactedText>>,
     /// The state of the status lights.
     pub light: LightTest,
     /// The errors in the node's settings.
@@ -158,6 +160,8 @@ pub enum CardTest {
         took: Duration,
         /// The latency of small writes.
         speed: CardSpeed,
+        /// The sustained rate of small synced writes.
+        writes_per_s: u32,
     },
     /// Different data was read back.
     Corrupted,
@@ -205,7 +209,16 @@ pub enum DockerTest {
     },
 }
 
-/// The memory limit of the test containers.
+/// The median response times of a small Python function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallTimes {
+    /// The time from starting the function in a running container to its first response.
+    pub cold_start_us: u32,
+    /// The time for each further call.
+    pub warm_call_us: u32,
+}
+
+/// The memory limit that a test container exceeds.
 pub const TEST_LIMIT: Memory = Memory::from_mib(32);
 
 /// The result of allocating twice [`TEST_LIMIT`] in a container.

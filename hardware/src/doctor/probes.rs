@@ -5,6 +5,7 @@ use std::{
     hash::{BuildHasher as _, RandomState},
     hint::black_box,
     io::{self, Read as _, Write as _},
+    os::unix::fs::FileExt as _,
     path::Path,
     sync::atomic::{AtomicBool, Ordering::Relaxed},
     thread,
@@ -21,6 +22,13 @@ pub const CARD_TEST_MIB: usize = 4;
 
 /// The size of each write and read.
 const CHUNK: usize = 64 << 10;
+
+/// The number of small writes that are counted, unless they take longer than [`COUNT_DURATION`].
+const COUNTED_WRITES: u32 = 512;
+const COUNT_DURATION: Duration = Duration::from_secs(2);
+
+/// The number of small writes between two syncs. Syncing after each would count only half of the requests to the card.
+const WRITES_PER_SYNC: u32 = 8;
 
 /// The minimum free space for testing the card. It leaves room for the node's own writes.
 const MIN_FREE_BYTES: u64 = 32 << 20;
@@ -77,7 +85,29 @@ fn write_and_read(folder: &Path) -> io::Result<CardTest> {
         }
     }
     let speed = measure_card(folder, || started.elapsed())?;
-    Ok(CardTest::Intact { took, speed })
+    let writes_per_s = count_writes(&File::options().write(true).open(&path)?)?;
+    Ok(CardTest::Intact {
+        took,
+        speed,
+        writes_per_s,
+    })
+}
+
+/// Returns how many scattered blocks of `file` can be overwritten and synced per second. Unlike appending, this needs no
+/// writes to the journal, so the result is comparable with a card's rating.
+fn count_writes(file: &File) -> io::Result<u32> {
+    let (random, block) = (RandomState::new(), [0x42; 4096]);
+    let blocks = ((CARD_TEST_MIB << 20) / block.len()) as u64;
+    let (started, mut writes) = (Instant::now(), 0);
+    while writes < COUNTED_WRITES && started.elapsed() < COUNT_DURATION {
+        for _ in 0..WRITES_PER_SYNC {
+            file.write_all_at(&block, random.hash_one(writes) % blocks * block.len() as u64)?;
+            writes += 1;
+        }
+        file.sync_data()?;
+    }
+    let rate = u128::from(writes) * 1_000_000 / started.elapsed().as_micros().max(1);
+    Ok(u32::try_from(rate).unwrap_or(u32::MAX))
 }
 
 /// Keeps all cores busy for `duration`, and records the power supply's state in `machine`. Stops at the first sign of

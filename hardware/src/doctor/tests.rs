@@ -12,7 +12,8 @@ use api::{
 };
 
 use super::{
-    CardTest, DockerTest, Facts, LightTest, LimitTest, Machine, PeerTest, RedactedText, probes, report,
+    CallTimes, CardTest, DockerTest, Facts, LightTest, LimitTest, Machine, PeerTest, RedactedText, probes,
+    report,
 };
 use crate::{CardSpeed, board::tests::tree, sensors};
 
@@ -45,7 +46,7 @@ fn machine(files: &[(&str, &str)], earlier: &Sensors) -> Machine {
     machine
 }
 
-fn card(p50_ms: u32) -> CardTest {
+fn card(p50_ms: u32, writes_per_s: u32) -> CardTest {
     let speed = CardSpeed {
         writes: 200,
         p50: MS * p50_ms,
@@ -54,6 +55,7 @@ fn card(p50_ms: u32) -> CardTest {
     CardTest::Intact {
         took: 300 * MS,
         speed,
+        writes_per_s,
     }
 }
 
@@ -82,7 +84,11 @@ fn healthy() -> Facts {
         virtual_board: None,
         machine: machine(PI, &Sensors::default()),
         stressed_for: Some(probes::STRESS_DURATION),
-        card: card(4),
+        card: card(4, 500),
+        calls: Some(Ok(CallTimes {
+            cold_start_us: 180_000,
+            warm_call_us: 900,
+        })),
         settings_problems: Vec::new(),
         is_leader: false,
         peers: vec![PeerTest {
@@ -118,6 +124,8 @@ fn healthy_pi_passes_the_self_test() {
         "System image   0.7.1",
         "System slot    b",
         "Docker Engine  26.1.5",
+        "500 small writes a second",
+        "180 ms for a cold start, and 900 µs for a warm call",
         "a timeout of 60 s",
         "pi-4b-7f2a passed its self-test.",
     ] {
@@ -145,7 +153,9 @@ fn each_fault_affects_only_the_related_check() {
             |f| f.machine.readings.power.alarm = None,
             &[(Power, NotApplicable)],
         ),
-        (|f| f.card = card(80), &[(Card, Warning)]),
+        (|f| f.card = card(80, 500), &[(Card, Warning)]),
+        (|f| f.card = card(4, 100), &[(Card, Warning)]),
+        (|f| f.calls = Some(Err(error())), &[(Docker, Warning)]),
         (|f| f.card = CardTest::Skipped, &[(Card, Warning)]),
         (|f| f.card = CardTest::Corrupted, &[(Card, Failed)]),
         (|f| f.card = CardTest::Failed(error()), &[(Card, Failed)]),
@@ -175,7 +185,7 @@ fn each_fault_affects_only_the_related_check() {
             &[(Clock, Warning)],
         ),
         (
-            |f| f.docker = None,
+            |f| (f.docker, f.calls) = (None, None),
             &[(Docker, NotApplicable), (MemoryLimits, NotApplicable)],
         ),
         (

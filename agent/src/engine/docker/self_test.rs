@@ -1,10 +1,10 @@
-//! Tests Docker by running two short-lived containers: one that exits at once, and one that exceeds its memory limit.
+//! Tests Docker with short-lived containers: one exits at once, one exceeds its memory limit, and one times a function.
 //!
-//! They use a built-in image and have no network, so the test works offline.
+//! They use built-in images and have no network, so the test works offline.
 
-use std::{collections::HashMap, error::Error as StdError, path::Path, sync::Arc, time::Duration};
+use std::{collections::HashMap, env, error::Error as StdError, path::Path, sync::Arc, time::Duration};
 
-use api::{Memory, NodeId, ToMessage};
+use api::{Memory, NodeId, ToMessage, functions::sandboxes::VACANT_MEMORY_LIMIT};
 use bollard::{
     Docker,
     errors::Error,
@@ -15,11 +15,12 @@ use bollard::{
     },
 };
 use futures_util::StreamExt as _;
-use hardware::doctor::{DockerTest, LimitTest, RedactedText, TEST_LIMIT};
+use hardware::doctor::{CallTimes, DockerTest, LimitTest, RedactedText, TEST_LIMIT};
 use tokio::time::{Instant, timeout};
 
 use super::{
     connect,
+    ending::{KILLED, read_last_output},
     images::{BuiltinImages, inspect},
     labels,
 };
@@ -29,7 +30,7 @@ use crate::engine::{EngineError, OOM_SCORE, Progress};
 /// command-line tools.
 const FUNCTION: &str = "env";
 
-/// The time limit for the whole test, which may include creating the built-in images on a slow card.
+/// The time limit for testing Docker, which may include creating the built-in images on a slow card.
 const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The time limit for removing a container.
@@ -38,8 +39,8 @@ const REMOVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The free memory required for the memory limit test, in case the kernel does not enforce the limit.
 const MIN_FREE_MEMORY: Memory = Memory::from_mib(100);
 
-/// The exit code of a program that was killed with SIGKILL.
-const KILLED: i64 = 137;
+/// The time limit for timing a function, which may include creating the Python image.
+const CALLS_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Tests the Docker Engine at `address`. `available` is the machine's free memory.
 pub(crate) async fn run(
@@ -52,18 +53,30 @@ pub(crate) async fn run(
         Ok(docker) => docker,
         Err(error) => return DockerTest::Unreachable(root_cause(&error)),
     };
-    let tester = Tester {
-        docker,
-        node,
-        name: format!(
-            "bramble-self-test-{}",
-            node.map_or_else(|| "local".to_owned(), |node| node.tail())
-        ),
-        image: format!("bramble/{FUNCTION}:latest"),
-    };
+    let tester = Tester::new(docker, node, FUNCTION);
     let result = timeout(TEST_TIMEOUT, tester.test(builtin_dir, available)).await;
     tester.remove().await;
     result.unwrap_or(DockerTest::TimedOut(TEST_TIMEOUT))
+}
+
+/// Whether this host has a Python. A node that runs only images and apps needs none.
+pub(crate) fn has_python() -> bool {
+    let path = env::var_os("PATH").unwrap_or_default();
+    Path::new("/usr/bin/python3").exists()
+        || env::split_paths(&path).any(|folder| folder.join("python3").exists())
+}
+
+/// Starts a Python function in a running container, as a sandbox does, and calls it.
+pub(crate) async fn time_calls(
+    address: Option<&str>,
+    builtin_dir: &Path,
+    node: Option<NodeId>,
+) -> Result<CallTimes, RedactedText> {
+    let docker = connect(address).await.map_err(|error| root_cause(&error))?;
+    let tester = Tester::new(docker, node, "python");
+    let result = timeout(CALLS_TIMEOUT, tester.time_calls(builtin_dir)).await;
+    tester.remove().await;
+    result.map_err(|error| root_cause(&error))?
 }
 
 /// Returns the innermost cause. The outer errors name Docker's address, which may contain a password.
@@ -79,10 +92,40 @@ struct Tester {
     node: Option<NodeId>,
     /// The container's name. It is the same in every test, so that an interrupted test's container is replaced.
     name: String,
+    /// The built-in function that provides the image.
+    function: &'static str,
     image: String,
 }
 
 impl Tester {
+    fn new(docker: Docker, node: Option<NodeId>, function: &'static str) -> Self {
+        let owner = node.map_or_else(|| "local".to_owned(), |node| node.tail());
+        Self {
+            docker,
+            node,
+            name: format!("bramble-self-test-{owner}"),
+            function,
+            image: format!("bramble/{function}:latest"),
+        }
+    }
+
+    async fn time_calls(&self, builtin_dir: &Path) -> Result<CallTimes, RedactedText> {
+        let ensured = self.ensure_image(builtin_dir).await;
+        ensured.map_err(|error| RedactedText::new(&error.message()))?;
+        let script = ["-c", include_str!("time_calls.py")];
+        let result = self.run("python3", &script, VACANT_MEMORY_LIMIT).await;
+        let output = read_last_output(&self.docker, &self.name, None).await;
+        let mut numbers = output.rsplit(' ').map(str::parse);
+        match (result, numbers.next(), numbers.next()) {
+            (Ok(0), Some(Ok(warm_call_us)), Some(Ok(cold_start_us))) => Ok(CallTimes {
+                cold_start_us,
+                warm_call_us,
+            }),
+            (Ok(_), ..) if !output.is_empty() => Err(RedactedText::new(&output)),
+            (other, ..) => Err(unexpected(other)),
+        }
+    }
+
     async fn test(&self, builtin_dir: &Path, available: Memory) -> DockerTest {
         let info = match self.docker.info().await {
             Ok(info) => info,
@@ -132,18 +175,23 @@ impl Tester {
         let progress: Progress = Arc::new(|_| ());
         let images = BuiltinImages::new(builtin_dir.to_owned());
         images
-            .ensure(&self.docker, &self.image, FUNCTION, &progress)
+            .ensure(&self.docker, &self.image, self.function, &progress)
             .await
     }
 
     /// Runs the built-in tools with these arguments in a new container.
     async fn exit_code(&self, arguments: &[&str]) -> Result<i64, Error> {
+        self.run("/usr/bin/functions", arguments, TEST_LIMIT).await
+    }
+
+    /// Runs `program` in a new container, and returns its exit code.
+    async fn run(&self, program: &str, arguments: &[&str], limit: Memory) -> Result<i64, Error> {
         self.remove().await;
-        let limit = i64::try_from(TEST_LIMIT.bytes()).ok();
-        let command = ["/usr/bin/functions"].iter().chain(arguments);
+        let limit = i64::try_from(limit.bytes()).ok();
+        let command = [&[program], arguments].concat();
         let body = ContainerCreateBody {
             image: Some(self.image.clone()),
-            cmd: Some(command.map(|&word| word.to_owned()).collect()),
+            cmd: Some(command.into_iter().map(str::to_owned).collect()),
             // With this label, the node removes the container at its next start if the test is interrupted.
             labels: self
                 .node
@@ -156,8 +204,9 @@ impl Tester {
                 cap_drop: Some(vec!["ALL".to_owned()]),
                 security_opt: Some(vec!["no-new-privileges".to_owned()]),
                 readonly_rootfs: Some(true),
+                tmpfs: Some([("/tmp".to_owned(), "mode=1777".to_owned())].into()),
                 log_config: Some(HostConfigLogConfig {
-                    typ: Some("none".to_owned()),
+                    typ: Some("json-file".to_owned()),
                     config: None,
                 }),
                 ..HostConfig::default()

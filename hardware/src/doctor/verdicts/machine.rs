@@ -8,6 +8,10 @@ use crate::{
     warnings::size,
 };
 
+/// The rate of small writes below which a card is reported as slow. The 500 a second of an A1 card go unnoticed, whereas
+/// each new container takes seconds at 100. Cards are rated without syncing, so this leaves a margin.
+const MIN_WRITES_PER_S: u32 = 200;
+
 /// Returns whether the node is a virtual Pi. If so, also adds a note that there is no hardware to test.
 fn is_virtual(facts: &Facts, findings: &mut Findings) -> bool {
     if facts.virtual_board.is_some() {
@@ -115,7 +119,7 @@ pub(super) fn card(facts: &Facts, findings: &mut Findings) {
         total = size(readings.disk_total_bytes)
     ));
     match &facts.card {
-        CardTest::Intact { took, speed } => findings.pass(message!(
+        CardTest::Intact { took, speed, .. } => findings.pass(message!(
             "doctor.card-intact",
             "{size} MiB were written in {took} ms and read back intact. A small write takes {median} ms (99th \
              percentile: {slowest} ms).",
@@ -151,6 +155,31 @@ pub(super) fn card(facts: &Facts, findings: &mut Findings) {
             replace_card(),
         ),
     }
+    if let CardTest::Intact { writes_per_s, .. } = facts.card {
+        write_rate(writes_per_s, findings);
+    }
+}
+
+fn write_rate(rate: u32, findings: &mut Findings) {
+    if rate >= MIN_WRITES_PER_S {
+        return findings.pass(message!(
+            "doctor.card-rate",
+            "The card manages {rate} small writes a second, which is enough.",
+            rate
+        ));
+    }
+    findings.warn(
+        message!(
+            "doctor.card-rate-low",
+            "The card manages only {rate} small writes a second, so a new container can take seconds. Expect delays after a \
+             power cut, at the start of a lesson, and when images and apps start.",
+            rate
+        ),
+        message!(
+            "doctor.card-rate-low-fix",
+            "Repeat the test while the Pi is idle. If the rate stays low, use a card rated A1 or A2."
+        ),
+    );
 }
 
 fn replace_card() -> Message {

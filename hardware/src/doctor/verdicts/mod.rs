@@ -110,6 +110,7 @@ pub fn report(facts: &Facts) -> Report {
     };
     let machine = &facts.machine;
     let revision = machine.board.revision.filter(|_| facts.virtual_board.is_none());
+    let times = facts.calls.as_ref().and_then(|calls| calls.as_ref().ok());
     Report {
         node: facts.node.clone(),
         time: facts.time.to_rfc3339(),
@@ -128,6 +129,12 @@ pub fn report(facts: &Facts) -> Report {
             Some(DockerTest::Ran { version, .. } | DockerTest::Failed { version, .. }) => {
                 Some(version.clone())
             }
+            _ => None,
+        },
+        cold_start_us: times.map(|times| times.cold_start_us),
+        warm_call_us: times.map(|times| times.warm_call_us),
+        card_writes_per_s: match facts.card {
+            CardTest::Intact { writes_per_s, .. } => Some(writes_per_s),
             _ => None,
         },
         checks: PARTS.map(check).into(),

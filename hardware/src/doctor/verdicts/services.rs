@@ -213,6 +213,26 @@ pub(super) fn docker(facts: &Facts, findings: &mut Findings) {
             restart_docker(),
         ),
     }
+    match &facts.calls {
+        None => {}
+        Some(Ok(times)) => findings.pass(message!(
+            "doctor.calls",
+            "A Python function took {cold} ms for a cold start, and {warm} µs for a warm call.",
+            cold = times.cold_start_us.div_ceil(1000),
+            warm = times.warm_call_us
+        )),
+        Some(Err(error)) => findings.warn(
+            message!(
+                "doctor.calls-failed",
+                "A Python function could not be timed: {error}.",
+                error
+            ),
+            message!(
+                "doctor.calls-failed-fix",
+                "Check that `python3` is installed, and repeat the test while the Pi is idle."
+            ),
+        ),
+    }
 }
 
 fn container_failed(error: &RedactedText) -> Message {

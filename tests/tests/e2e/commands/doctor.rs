@@ -38,6 +38,9 @@ fn doctor_command_checks_every_node_and_saves_a_report() {
             [expected; 2],
             "{printed}"
         );
+        for time in ["cold_start_us", "warm_call_us"] {
+            assert_eq!(report[time].is_u64(), engine() == "docker", "{printed}");
+        }
     }
     assert!(!printed.contains(&demo.password));
 
@@ -78,6 +81,7 @@ fn doctor_checks_the_local_machine_if_the_bramble_is_unreachable() {
     for expected in [
         "Raspberry Pi 4 Model B",
         "read back intact",
+        "small writes a second",
         "`onboard` accepted the signal",
     ] {
         assert!(text.contains(expected), "{expected}: {text}");
