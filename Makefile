@@ -86,7 +86,7 @@ check-docs:
 	$(CARGO) build --locked --workspace --bins
 	scripts/check-docs
 
-bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit (PART=starts runs one)
+bench: ## Measure speed, memory use and writes (PART=density runs only the realistic programs, and compares them with their aims)
 	scripts/bench $(PART)
 
 signing-key: ## Print the path of the key that signs updates, and create one if there is none

@@ -52,6 +52,12 @@ impl CappedDemo {
             demo,
         }
     }
+
+    /// Returns the nodes' process ids.
+    pub fn pids(&self) -> Vec<i32> {
+        let names = self.demo.node_names();
+        names.iter().map(|name| self.demo.pid(name)).collect()
+    }
 }
 
 /// The control group of one node and its containers.
@@ -118,7 +124,7 @@ pub fn oom_kills() -> u64 {
 }
 
 /// Reads the number on the line of `file` that starts with `key`.
-fn read_number(file: &Path, key: &str) -> Option<u64> {
+pub fn read_number(file: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
     text.lines().find_map(|line| line.strip_prefix(key)?.parse().ok())
 }

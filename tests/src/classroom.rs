@@ -45,24 +45,25 @@ pub fn all_at_once(pupils: &[String], work: impl Fn(&str) + Sync) {
     });
 }
 
+/// Opens a lesson and lets the given number of pupils join it. Returns the lesson's API path and the pupils'
+/// namespaces.
+pub fn open_lesson(teacher: &Client, visitor: &Client, pupils: usize) -> (String, Vec<String>) {
+    let text = |value: &Value| value.as_str().expect("the request succeeded").to_owned();
+    let code = text(&teacher.post_json("/api/v1/lessons", &json!({})).json()["code"]);
+    let join = |number| {
+        let request = json!({"code": code, "name": format!("Pupil {number}")});
+        text(&visitor.post_json("/api/v1/join", &request).json()["namespace"])
+    };
+    (
+        format!("/api/v1/lessons/{code}"),
+        (1..=pupils).map(join).collect(),
+    )
+}
+
 impl Demo {
-    /// Opens a lesson and lets the given number of pupils join it. Returns the lesson's API path and the pupils'
-    /// namespaces.
+    /// Calls [`open_lesson`] as the admin.
     pub fn open_lesson(&self, pupils: usize) -> (String, Vec<String>) {
-        let text = |value: &Value| value.as_str().expect("the request succeeded").to_owned();
-        let code = text(&self.client().post_json("/api/v1/lessons", &json!({})).json()["code"]);
-        let join = |number| {
-            let request = json!({"code": code, "name": format!("Pupil {number}")});
-            text(
-                &Client::new(&self.portal)
-                    .post_json("/api/v1/join", &request)
-                    .json()["namespace"],
-            )
-        };
-        (
-            format!("/api/v1/lessons/{code}"),
-            (1..=pupils).map(join).collect(),
-        )
+        open_lesson(&self.client(), &Client::new(&self.portal), pupils)
     }
 
     /// Returns, for each node, the ids of the running containers whose names start with `bramble-` followed by

@@ -1,26 +1,38 @@
 //! Starts the bramble on which one section of the density benchmark runs.
 
-use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, thread};
+use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, thread, time::Instant};
 
 use api::{Memory, NodeId};
 use serde_json::json;
 use tempfile::TempDir;
 use tests::{
     capped::{CappedDemo, oom_kills},
-    classroom::change,
+    classroom::{change, docker},
     demo::{Client, Demo, DemoBuilder},
+    http_client::runtime,
     timing::{bare_docker_run, median},
 };
 
 use crate::{
-    function::{Function, namespace, secret},
+    costs::Meter,
+    function::{DATA_FILE, Function, WHEEL_FILE, namespace, secret, wheel},
+    load::Call,
+    rest::{self, Activity},
     table,
 };
 
 /// Each node's memory limit: 1 GiB, minus the most memory that `scripts/boot-test` allows an idle node to use.
-const NODE_MEMORY: Memory = Memory::from_mib(1024 - 160);
+pub(crate) const NODE_MEMORY: Memory = Memory::from_mib(1024 - 160);
 
 const PARALLEL_DEPLOYMENTS: usize = 16;
+
+/// An app that reserves a quarter of one node's memory.
+const APP: &str = "services:
+  server:
+    image: bramble/echo:latest
+    stop_signal: SIGKILL
+    mem_reservation: 200m
+";
 
 pub(crate) struct Bramble {
     pub(crate) capped: CappedDemo,
@@ -29,62 +41,64 @@ pub(crate) struct Bramble {
     pub(crate) gateways: Vec<Client>,
     /// A function in the first namespace that always has one replica.
     pub(crate) warm: Function,
+    pub(crate) meter: Meter,
     _folders: Vec<RunFolder>,
 }
 
 impl Bramble {
-    /// Starts a bramble with the given number of namespaces. Each namespace has one secret and the default `closed`
-    /// network setting.
     pub(crate) fn start(builder: DemoBuilder, namespaces: usize) -> Self {
+        let bramble = Self::without_functions(builder);
+        bramble.populate(namespaces);
+        bramble
+    }
+
+    pub(crate) fn without_functions(builder: DemoBuilder) -> Self {
         let capped = CappedDemo::start(builder.controllers(3), NODE_MEMORY);
-        let (demo, admin) = (&capped.demo, capped.demo.client());
-        let folders = capped
-            .groups
-            .iter()
-            .map(|group| RunFolder::move_to_memory(group.node))
-            .collect();
-        for name in (0..namespaces).map(namespace) {
-            let namespace = json!({"name": name, "annotations": {"openfaas": "1"}});
-            change(&admin, "POST", "/system/namespace/", &namespace);
-            let secret = json!({"name": "word", "namespace": name, "value": secret(&name)});
-            change(&admin, "POST", "/system/secrets", &secret);
-        }
-        // These two deployments create the images and the sandbox pools.
-        let warm = Function::new("warm", 0);
-        let deployment = warm.deployment(json!({"com.openfaas.scale.factor": "0"}));
-        change(&admin, "POST", "/system/functions", &deployment);
-        demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
-        demo.wait("the first response", || {
-            admin.get(&warm.path()).text() == warm.response_to("")
-        });
+        let CappedDemo { demo, groups } = &capped;
         Self {
+            _folders: groups
+                .iter()
+                .map(|group| RunFolder::move_to_memory(group.node))
+                .collect(),
+            admin: demo.client(),
             gateways: demo
                 .node_names()
                 .iter()
                 .map(|node| demo.node_visitor(node))
                 .collect(),
+            warm: Function::empty("warm", 0),
+            meter: Meter::start(&capped),
             capped,
-            admin,
-            warm,
-            _folders: folders,
         }
+    }
+
+    /// Creates the namespaces and the warm function. Each namespace has one secret and the default `closed` network
+    /// setting.
+    pub(crate) fn populate(&self, namespaces: usize) {
+        for name in (0..namespaces).map(namespace) {
+            let namespace = json!({"name": name, "annotations": {"openfaas": "1"}});
+            change(&self.admin, "POST", "/system/namespace/", &namespace);
+            let secret = json!({"name": "word", "namespace": name, "value": secret(&name)});
+            change(&self.admin, "POST", "/system/secrets", &secret);
+        }
+        let deployment = self
+            .warm
+            .deployment(json!({"com.openfaas.scale.factor": "0", "com.openfaas.scale.zero": "false"}));
+        change(&self.admin, "POST", "/system/functions", &deployment);
+        self.demo().wait("the first response", || {
+            runtime()
+                .block_on(Call::send(&self.admin, &self.warm, Instant::now()))
+                .is_correct
+        });
     }
 
     pub(crate) fn demo(&self) -> &Demo {
         &self.capped.demo
     }
 
-    pub(crate) fn pids(&self) -> Vec<i32> {
-        self.demo()
-            .node_names()
-            .iter()
-            .map(|node| self.demo().pid(node))
-            .collect()
-    }
-
     /// Deploys `functions` with zero replicas and with scale-to-zero enabled.
     pub(crate) fn deploy_asleep(&self, functions: &[Function]) {
-        let deploy = |function: &Function| {
+        let deploy = |function: &&Function| {
             let labels = json!({"com.openfaas.scale.min": "0", "com.openfaas.scale.zero": "true"});
             change(
                 &self.admin,
@@ -92,47 +106,94 @@ impl Bramble {
                 "/system/functions",
                 &function.deployment(labels),
             );
+            if function.has_data {
+                let Function { name, namespace, .. } = function;
+                let path = format!("/api/v1/functions/{namespace}/{name}/files/{DATA_FILE}");
+                self.upload(&path, function.data().into());
+            }
         };
+        if functions.iter().any(|function| function.has_wheel) {
+            change(&self.admin, "PUT", "/api/v1/packages/index", &json!({"urls": []}));
+            self.upload(&format!("/api/v1/packages/wheels/{WHEEL_FILE}"), wheel());
+        }
+        // These take turns, because a namespace may have only one save that waits for packages.
+        let (with_files, others): (Vec<_>, Vec<_>) = functions
+            .iter()
+            .partition(|function| function.has_wheel || function.has_data);
         thread::scope(|scope| {
-            for share in functions.chunks(functions.len().div_ceil(PARALLEL_DEPLOYMENTS)) {
+            for share in others.chunks(functions.len().div_ceil(PARALLEL_DEPLOYMENTS)) {
                 scope.spawn(|| share.iter().for_each(deploy));
+            }
+            with_files.iter().for_each(deploy);
+        });
+    }
+
+    fn upload(&self, path: &str, contents: Vec<u8>) {
+        let response = self.admin.send("PUT", path, contents);
+        assert!(response.status.is_success(), "{path}: {}", response.text());
+    }
+
+    pub(crate) fn deploy_app(&self) {
+        let path = "/api/v1/apps/neighbour";
+        change(&self.admin, "PUT", path, &json!({"compose": APP}));
+        self.demo().wait("the app to run", || {
+            self.admin.get(path).json()["status"] == "running"
+        });
+    }
+
+    pub(crate) fn wait_for_rest(&self) {
+        rest::wait(rest::QUIET_SECONDS, || {
+            let costs = self.meter.read();
+            Activity {
+                changes: costs.created + costs.removed,
+                cpu_ms: costs.node_cpu_ms + costs.docker_cpu_ms + costs.container_cpu_ms,
             }
         });
     }
 
-    /// Waits for the sandbox pools to fill, and then returns the duration of a plain `docker run` in milliseconds.
+    /// Returns the duration of a plain `docker run` in milliseconds, once nothing else is happening.
     pub(crate) fn docker_run_at_rest(&self) -> f64 {
-        self.demo().wait_for_stable_containers();
+        // This builds the image.
+        self.demo()
+            .deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
+        self.wait_for_rest();
         median((0..5).map(|_| bare_docker_run()).collect())
     }
 
-    /// Runs `work`, and then prints signs of overload on the nodes, such as leader elections and out-of-memory kills.
-    pub(crate) fn watch(&self, work: impl FnOnce()) {
+    /// Runs `work`, and then records any signs of overload, such as leader elections and out-of-memory kills.
+    pub(crate) fn watch(&self, name: &str, work: impl FnOnce()) {
         // Count incidents in the logs rather than the event list, where the many events for starting replicas push out
         // older entries.
         let count_incidents = || ["became the leader", " as down"].map(|text| self.times_logged(text));
-        let (before, pids, kills) = (count_incidents(), self.pids(), oom_kills());
+        let list_apps = || docker(&["ps", "--quiet", "--filter=label=bramble.app=neighbour"]);
+        let (before, pids, kills, apps) = (count_incidents(), self.capped.pids(), oom_kills(), list_apps());
         work();
         let after = count_incidents();
-        table::unwanted("Elections", after[0] - before[0]);
-        let restarted = self.pids().iter().filter(|pid| !pids.contains(pid)).count();
-        table::unwanted(
-            "Nodes marked as down, or restarted",
-            after[1] - before[1] + restarted,
-        );
-        let peaks: Vec<_> = self
-            .capped
-            .groups
-            .iter()
-            .map(|group| group.peak().bytes() >> 20)
-            .collect();
-        table::row(
-            "Peak memory of each node, with its containers",
-            format!(
-                "{peaks:?} of {} MiB; {} OOM kills",
-                NODE_MEMORY.bytes() >> 20,
-                oom_kills() - kills
+        for (incident, count) in [
+            ("elections", after[0].saturating_sub(before[0])),
+            ("nodes marked as down", after[1].saturating_sub(before[1])),
+            (
+                "restarted nodes",
+                self.capped
+                    .pids()
+                    .iter()
+                    .filter(|pid| !pids.contains(pid))
+                    .count(),
             ),
+            ("interrupted apps", usize::from(list_apps() != apps)),
+            (
+                "out-of-memory kills",
+                usize::try_from(oom_kills() - kills).unwrap_or(usize::MAX),
+            ),
+        ] {
+            if count > 0 {
+                table::unwanted(&format!("{name}: {incident}"), count);
+            }
+        }
+        let peaks = Vec::from_iter(self.capped.groups.iter().map(|group| group.peak().bytes() >> 20));
+        table::detail(
+            "Peak memory of each node, with its containers",
+            format!("{peaks:?} of {} MiB", NODE_MEMORY.bytes() >> 20),
         );
     }
 

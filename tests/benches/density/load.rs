@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    iter, thread,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -23,6 +23,8 @@ pub(crate) struct Call {
     pub(crate) milliseconds: f64,
     response: Option<TestResponse>,
     pub(crate) is_correct: bool,
+    /// Whether the function had already been called since it was loaded.
+    pub(crate) was_loaded: bool,
 }
 
 impl Call {
@@ -31,34 +33,24 @@ impl Call {
         function: &Function,
         due: Instant,
     ) -> impl Future<Output = Self> + use<> {
-        let body = fastrand::u64(..).to_string();
-        let expected = function.response_to(&body);
-        let exchange = gateway.exchange("POST", &function.path(), body.into());
+        let number = fastrand::u64(1..1_000_000);
+        let expected = function.response_to(number);
+        let exchange = gateway.exchange("POST", &function.path(), number.to_string().into());
         async move {
             let timeout = TIME_LIMIT + Duration::from_secs(5);
             let response = tokio::time::timeout(timeout, exchange).await.ok().flatten();
+            let milliseconds = due.elapsed().as_secs_f64() * 1000.0;
+            let success = response.as_ref().filter(|response| response.status == 200);
+            let text = success.map(TestResponse::text).unwrap_or_default();
+            let last_word = text.trim_end().strip_prefix(&expected);
             Self {
-                milliseconds: due.elapsed().as_secs_f64() * 1000.0,
-                is_correct: response
-                    .as_ref()
-                    .is_some_and(|response| response.status == 200 && response.body == expected),
+                milliseconds,
+                is_correct: matches!(last_word, Some(" 0" | " 1")),
+                was_loaded: last_word == Some(" 1"),
                 response,
             }
         }
     }
-
-    /// Returns whether the response is 429 or 503, with `Retry-After`.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.response.as_ref().is_some_and(|response| {
-            matches!(response.status.as_u16(), 429 | 503) && !response.header("retry-after").is_empty()
-        })
-    }
-}
-
-/// Picks `functions` at random, in the same order in every run.
-pub(crate) fn at_random(functions: &[Function]) -> impl Iterator<Item = &Function> {
-    let mut random = fastrand::Rng::with_seed(1);
-    iter::repeat_with(move || &functions[random.usize(..functions.len())])
 }
 
 /// Calls `functions` at a fixed rate, using the gateways in turn. Returns the results in the order in which the calls
@@ -104,8 +96,15 @@ pub(crate) fn latency(calls: &[Call]) -> String {
     )
 }
 
-/// Prints the number of failed calls, with an example for each status.
-pub(crate) fn print_failures(name: &str, calls: &[Call]) {
+/// Records the number of calls that failed, were refused or had a wrong response.
+pub(crate) fn record_failures(work: &str, calls: &[Call]) {
+    let failed = calls.iter().filter(|call| !call.is_correct).count();
+    table::unwanted(&format!("{work}: failed calls of {}", calls.len()), failed);
+    print_failures(calls);
+}
+
+/// Prints the number of failed calls with each status, and an example.
+pub(crate) fn print_failures(calls: &[Call]) {
     let mut by_status = BTreeMap::<_, Vec<_>>::new();
     for call in calls.iter().filter(|call| !call.is_correct) {
         let (status, text) = match &call.response {
@@ -114,12 +113,8 @@ pub(crate) fn print_failures(name: &str, calls: &[Call]) {
         };
         by_status.entry(status).or_default().push(text);
     }
-    table::unwanted(
-        &format!("{name}, of {}", calls.len()),
-        by_status.values().map(Vec::len).sum(),
-    );
     for (status, texts) in by_status {
-        table::row(
+        table::detail(
             &format!("  {status}"),
             format!("{}, such as {:?}", texts.len(), texts[0].trim()),
         );

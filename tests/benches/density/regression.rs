@@ -1,81 +1,103 @@
-//! Compares this build with an earlier release under light load.
+//! Compares this build with an earlier one under light load.
 //!
 //! The two brambles run one after the other, because their built-in images have the same names.
 
 use std::{iter, thread::sleep, time::Duration};
 
-use tests::{
-    demo::DemoBuilder,
-    process_usage::{resident, ticks},
-};
+use tests::{demo::DemoBuilder, process_usage::resident};
 
-use crate::{bramble::Bramble, costs::Meter, function::Function, load, options, table};
+use crate::{
+    bramble::Bramble,
+    function::Function,
+    load, options,
+    table::{self, Aim},
+};
 
 /// The number of cold starts to measure. They are a second apart, so that the sandbox pool can refill.
 const STARTS: u16 = 9;
 
+/// No worse, with an allowance for the variation between runs.
+const NO_WORSE: Option<Aim> = Some(Aim::AtMost(1.1));
+
 pub(crate) fn run() {
+    table::heading("A lightly used bramble, compared with an earlier build");
     let Some(released) = options::released() else {
-        return table::heading("No comparison with a release, because BRAMBLE_RELEASED is not set");
+        return table::not_measured("Regressions", "set BRAMBLE_RELEASED, as `make bench` does");
     };
-    table::heading("A lightly used bramble, compared with the release");
-    table::row("", format!("{:>9} {:>9} {:>6}", "release", "now", "ratio"));
-    for ((name, before), (_, now)) in iter::zip(measure(released), measure(options::measured())) {
-        let ratio = if before == now { 1.0 } else { now / before };
-        table::row(name, format!("{before:>9.2} {now:>9.2} {ratio:>6.2}"));
+    let earlier = measure("Light use, earlier build", released);
+    for ((name, before, aim), (_, now, _)) in iter::zip(earlier, measure("Light use", options::measured())) {
+        let figure = format!("{now:.2} (earlier build: {before:.2})");
+        match aim {
+            Some(aim) => table::ratio(name, &figure, if before == now { 1.0 } else { now / before }, aim),
+            None => table::detail(name, figure),
+        }
     }
 }
 
-fn measure(builder: DemoBuilder) -> Vec<(&'static str, f64)> {
-    let bramble = Bramble::start(builder, 1);
-    let functions = Function::many("f", STARTS.into(), 1);
+fn measure(work: &str, builder: DemoBuilder) -> Vec<(&'static str, f64, Option<Aim>)> {
+    let bramble = Bramble::without_functions(builder);
+    bramble.wait_for_rest();
+    let bare_memory = memory_mib(&bramble);
+    bramble.populate(1);
+    let functions = Function::many(STARTS.into(), 1);
     bramble.deploy_asleep(&functions);
-    let docker_run = bramble.docker_run_at_rest();
+    bramble.wait_for_rest();
     let starts = load::run(&bramble.gateways, functions.iter(), 1, STARTS.into());
+    bramble.wait_for_rest();
     let warm = load::run(&bramble.gateways, iter::repeat(&bramble.warm), 200, 3);
-    let failures = starts.iter().chain(&warm).filter(|call| !call.is_correct).count();
-    let mut figures = vec![
-        ("docker run, ms", docker_run),
-        ("A single start: median, ms", load::percentile(&starts, 50)),
-        ("Warm calls: median, ms", load::percentile(&warm, 50)),
-        ("Warm calls: 99th percentile, ms", load::percentile(&warm, 99)),
-        ("Calls that failed", failures as f64),
+    bramble.wait_for_rest();
+
+    let (before, seconds) = (bramble.meter.read(), options::seconds(20));
+    sleep(Duration::from_secs(seconds.into()));
+    let after = bramble.meter.read();
+    let written =
+        (after.node_bytes + after.docker_bytes).saturating_sub(before.node_bytes + before.docker_bytes);
+    let cpu_ms = after.node_cpu_ms.saturating_sub(before.node_cpu_ms);
+    let figures = vec![
+        (
+            "A single start: median, ms",
+            load::percentile(&starts, 50),
+            NO_WORSE,
+        ),
+        ("Warm calls: median, ms", load::percentile(&warm, 50), NO_WORSE),
+        (
+            "Warm calls: 99th percentile, ms",
+            load::percentile(&warm, 99),
+            None,
+        ),
+        (
+            "Idle writes of the nodes and Docker, KiB",
+            written as f64 / 1024.0,
+            NO_WORSE,
+        ),
+        (
+            "Idle CPU time of four nodes, ms per second",
+            cpu_ms as f64 / f64::from(seconds),
+            None,
+        ),
+        (
+            "Memory of four nodes without functions, MiB",
+            bare_memory,
+            NO_WORSE,
+        ),
+        (
+            "Memory of four nodes with idle functions, MiB",
+            memory_mib(&bramble),
+            None,
+        ),
     ];
-    figures.extend(idle(&bramble));
+    load::record_failures(work, &Vec::from_iter(starts.into_iter().chain(warm)));
     figures
 }
 
-fn idle(bramble: &Bramble) -> [(&'static str, f64); 5] {
-    let (meter, pids, seconds) = (Meter::start(bramble), bramble.pids(), options::seconds(20));
-    bramble.demo().wait_for_stable_containers();
-    let read = || (meter.read(), pids.iter().copied().map(ticks).sum::<u64>());
-    let (before, ticks_before) = read();
-    sleep(Duration::from_secs(seconds.into()));
-    let (after, ticks_after) = read();
-    let containers: u64 = bramble
-        .capped
+/// Returns the anonymous memory of the nodes and their containers.
+fn memory_mib(bramble: &Bramble) -> f64 {
+    let capped = &bramble.capped;
+    let nodes: f64 = capped.pids().iter().map(|pid| resident(*pid, "RssAnon")).sum();
+    let containers: u64 = capped
         .groups
         .iter()
         .map(|group| group.used_by_containers().bytes())
         .sum();
-    let kib = |bytes: u64| bytes as f64 / 1024.0;
-    [
-        (
-            "Idle: CPU of all nodes, % of a core",
-            (ticks_after - ticks_before) as f64 / f64::from(seconds),
-        ),
-        (
-            "Idle: memory of all nodes, MiB",
-            pids.iter().map(|pid| resident(*pid, "RssAnon")).sum(),
-        ),
-        ("Idle: memory of all containers, MiB", kib(containers) / 1024.0),
-        (
-            "Idle: written by nodes, KiB",
-            kib(after.node_bytes - before.node_bytes),
-        ),
-        (
-            "Idle: written by Docker, KiB",
-            kib(after.docker_bytes - before.docker_bytes),
-        ),
-    ]
+    nodes + containers as f64 / f64::from(1 << 20)
 }

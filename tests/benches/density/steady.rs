@@ -1,101 +1,183 @@
 //! Measures a steady rate of calls to more sleeping functions than fit in memory at once.
 
-use std::{fs, thread, time::Duration};
+use std::{
+    iter, thread,
+    time::{Duration, Instant},
+};
 
-use tests::{demo::DemoBuilder, preload};
-
-use crate::{bramble::Bramble, costs::Meter, function::Function, load, options, table};
+use crate::{
+    bramble::Bramble,
+    function::Function,
+    load::{self, Call},
+    mixture::{Mixture, Popularity},
+    options,
+    sorts::{JAVASCRIPT, NUMPY, PLAIN_PYTHON, REQUESTS, SHELL, STANDARD},
+    table,
+};
 
 const CALLS_PER_SECOND: u32 = 20;
+const FOUR_LIMITS: &[Option<&str>] = &[Some("64Mi"), Some("96Mi"), None, Some("256Mi")];
 
-pub(crate) fn run() {
-    for namespaces in options::layouts() {
-        Run::prepare(options::measured(), 300, namespaces).measure(30, "");
-    }
+struct Run {
+    work: &'static str,
+    functions: Vec<Function>,
+    has_app: bool,
+    popularity: Popularity,
+    seconds: u32,
+    /// The aims for the median and the 99th percentile, as multiples of `docker run`.
+    aims: [f64; 2],
+}
+
+pub(crate) fn empty() {
+    measure(&Run {
+        work: "Empty Python handlers",
+        functions: Function::many(300, options::namespaces()),
+        has_app: false,
+        popularity: Popularity::Equal,
+        seconds: options::seconds(30),
+        // No slower than e162c446: 54 ms and 190 ms, where `docker run` took 440 ms.
+        aims: [0.123, 0.432],
+    });
+}
+
+pub(crate) fn mixed() {
+    let mixture = Mixture {
+        count: 300,
+        sorts: &[PLAIN_PYTHON, JAVASCRIPT, SHELL],
+        memory_limits: FOUR_LIMITS,
+        has_files: false,
+    };
+    measure(&Run {
+        work: "Three languages, four limits",
+        functions: mixture.functions(),
+        has_app: false,
+        popularity: Popularity::Equal,
+        seconds: options::seconds(30),
+        aims: [0.25, 2.0],
+    });
+}
+
+pub(crate) fn imports() {
+    let mixture = Mixture {
+        count: 300,
+        sorts: &[REQUESTS, REQUESTS, NUMPY, STANDARD, STANDARD, STANDARD],
+        memory_limits: &[None],
+        has_files: true,
+    };
+    measure(&Run {
+        work: "Python with imports",
+        functions: mixture.functions(),
+        has_app: true,
+        popularity: Popularity::Equal,
+        seconds: options::seconds(30),
+        aims: [0.5, 3.0],
+    });
 }
 
 pub(crate) fn thousand() {
-    for namespaces in options::layouts() {
-        Run::prepare(options::measured(), 1000, namespaces).measure(300, "");
-    }
+    let mixture = Mixture {
+        count: 1000,
+        // Half are as in `mixed`, and half as in `imports`.
+        sorts: &[
+            PLAIN_PYTHON,
+            PLAIN_PYTHON,
+            JAVASCRIPT,
+            JAVASCRIPT,
+            SHELL,
+            SHELL,
+            REQUESTS,
+            REQUESTS,
+            NUMPY,
+            STANDARD,
+            STANDARD,
+            STANDARD,
+        ],
+        memory_limits: FOUR_LIMITS,
+        has_files: true,
+    };
+    measure(&Run {
+        work: "1,000 functions of all sorts",
+        functions: mixture.functions(),
+        has_app: true,
+        popularity: Popularity::Zipf,
+        seconds: options::seconds(300),
+        aims: [0.05, 2.0],
+    });
 }
 
-/// Runs the benchmark with the nodes' disk syncs slowed down. Docker's syncs are unaffected.
-pub(crate) fn slow() {
-    let library = preload::library("slow_syncs");
-    for namespaces in options::layouts() {
-        let folder = tempfile::tempdir().expect("a folder can be created");
-        let switch = folder.path().join("slow");
-        let builder = options::measured()
-            .env("LD_PRELOAD", &library)
-            .env("SLOW_SYNCS_SWITCH", &switch);
-        let run = Run::prepare(builder, 300, namespaces);
-        fs::write(switch, "").expect("the folder exists");
-        run.measure(30, ", with syncs of 100 ms");
+fn measure(run: &Run) {
+    let Run { work, seconds, .. } = *run;
+    table::heading(&format!(
+        "{work}: {} at zero in {} namespaces, called {CALLS_PER_SECOND} times a second for {seconds} s (seed {})",
+        run.functions.len(),
+        options::namespaces(),
+        options::seed(),
+    ));
+    let bramble = Bramble::start(options::measured(), options::namespaces());
+    // Measure the baseline first, so that the number of sandboxes cannot affect it.
+    let docker_run = ("docker run", bramble.docker_run_at_rest());
+    if run.has_app {
+        bramble.deploy_app();
     }
-}
-
-struct Run {
-    bramble: Bramble,
-    functions: Vec<Function>,
-    namespaces: usize,
-}
-
-impl Run {
-    fn prepare(builder: DemoBuilder, count: usize, namespaces: usize) -> Self {
-        let bramble = Bramble::start(builder, namespaces);
-        let functions = Function::many("f", count, namespaces);
-        bramble.deploy_asleep(&functions);
-        Self {
-            bramble,
-            functions,
-            namespaces,
-        }
-    }
-
-    fn measure(self, default_seconds: u32, remark: &str) {
-        let Self {
-            bramble,
-            functions,
-            namespaces,
-        } = self;
-        let seconds = options::seconds(default_seconds);
-        table::heading(&format!(
-            "{} Python functions at zero {}, called {CALLS_PER_SECOND} times a second for {seconds} s{remark}",
-            functions.len(),
-            table::layout(namespaces),
-        ));
-        let meter = Meter::start(&bramble);
-        let docker_run = bramble.docker_run_at_rest();
-        bramble.watch(|| {
-            let start = meter.read();
-            let (calls, thirds) = thread::scope(|scope| {
-                let calls = scope.spawn(|| {
-                    load::run(
-                        &bramble.gateways,
-                        load::at_random(&functions),
-                        CALLS_PER_SECOND,
-                        seconds,
-                    )
-                });
-                let thirds = [(); 2].map(|()| {
+    let started = Instant::now();
+    bramble.deploy_asleep(&run.functions);
+    let deployed = started.elapsed();
+    bramble.wait_for_rest();
+    let start = bramble.meter.read();
+    table::detail(
+        "Preparation",
+        format!(
+            "deployed after {deployed:.0?}, at rest after {:.0?} with {} containers",
+            started.elapsed(),
+            start.created.saturating_sub(start.removed)
+        ),
+    );
+    let order = || run.popularity.pick(&run.functions);
+    bramble.watch(work, || {
+        let mut costs = vec![start];
+        let calls = thread::scope(|scope| {
+            scope.spawn(|| {
+                for _ in 0..2 {
                     thread::sleep(Duration::from_secs(seconds.into()) / 3);
-                    meter.read()
-                });
-                (calls.join().expect("the load does not panic"), thirds)
+                    costs.push(bramble.meter.read());
+                }
             });
-            table::ratio("Median", load::percentile(&calls, 50), docker_run, 0.25);
-            table::ratio("99th percentile", load::percentile(&calls, 99), docker_run, 2.0);
-            load::print_failures("Calls that failed", &calls);
-            // The first third of the calls are mostly cold starts. The last third show the effect of any backlog.
-            let third = calls.len() / 3;
-            for (name, calls, before, after) in [
-                ("First third", &calls[..third], &start, &thirds[0]),
-                ("Last third", &calls[2 * third..], &thirds[1], &meter.read()),
-            ] {
-                table::row(name, load::latency(calls));
-                table::row("  Per call", after.per_call(before, calls.len()));
-            }
+            load::run(&bramble.gateways, order(), CALLS_PER_SECOND, seconds)
         });
+        costs.push(bramble.meter.read());
+        for ((name, percent), aim) in iter::zip([("median", 50), ("99th percentile", 99)], run.aims) {
+            table::duration(
+                &format!("{work}: {name}"),
+                load::percentile(&calls, percent),
+                docker_run,
+                aim,
+            );
+        }
+        load::record_failures(work, &calls);
+        // The first third of the calls are mostly cold starts. The last third show the effect of any backlog.
+        let thirds = calls.chunks(calls.len().div_ceil(3)).zip(costs.windows(2));
+        for (name, (calls, costs)) in iter::zip(["First third", "Second third", "Last third"], thirds) {
+            let loaded = 100 * calls.iter().filter(|call| call.was_loaded).count() / calls.len();
+            table::detail(
+                name,
+                format!("{}; {loaded}% met a loaded function", load::latency(calls)),
+            );
+            costs[1].print_since(&costs[0], calls.len());
+        }
+        print_slowest(&calls, order());
+    });
+}
+
+fn print_slowest<'a>(calls: &[Call], functions: impl Iterator<Item = &'a Function>) {
+    let mut calls = Vec::from_iter(calls.iter().zip(functions).enumerate());
+    calls.sort_by(|(_, (a, _)), (_, (b, _))| b.milliseconds.total_cmp(&a.milliseconds));
+    for (number, (call, function)) in calls.into_iter().take(5) {
+        table::detail(
+            &format!(
+                "Slow call at {:.2} s",
+                number as f64 / f64::from(CALLS_PER_SECOND)
+            ),
+            format!("{}: {}", table::time(call.milliseconds), function.describe()),
+        );
     }
 }

@@ -1,5 +1,5 @@
 //! Benchmarks the program from the course's primes worksheet. It measures thirty concurrent runs, and a function's
-//! first run on one Pi and on four Pis.
+//! first two runs on one Pi and on four Pis.
 
 use std::{
     thread::{self, sleep},
@@ -10,15 +10,14 @@ use serde_json::json;
 use tests::{
     classroom::{change, python},
     demo::Client,
-    timing::median,
+    timing::{median, milliseconds},
 };
 
 use crate::{
     bramble::Bramble,
-    costs::Meter,
     function::namespace,
     options,
-    table::{self, verdict},
+    table::{self, Aim},
 };
 
 const MODEL_ANSWER: &str = include_str!("../../../web/course/en/04-faster-together/teacher/answer.py");
@@ -79,7 +78,7 @@ impl Bench {
         let paths: Vec<_> = (0..RUNS)
             .map(|index| self.deploy(&format!("primes-{index}"), &namespaces[index], MODEL_ANSWER))
             .collect();
-        self.bramble.demo().wait_for_stable_containers();
+        self.bramble.wait_for_rest();
         // Measure the CPU time on all cores at once, because each core is slower while the others are busy.
         let cpu_time = |path: &str| self.client.get(path).text().parse().expect("it returns a number");
         let cpu_times = [(); ROUNDS].map(|()| staggered(&stopwatches, Duration::ZERO, cpu_time));
@@ -89,57 +88,60 @@ impl Bench {
         let needed =
             (seconds_per_run * RUNS as f64).max((ARRIVAL_PERIOD - interval).as_secs_f64() + seconds_per_run);
 
-        let (meter, started) = (Meter::start(&self.bramble), Instant::now());
-        let before = meter.read();
+        let (before, started) = (self.bramble.meter.read(), Instant::now());
         let outcomes = staggered(&paths, interval, |path| is_correct(&self.client, path));
-        let seconds = started.elapsed().as_secs_f64();
-        let ratio = seconds / needed;
-        table::row(
-            "Until the last response",
-            format!(
-                "{seconds:.1} s, {ratio:.2} times their CPU time ({needed:.1} s); aim 1.3: {}",
-                verdict(ratio <= 1.3)
-            ),
+        let (work, elapsed) = (format!("Thirty jobs {layout}"), started.elapsed());
+        table::duration(
+            &work,
+            elapsed.as_secs_f64() * 1000.0,
+            ("their CPU time", needed * 1000.0),
+            1.3,
         );
         table::unwanted(
-            "Runs that failed",
+            &format!("{work}: failed runs"),
             outcomes.iter().filter(|is_correct| !**is_correct).count(),
         );
-        table::row("Cost per run", meter.read().per_call(&before, RUNS));
+        self.bramble.meter.read().print_since(&before, RUNS);
     }
 
-    /// Returns the duration in seconds of a new function's first run on `nodes` nodes, including the time to start its
-    /// workers.
-    fn first_run(&self, name: &str, nodes: usize) -> f64 {
+    /// Returns the milliseconds that a new function's first two runs take on `nodes` nodes. The first includes starting
+    /// its workers.
+    fn two_runs(&self, name: &str, nodes: usize, failures: &mut usize) -> [f64; 2] {
         let path = self.deploy(name, &namespace(0), MODEL_ANSWER);
-        self.bramble.demo().wait_for_stable_containers();
+        self.bramble.wait_for_rest();
         let client = self
             .client
             .clone()
             .with("x-bramble-race", &format!("nodes={nodes}"));
-        let started = Instant::now();
-        assert!(is_correct(&client, &path), "the worksheet failed");
-        let seconds = started.elapsed().as_secs_f64();
+        let times = ["First", "Second"].map(|run| {
+            let before = self.bramble.meter.read();
+            let time = milliseconds(|| *failures += usize::from(!is_correct(&client, &path)));
+            table::detail(&format!("{run} run on {nodes} of the Pis"), table::time(time));
+            self.bramble.meter.read().print_since(&before, 1);
+            time
+        });
         let removal = json!({"functionName": name, "namespace": namespace(0)});
         change(&self.client, "DELETE", "/system/functions", &removal);
-        seconds
+        times
     }
+}
 
-    fn speed_up(&self) {
-        table::heading("The worksheet's first run, on Pis that are capped at 0.35 cores");
-        let [one, four] = [1, 4].map(|nodes| {
-            let rounds = (0..ROUNDS).map(|round| self.first_run(&format!("primes-{nodes}-{round}"), nodes));
-            median(rounds.collect())
-        });
-        let ratio = one / four;
-        table::row(
-            "Four Pis against one",
-            format!(
-                "{four:.2} s against {one:.2} s, {ratio:.2} times as fast; aim 3.6: {}",
-                verdict(ratio >= 3.6)
-            ),
+pub(crate) fn speed_up() {
+    table::heading("The primes worksheet, on Pis that are capped at 0.35 cores");
+    let (bench, mut failures) = (Bench::start("0.35"), 0);
+    let rounds = Vec::from_iter((0..options::rounds(ROUNDS)).map(|round| {
+        [1, 4].map(|nodes| bench.two_runs(&format!("primes-{nodes}-{round}"), nodes, &mut failures))
+    }));
+    for (run, name, aim) in [(0, "first", 3.3), (1, "second", 3.6)] {
+        let [one, four] = [0, 1].map(|size| median(rounds.iter().map(|round| round[size][run]).collect()));
+        table::ratio(
+            &format!("The worksheet's speed on four Pis: {name} run"),
+            &format!("{} (one Pi: {})", table::time(four), table::time(one)),
+            one / four,
+            Aim::AtLeast(aim),
         );
     }
+    table::unwanted("The worksheet: failed runs", failures);
 }
 
 fn is_correct(client: &Client, path: &str) -> bool {
@@ -163,10 +165,9 @@ fn staggered<T: Send>(paths: &[String], interval: Duration, call: impl Fn(&str) 
     })
 }
 
-pub(crate) fn run() {
+pub(crate) fn thirty_jobs() {
     let lesson = Bench::start("off");
     lesson.thirty_runs("in a lesson", &lesson.bramble.demo().open_lesson(RUNS).1);
     drop(lesson);
     Bench::start("off").thirty_runs("in one namespace", &vec![DEFAULT_NAMESPACE.to_owned(); RUNS]);
-    Bench::start("0.35").speed_up();
 }

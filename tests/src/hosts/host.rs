@@ -193,6 +193,11 @@ impl Host {
         kill_process(node, signal).expect("the node is a child process");
     }
 
+    /// Returns the node's process id.
+    pub fn pid(&self) -> i32 {
+        self.node.as_ref().expect("the host is on").id().cast_signed()
+    }
+
     /// Returns whether the host is powered on.
     pub fn is_on(&self) -> bool {
         self.node.is_some()
@@ -298,8 +303,7 @@ impl Host {
 
     /// Reads the number after `label` in one of the node's `/proc` files.
     fn proc_value(&self, file: &str, label: &str) -> u64 {
-        let node = self.node.as_ref().expect("the host is on");
-        let text = fs::read_to_string(format!("/proc/{}/{file}", node.id())).unwrap_or_default();
+        let text = fs::read_to_string(format!("/proc/{}/{file}", self.pid())).unwrap_or_default();
         let line = text.lines().find_map(|line| line.strip_prefix(label));
         let number = line.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
         number.unwrap_or_else(|| panic!("no {label} in {text:?}"))

@@ -1,0 +1,86 @@
+//! A loop-mounted file system that stands for an SD card. It models a card's rate of writes, but not its stalls.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use rustix::fs::{major, minor};
+use tempfile::TempDir;
+
+use crate::process::output;
+
+/// Only cgroup v1 can throttle a device for the whole computer, including the kernel's own writes.
+pub(super) const BLKIO: &str = "/sys/fs/cgroup/blkio";
+
+/// The rates of an old card. A1 cards promise 500 writes a second.
+const LIMITS: [(&str, u32); 2] = [
+    ("blkio.throttle.write_iops_device", 100),
+    ("blkio.throttle.write_bps_device", 10_000_000),
+];
+
+pub(super) struct Drive {
+    pub(super) root: PathBuf,
+    /// The loop device, as `MAJOR:MINOR`.
+    device: String,
+    _folder: TempDir,
+}
+
+impl Drive {
+    pub(super) fn mount() -> Self {
+        let folder = tempfile::tempdir().expect("a folder can be created");
+        let (file, root) = (folder.path().join("card.img"), folder.path().join("card"));
+        fs::create_dir(&root).expect("the folder is writable");
+        // Initialising the file system in the background would count as writes.
+        let eager = "lazy_itable_init=0,lazy_journal_init=0";
+        output(
+            Command::new("mkfs.ext4")
+                .args(["-q", "-E", eager])
+                .arg(&file)
+                .arg("4G"),
+        );
+        output(
+            Command::new("mount")
+                .args(["-o", "loop,noatime,commit=30"])
+                .args([&file, &root]),
+        );
+        let device = fs::metadata(&root).expect("it is mounted").dev();
+        Self {
+            root,
+            device: format!("{}:{}", major(device), minor(device)),
+            _folder: folder,
+        }
+    }
+
+    pub(super) fn throttle(&self, is_slow: bool) {
+        for (file, limit) in LIMITS {
+            let rule = format!("{} {}", self.device, if is_slow { limit } else { 0 });
+            fs::write(Path::new(BLKIO).join(file), rule).expect("the kernel can throttle devices");
+        }
+    }
+
+    pub(super) fn flush(&self) {
+        output(Command::new("sync").arg("--file-system").arg(&self.root));
+    }
+
+    pub(super) fn written_bytes(&self) -> u64 {
+        let stat =
+            fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device)).expect("the device exists");
+        let sectors = stat
+            .split_whitespace()
+            .nth(6)
+            .and_then(|field| field.parse::<u64>().ok());
+        512 * sectors.expect("the kernel counts writes")
+    }
+}
+
+impl Drop for Drive {
+    fn drop(&mut self) {
+        // This also frees the loop device.
+        _ = Command::new("umount").arg("--lazy").arg(&self.root).status();
+        // The limits would otherwise apply to the device's next user.
+        self.throttle(false);
+    }
+}

@@ -1,0 +1,31 @@
+//! Runs the other programs that the benchmark needs.
+
+use std::process::{Child, Command};
+
+/// A process that is killed on drop.
+pub(crate) struct Background(Child);
+
+impl Background {
+    pub(crate) fn start(command: &mut Command) -> Self {
+        Self(
+            command
+                .spawn()
+                .unwrap_or_else(|error| panic!("{command:?}: {error}")),
+        )
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        _ = self.0.wait();
+    }
+}
+
+/// Runs a command that must succeed, and returns its output.
+pub(crate) fn output(command: &mut Command) -> String {
+    match command.output() {
+        Ok(output) if output.status.success() => String::from_utf8_lossy(&output.stdout).trim().to_owned(),
+        failure => panic!("{command:?}: {failure:?}"),
+    }
+}
