@@ -200,11 +200,11 @@ pub struct StartPolicy {
     /// The loading replicas whose sandbox keeps its parent interpreter, extended by their imports. For all other
     /// replicas, the parent is ended.
     pub forking: BTreeSet<ReplicaId>,
-    /// The keys of the vacant sandboxes to remove. They leave the [`SandboxStock`] at once.
+    /// The keys of the vacant sandboxes to remove. They exit and leave the [`SandboxStock`] at once.
     pub discard: BTreeSet<String>,
     /// The pool to fill, until it has `size` unused sandboxes whose parent interpreters include its `imports`.
     pub refill: Option<Pool>,
-    /// Whether no call is waiting, so that dead containers may be removed.
+    /// Whether no call is waiting, so that the containers from before a reboot may be removed.
     pub is_calm: bool,
 }
 
@@ -232,6 +232,8 @@ pub struct VacantSandbox {
     pub kind: SandboxKind,
     /// The namespace that has used it, if any.
     pub namespace: Option<String>,
+    /// The time since it was recycled, or zero if it is unused.
+    pub vacant_for: Duration,
     /// The modules that its parent interpreter has imported.
     pub imports: Imports,
     /// The memory of its parent interpreter.

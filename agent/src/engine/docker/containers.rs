@@ -26,6 +26,11 @@ pub(super) fn label<'a>(container: &'a ContainerSummary, name: &str) -> Option<&
     container.labels.as_ref()?.get(name)
 }
 
+/// Whether the container has processes, even frozen ones.
+pub(super) fn is_alive(container: &ContainerSummary) -> bool {
+    matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED))
+}
+
 impl DockerEngine {
     /// Lists this node's containers, running or not, optionally only those of `replica`.
     pub(super) async fn containers(
@@ -58,7 +63,7 @@ impl DockerEngine {
             self.listing.set(version, &containers);
         }
         self.freezer.clear_cache();
-        self.sandboxes.add_labels(&mut containers);
+        self.sandboxes.relabel(&mut containers);
         if let Some(replica) = replica.map(|replica| replica.to_string()) {
             containers.retain(|container| label(container, labels::REPLICA) == Some(&replica));
         }
@@ -74,7 +79,7 @@ impl DockerEngine {
             return self.containers(docker, None).await;
         };
         let mut containers = listed.to_vec();
-        self.sandboxes.add_labels(&mut containers);
+        self.sandboxes.relabel(&mut containers);
         Ok(containers)
     }
 
@@ -97,12 +102,11 @@ impl DockerEngine {
     /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
     /// moves to another bramble.
     pub(super) async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
-        for container in self.containers(docker, None).await? {
+        let containers = self.containers(docker, None).await?;
+        self.sandboxes.find_old(&containers);
+        for container in containers {
             let labels = container.labels.unwrap_or_default();
-            // Keep only sandboxes that are still running. After a reboot, a used sandbox is no longer linked to its
-            // replica, but still occupies the container name that the replica needs.
             let is_sandbox = labels.contains_key(labels::SANDBOX)
-                && matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED))
                 && labels.get(labels::BRAMBLE) == Some(&self.config.bramble);
             if !is_sandbox && Labels::read(&labels, &self.config.bramble).is_none() {
                 let id = container.id.unwrap_or_default();
@@ -147,6 +151,9 @@ impl DockerEngine {
             return Ok(());
         }
         for container in self.containers_of(&connection.docker, replica).await? {
+            if self.sandboxes.abandon(&container) {
+                continue;
+            }
             self.stop_container(connection, &container, grace).await?;
             self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
@@ -165,7 +172,7 @@ impl DockerEngine {
         let _change = self.listing.change();
         // A frozen process does not receive signals.
         _ = self.resume(connection, container).await;
-        if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
+        if is_alive(container) {
             let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
             let options = StopContainerOptionsBuilder::default().t(seconds).build();
             let docker = connection
@@ -218,7 +225,7 @@ impl DockerEngine {
             }
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
-                let ending = self.exits.get(&connection.docker, &id, tag).await;
+                let ending = self.exits.get(&connection.docker, container).await;
                 if ending.as_ref().err().and_then(status) == Some(404) {
                     // The container has been removed since it was listed.
                     return Ok(None);

@@ -36,8 +36,9 @@ pub const RUNTIME: &str = "bramble.runtime";
 /// The key of a container that was started as a sandbox. The labels of the replica that runs in it are stored in a
 /// folder named after this key.
 pub const SANDBOX: &str = "bramble.sandbox";
-/// The sandbox's kind, as JSON.
-pub const SANDBOX_KIND: &str = "bramble.sandbox-kind";
+/// The sandbox's kind, as JSON. Before version 0.9, limits were fixed and the label was `bramble.sandbox-kind`. The
+/// different names keep each version from reusing the other's sandboxes.
+pub const SANDBOX_KIND: &str = "bramble.kind";
 
 /// The random prefix of a replica's log lines in a recycled sandbox.
 pub const TAG: &str = "bramble.tag";

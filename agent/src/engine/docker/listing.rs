@@ -7,8 +7,9 @@ use bollard::models::ContainerSummary;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The age at which the cached container list expires, in case a Docker event was missed.
-const MAX_AGE: Duration = Duration::from_secs(5);
+/// The age at which the cached container list expires, in case a Docker event was missed. On a quiet node, the
+/// agent's periodic listing renews it sooner, so that no call has to.
+const MAX_AGE: Duration = Duration::from_secs(30);
 
 /// A cached list of this node's containers, valid until an event or a request may have changed them. Clones share the
 /// cache.
@@ -43,9 +44,12 @@ impl Listing {
     /// Caches a container list, unless the cache was invalidated after the list was requested. `version` is the cache's
     /// version at the time of the request.
     pub(super) fn set(&self, version: u64, containers: &[ContainerSummary]) {
-        // Drop the mounts, which are the largest part of each entry and are never read.
+        // Drop the parts that are never read, because the list is copied after each assignment.
         let trimmed = |container: &ContainerSummary| ContainerSummary {
             mounts: None,
+            ports: None,
+            command: None,
+            host_config: None,
             ..container.clone()
         };
         let mut inner = self.0.lock();

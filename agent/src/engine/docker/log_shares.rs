@@ -107,12 +107,16 @@ impl LogShares {
         let alive = containers
             .iter()
             .filter(|container| matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)));
+        // A vacant sandbox stays attached, because its next function is in the same namespace.
+        let ids: HashSet<_> = alive
+            .clone()
+            .filter_map(|container| container.id.as_ref())
+            .collect();
         let mut limited: Vec<_> = alive
             .filter_map(|container| Some((container, container.id.as_ref()?, share_of(container)?)))
             .collect();
         limited.sort_by_key(|(container, ..)| container.created);
         let (mut readers, mut ledger) = (self.readers.lock(), self.ledger.lock());
-        let ids: HashSet<_> = limited.iter().map(|(_, id, _)| *id).collect();
         readers
             .retain(|id, reader| ids.contains(id) && reader.as_ref().is_none_or(|task| !task.is_finished()));
         // Keep a namespace's rate limiter after its containers exit, so that restarting them does not grant a new

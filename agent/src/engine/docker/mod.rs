@@ -79,7 +79,7 @@ use super::{
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
-use crate::{images::Sources, logs::Tails};
+use crate::{images::Sources, logs::Tails, publish::publish};
 use callers::Callers;
 use cgroups::Cgroups;
 pub use client::connect;
@@ -176,6 +176,7 @@ impl DockerEngine {
     /// Creates an engine that is not connected yet.
     pub fn new(config: DockerConfig) -> Self {
         let closed = ClosedInterfaces::default();
+        let changed = Arc::<Notify>::default();
         let group = CpuGroup::of(config.node);
         let cgroups = Cgroups {
             parent: group.cap().map(|_| group.name().to_owned()),
@@ -189,7 +190,7 @@ impl DockerEngine {
             )
             .for_system(&config.root),
             networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
-            sandboxes: Sandboxes::new(config.sandboxes_dir.clone()),
+            sandboxes: Sandboxes::new(config.sandboxes_dir.clone(), changed.clone()),
             closed_interfaces: closed,
             config,
             connection: Mutex::default(),
@@ -202,7 +203,7 @@ impl DockerEngine {
             cgroups,
             log_shares: LogShares::default(),
             output: Feeds::default(),
-            changed: Arc::default(),
+            changed,
             images_changed: Arc::default(),
         }
     }
@@ -332,12 +333,17 @@ impl Engine for DockerEngine {
             ));
         }
         self.exits.keep_only(&containers);
-        self.observe_sandboxes(&containers);
+        self.sandboxes.observe(&containers);
         self.log_shares.watch(&connection.docker, &containers);
         self.output
             .watch(&connection.docker, &containers, &self.config.bramble);
         for container in containers {
-            list.extend(self.observe_replica(&connection, &container).await?);
+            // The previous agent may have abandoned an exited container beside the replica's current one.
+            if let Some((replica, seen)) = self.observe_replica(&connection, &container).await?
+                && (containers::is_alive(&container) || !list.contains_key(&replica))
+            {
+                list.insert(replica, seen);
+            }
         }
         self.callers.update(&list);
         self.maintain_networks(&connection.docker, &list).await;
@@ -363,7 +369,7 @@ impl Engine for DockerEngine {
     }
 
     fn set_start_policy(&self, policy: StartPolicy) {
-        self.start_queue.set_urgent(policy.urgent.clone());
+        publish(&self.start_queue.urgent, policy.urgent.clone());
         self.sandboxes.set_policy(policy);
     }
 
@@ -388,7 +394,7 @@ impl Engine for DockerEngine {
     }
 
     async fn keep_sandboxes(&self, stop: CancellationToken) {
-        self.maintain_pools(stop).await;
+        self.maintain_sandboxes(stop).await;
     }
 
     async fn prepare_renewal(

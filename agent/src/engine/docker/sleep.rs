@@ -18,7 +18,7 @@ pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
     name(container).ends_with(ASLEEP_SUFFIX)
 }
 
-pub(super) fn name(container: &ContainerSummary) -> &str {
+fn name(container: &ContainerSummary) -> &str {
     let names = container.names.as_deref().unwrap_or_default();
     // Docker prefixes names with a slash.
     names.first().map_or("", |name| name.trim_start_matches('/'))
@@ -31,6 +31,12 @@ impl DockerEngine {
         connection: &Connection,
         replica: ReplicaId,
     ) -> Result<(), EngineError> {
+        if let Some(id) = self.sandboxes.container_of(replica)
+            && self.freezer.set(&id, true).await.is_ok()
+        {
+            self.frozen.lock().insert(replica, id);
+            return Ok(());
+        }
         for container in self.containers(&connection.docker, Some(replica)).await? {
             if container.state == Some(Shown::RUNNING) {
                 let id = container.id.unwrap_or_default();
@@ -127,7 +133,7 @@ impl DockerEngine {
         container: &ContainerSummary,
         egress: &Egress,
     ) -> Result<(), EngineError> {
-        let _permit = self.start_queue.acquire(replica).await;
+        let _permit = self.start_queue.acquire(Some(replica)).await;
         if !egress.is_all() {
             self.ensure_network(&connection.docker, egress).await?;
         }

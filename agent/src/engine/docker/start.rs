@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, memory::tuning::PATIENCE, message};
+use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, message};
 use bollard::{
     errors::Error,
     models::{ContainerCreateBody, ContainerSummary},
     query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
 };
-use tokio::time::timeout;
 
 use super::{
     Connection, DockerEngine,
@@ -56,20 +55,13 @@ impl DockerEngine {
             if is_running {
                 return Ok(());
             }
-            self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
-                .await?;
+            if !self.sandboxes.abandon(&container) {
+                self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
+                    .await?;
+            }
         }
         let labels = Labels::new(replica, desired, generation);
         if self.start_in_sandbox(connection, &labels, desired).await? {
-            return Ok(());
-        }
-        // Calls often follow a deployment, and a replica with a waiting call may use the pool's reserve.
-        if self.sandboxes.has_vacant_for(desired)
-            && timeout(PATIENCE, self.start_queue.until_urgent(replica))
-                .await
-                .is_ok()
-            && self.start_in_sandbox(connection, &labels, desired).await?
-        {
             return Ok(());
         }
         let spec = &desired.spec;
@@ -78,8 +70,8 @@ impl DockerEngine {
             .ensure(&connection.docker, desired, &connection.platforms, progress)
             .await?;
         progress(Message::default());
-        let _permit = self.start_queue.acquire(replica).await;
-        // Try the vacant sandboxes again, because a call may have arrived while this start was queued.
+        let _permit = self.start_queue.acquire(Some(replica)).await;
+        // Try the vacant sandboxes again, because one may have become vacant while this start was queued.
         if self.start_in_sandbox(connection, &labels, desired).await?
             || self.start_in_new_sandbox(connection, &labels, desired).await?
         {
@@ -119,7 +111,11 @@ impl DockerEngine {
         devices::attach(&mut body, &device_files);
         self.set_image(connection, &mut body, &image, !device_files.is_empty())
             .await?;
-        let name = create::container_name(replica, spec.name.name(), self.config.node);
+        let mut name = create::container_name(replica, spec.name.name(), self.config.node);
+        if self.sandboxes.has_abandoned() {
+            // The replica's old container may still have the usual name.
+            name = format!("{name}-{}", sandboxes::random_key());
+        }
         self.launch(connection, &name, body, Some(desired)).await
     }
 

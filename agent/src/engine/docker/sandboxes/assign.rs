@@ -1,12 +1,19 @@
 //! Assigns sandboxes to replicas.
 
-use std::{collections::HashMap, fs::File, io};
+use std::{fs::File, io, time::Duration};
 
-use api::{FunctionName, functions::sandboxes::SandboxKind, leader::sync::DesiredReplica};
-use tokio::{task::spawn_blocking, time::Instant};
+use api::{
+    ReplicaId, ToMessage,
+    functions::{imports::Imports, sandboxes::SandboxKind},
+    leader::sync::DesiredReplica,
+};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
 use tracing::{debug, warn};
 
-use super::{Occupant, Sandbox, Vacant, folder, pool::folder_failed, random_key};
+use super::{Claim, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key};
 use crate::engine::{
     EngineError,
     docker::{
@@ -17,6 +24,32 @@ use crate::engine::{
     hostname, sandbox_kind,
 };
 
+/// The time limit for a watchdog to start, which allows for reading it from a busy card.
+const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Sandboxes {
+    /// Claims the best vacant sandbox whose watchdog is still waiting.
+    pub(super) fn take(
+        &self,
+        kind: &SandboxKind,
+        namespace: &str,
+        replica: ReplicaId,
+    ) -> Option<(Claim<'_>, Vacant)> {
+        let mut inventory = self.lock();
+        let is_waiting = |index: &usize| {
+            let folder = self.home.join(&inventory.vacant[*index].sandbox.key);
+            folder::open_pipe(&folder, folder::VACANT).is_ok()
+        };
+        let index = inventory.available(kind, namespace).find(is_waiting)?;
+        let vacant = inventory.vacant.remove(index);
+        let tenancy = vacant.sandbox.tenancy(replica);
+        Some((
+            self.claim(&mut inventory, &vacant.sandbox.key, Some(tenancy)),
+            vacant,
+        ))
+    }
+}
+
 impl DockerEngine {
     /// Starts a replica in a vacant sandbox. Returns `false` if none is available.
     pub(in crate::engine::docker) async fn start_in_sandbox(
@@ -25,35 +58,21 @@ impl DockerEngine {
         labels: &Labels,
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
-        let is_urgent = self.start_queue.is_urgent(labels.replica);
-        let namespace = desired.spec.name.namespace();
-        let Some(kind) = sandbox_kind(desired)
-            .filter(|kind| self.sandboxes.lock().is_available(kind, namespace, is_urgent))
-        else {
+        let Some(kind) = sandbox_kind(desired).filter(|_| self.sandboxes.has_vacant_for(desired)) else {
             return Ok(false);
         };
         self.confirm_rules(&kind.egress).await?;
-        let mut assignment = self.assignment(labels, desired);
-        let Some((sandbox, pipe)) = self.take(&kind, &desired.spec.name, is_urgent, &mut assignment.labels)
+        let Some((claim, vacant)) = self
+            .sandboxes
+            .take(&kind, desired.spec.name.namespace(), labels.replica)
         else {
             return Ok(false);
         };
-        let tag = assignment.labels.get(TAG).map(String::as_str);
-        self.output
-            .add(&connection.docker, &sandbox.container, labels, tag);
-        let home = self.sandboxes.home.clone();
-        let assigned = spawn_blocking(move || {
-            let _starts_when_closed = pipe;
-            folder::assign(&home, &sandbox.key, &assignment)
-        });
-        if let Err(error) = assigned.await.map_err(io::Error::other).flatten() {
-            warn!(%error, replica = %labels.replica, "failed to assign a sandbox");
-            self.remove(&connection.docker, &sandbox.container).await?;
-            return Ok(false);
+        let assigned = self.assign(connection, claim, vacant, labels, desired).await;
+        if let Err(error) = &assigned {
+            warn!(error = %error.message(), replica = %labels.replica, "failed to assign a sandbox");
         }
-        debug!(replica = %labels.replica, "assigned a sandbox");
-        self.sandboxes.lock().changed_at = Some(Instant::now());
-        Ok(true)
+        Ok(assigned.is_ok())
     }
 
     /// Starts a replica in a new sandbox that can be recycled later. Returns `false` if the replica cannot use a
@@ -67,27 +86,115 @@ impl DockerEngine {
         let Some(kind) = sandbox_kind(desired).filter(|_| desired.spec.idle_limit(None).is_some()) else {
             return Ok(false);
         };
-        let (key, assignment) = (random_key(), self.assignment(labels, desired));
-        let _claim = self
-            .sandboxes
-            .claim(&mut self.sandboxes.lock(), &key, labels.replica);
-        let body = self.prepare_sandbox(connection, &kind, &key).await?;
-        let occupant = Occupant {
-            is_new: true,
-            ..Occupant::new(assignment.labels.clone(), None)
-        };
-        self.sandboxes.lock().assigned.insert(key.clone(), occupant);
-        // Name the container after the sandbox key, because the replica's previous sandbox may still have the replica's
-        // name.
-        let (home, name) = (self.sandboxes.home.clone(), self.sandbox_name(&key));
-        let assigned = spawn_blocking(move || folder::assign(&home, &key, &assignment));
-        assigned
-            .await
-            .map_err(io::Error::other)
-            .flatten()
-            .map_err(folder_failed)?;
-        self.launch(connection, &name, body, Some(desired)).await?;
+        let (claim, sandbox) = self.create_sandbox(connection, &kind).await?;
+        let tenancy = Some(sandbox.tenancy(labels.replica));
+        self.sandboxes.lock().claimed.insert(sandbox.key.clone(), tenancy);
+        self.assign(connection, claim, Vacant::new(sandbox, None), labels, desired)
+            .await?;
         Ok(true)
+    }
+
+    /// Gives a sandbox its parent interpreter, its limits and then its function. The parent must never see the function's
+    /// files, and the function must never run without its limits.
+    async fn assign(
+        &self,
+        connection: &Connection,
+        claim: Claim<'_>,
+        vacant: Vacant,
+        labels: &Labels,
+        desired: &DesiredReplica,
+    ) -> Result<(), EngineError> {
+        let mut sandbox = vacant.sandbox;
+        let is_forking = self
+            .sandboxes
+            .lock()
+            .policy
+            .as_ref()
+            .is_some_and(|policy| policy.forking.contains(&labels.replica));
+        let imports = if is_forking {
+            sandbox.parent.imports.union(self.imports_of(desired))
+        } else {
+            Imports::NONE
+        };
+        self.set_imports(connection, &mut sandbox, imports).await?;
+        self.set_limits(connection, &sandbox, Some(&desired.spec)).await?;
+        let pipe = self.wait_for_pipe(&sandbox, folder::START).await?;
+
+        let mut assignment = self.assignment(labels, desired);
+        let (function, container) = (desired.spec.name.clone(), sandbox.container.clone());
+        // Register the function's address now, because the function may use the key-value store before the containers
+        // are next listed.
+        if vacant.namespace.is_some() {
+            let earlier = usage::of(&self.cgroups, &container).unwrap_or_default().cpu_time;
+            assignment.labels.extend([
+                (EARLIER_CPU_TIME.to_owned(), earlier.as_micros().to_string()),
+                (TAG.to_owned(), random_key()),
+            ]);
+            self.callers
+                .set_occupant(sandbox.address, Some(function), container.clone());
+        } else {
+            self.callers.add(sandbox.address, function, container.clone());
+        }
+        let tag = assignment.labels.get(TAG).map(String::as_str);
+        self.output.add(&connection.docker, &container, labels, tag);
+        let (home, key) = (self.sandboxes.home.clone(), sandbox.key.clone());
+        let occupant = Occupant {
+            labels: assignment.labels.clone(),
+            parent: sandbox.parent.memory,
+            sandbox: Some(sandbox),
+            ..Occupant::default()
+        };
+        // The function starts even if this task is cancelled from here on, so the replica must be listed.
+        claim.settle(|inventory| _ = inventory.assigned.insert(key.clone(), occupant));
+        let assigned = spawn_blocking(move || {
+            let _starts_when_closed = pipe;
+            folder::assign(&home, &key, &assignment)
+        });
+        if let Err(error) = assigned.await.map_err(io::Error::other).flatten() {
+            self.remove(&connection.docker, &container).await?;
+            return Err(preparation_failed(error));
+        }
+        debug!(replica = %labels.replica, "assigned a sandbox");
+        Ok(())
+    }
+
+    /// Makes the parent interpreter of a claimed sandbox have `imports`.
+    pub(super) async fn set_imports(
+        &self,
+        connection: &Connection,
+        sandbox: &mut Sandbox,
+        imports: Imports,
+    ) -> Result<(), EngineError> {
+        if !sandbox.is_countable {
+            // Such a sandbox gets no parent. Recording the imports keeps the planner from asking again.
+            sandbox.parent.imports = imports;
+            return Ok(());
+        }
+        if !sandbox.parent.imports.includes(imports) {
+            // The previous function's limits may be too low for importing.
+            self.set_limits(connection, sandbox, None).await?;
+        }
+        self.prepare_parent(sandbox, imports)
+            .await
+            .map_err(preparation_failed)
+    }
+
+    /// Opens `pipe` as soon as the sandbox's watchdog reads it.
+    pub(super) async fn wait_for_pipe(&self, sandbox: &Sandbox, pipe: &str) -> Result<File, EngineError> {
+        let (folder, started) = (self.sandboxes.home.join(&sandbox.key), Instant::now());
+        loop {
+            if let Ok(pipe) = folder::open_pipe(&folder, pipe) {
+                return Ok(pipe);
+            }
+            let has_exited =
+                sandbox.is_countable && usage::tasks(&self.cgroups, &sandbox.container).unwrap_or(0) == 0;
+            if has_exited || started.elapsed() > WATCHDOG_TIMEOUT {
+                return Err(preparation_failed(io::Error::other(
+                    "its watchdog is not waiting",
+                )));
+            }
+            sleep((started.elapsed() / 8).max(Duration::from_millis(1))).await;
+        }
     }
 
     fn assignment(&self, labels: &Labels, desired: &DesiredReplica) -> folder::Assignment {
@@ -102,44 +209,5 @@ impl DockerEngine {
             origins,
             environment: [host].into_iter().chain(create::env(spec)).collect(),
         }
-    }
-
-    /// Takes a vacant sandbox, preferably a recycled one, and returns it with its open control pipe. Adds the sandbox's
-    /// details to `labels`.
-    fn take(
-        &self,
-        kind: &SandboxKind,
-        function: &FunctionName,
-        is_urgent: bool,
-        labels: &mut HashMap<String, String>,
-    ) -> Option<(Sandbox, File)> {
-        let mut inventory = self.sandboxes.lock();
-        if !inventory.is_available(kind, function.namespace(), is_urgent) {
-            return None;
-        }
-        let open = |index: usize| {
-            let folder = self.sandboxes.home.join(&inventory.vacant[index].sandbox.key);
-            Some((index, folder::open_pipe(&folder, folder::START).ok()?))
-        };
-        let recycled = inventory.suitable(kind, Some(function.namespace()));
-        let (index, pipe) = recycled.chain(inventory.suitable(kind, None)).find_map(open)?;
-        let Vacant { sandbox, used } = inventory.vacant.remove(index);
-        let (function, container) = (function.clone(), sandbox.container.clone());
-        inventory.is_named &= used.is_some();
-        // Register the function's address now, because the function may use the key-value store before the containers
-        // are next listed.
-        if used.is_some() {
-            let earlier = usage::of(&self.cgroups, &container).unwrap_or_default().cpu_time;
-            labels.insert(EARLIER_CPU_TIME.to_owned(), earlier.as_micros().to_string());
-            labels.insert(TAG.to_owned(), random_key());
-            self.callers
-                .set_occupant(sandbox.address, Some(function), container);
-        } else {
-            self.callers.add(sandbox.address, function, container);
-        }
-        let occupant = Occupant::new(labels.clone(), Some(sandbox.clone()));
-        inventory.assigned.insert(sandbox.key.clone(), occupant);
-        self.sandboxes.changed.notify_one();
-        Some((sandbox, pipe))
     }
 }

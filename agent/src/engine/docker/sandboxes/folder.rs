@@ -10,6 +10,7 @@
 //!              control/environment    mounted; the function's variables
 //!              labels                 the replica's labels, which Docker cannot add to an existing container
 //!              used                   exists once the sandbox has had a function
+//!              clean                  exists while the sandbox is on offer; names the namespace that has used it
 //! ```
 
 use std::{
@@ -30,6 +31,7 @@ pub(super) const CONTROL: &str = "control";
 pub(super) const START: &str = "control/start";
 pub(super) const STOP: &str = "control/stop";
 pub(super) const VACANT: &str = "control/vacant";
+const CLEAN: &str = "clean";
 const ENVIRONMENT: &str = "control/environment";
 
 /// The data that a sandbox needs to run as a replica.
@@ -65,9 +67,24 @@ pub(super) fn open_pipe(folder: &Path, pipe: &str) -> io::Result<File> {
     Ok(rustix::fs::open(folder.join(pipe), flags, Mode::empty())?.into())
 }
 
-/// Whether the folder exists, and its sandbox has never had a function.
-pub(super) fn is_unused(folder: &Path) -> bool {
-    folder.exists() && !folder.join("used").exists()
+/// Records for the next agent that the sandbox is clean, and which namespace has used it.
+pub(super) fn mark_vacant(folder: &Path, namespace: Option<&str>) -> io::Result<()> {
+    fs::write(folder.join(CLEAN), serde_json::to_vec(&namespace)?)
+}
+
+pub(super) fn unmark_vacant(folder: &Path) {
+    _ = fs::remove_file(folder.join(CLEAN));
+}
+
+/// Returns the namespace that was passed to [`mark_vacant`]. Fails unless the sandbox is still marked.
+pub(super) fn read_vacant(folder: &Path) -> io::Result<Option<String>> {
+    Ok(serde_json::from_slice(&fs::read(folder.join(CLEAN))?)?)
+}
+
+/// Makes a waiting watchdog exit, by closing its pipe without an assignment.
+pub(super) fn dismiss(folder: &Path) {
+    unmark_vacant(folder);
+    _ = open_pipe(folder, START);
 }
 
 /// Writes `assignment` to the sandbox `key`. The environment file is written last. The watchdog exits if that file is

@@ -1,28 +1,33 @@
 //! Starts source code functions in containers that are already running (docs/internals/decisions/0041-sandboxes.md).
 //!
-//! This module tracks the sandboxes, `assign` gives them to replicas, `recycle` takes them back, `pool` creates and
-//! removes them, and `folder` holds their files.
+//! ```text
+//! pool ──► vacant ──assign──► occupied ──recycle──► vacant ──► …
+//! ```
+//!
+//! This module keeps the inventory. A task holds a [`Claim`] on a sandbox during each of these transitions. If the task
+//! fails or is cancelled, the sandbox drops out of the inventory for good, and `sweep` removes its container.
 
 mod assign;
 mod folder;
 mod limits;
+mod parent;
 mod pool;
 mod recycle;
+mod sweep;
 
 use std::{
     collections::{BTreeSet, HashMap},
     hash::{BuildHasher, RandomState},
+    io,
     net::IpAddr,
     path::PathBuf,
-    sync::Once,
+    sync::{Arc, Once},
     time::Duration,
 };
 
 use api::{
-    Egress, ReplicaId,
-    functions::sandboxes::{Pool, SandboxKind},
-    leader::sync::DesiredReplica,
-    memory::tuning::POOL_RESERVE_DIVISOR,
+    Egress, Memory, ReplicaId, functions::sandboxes::SandboxKind, leader::sync::DesiredReplica,
+    memory::tuning::SETTLE,
 };
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
 use parking_lot::{Mutex, MutexGuard};
@@ -31,44 +36,45 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{DockerEngine, containers::label, labels, usage};
-use crate::engine::{SandboxStock, StartPolicy, sandbox_kind};
+use crate::engine::{EngineError, SandboxStock, StartPolicy, VacantSandbox, sandbox_kind};
 pub(crate) use folder::write_through;
+use parent::Parent;
+use pool::Backoff;
 
 /// This node's sandboxes. After a restart, the agent rebuilds this state from Docker and from the sandboxes' folders.
-/// It then removes any sandbox that has been used but is now vacant.
 #[derive(Debug)]
 pub(super) struct Sandboxes {
     home: PathBuf,
     inventory: Mutex<Inventory>,
-    /// Wakes the task that maintains the pools.
-    changed: Notify,
+    /// Wakes the agent; see [`crate::engine::Engine::changed`].
+    changed: Arc<Notify>,
+    refill_now: Notify,
+    sweep_now: Notify,
     /// Limits the warning about missing control groups to the first sandbox.
     first_check: Once,
 }
 
 #[derive(Debug, Default)]
 struct Inventory {
-    /// The sandbox pools to maintain, or `None` until the leader's first orders arrive.
-    pools: Option<Vec<Pool>>,
-    /// See [`StartPolicy::retired`].
-    retired: BTreeSet<ReplicaId>,
-    /// See [`StartPolicy::refill`].
-    refill: bool,
+    /// `None` until the leader's first orders arrive.
+    policy: Option<StartPolicy>,
+    /// In the order in which they became vacant.
     vacant: Vec<Vacant>,
     /// The replica in each assigned sandbox, by sandbox key.
     assigned: HashMap<String, Occupant>,
-    /// The number of [`Claim`]s on each sandbox. An entry protects its sandbox until the next listing, even at zero.
-    claimed: HashMap<String, usize>,
-    /// The replicas whose sandboxes are being cleaned.
-    cleaning: BTreeSet<ReplicaId>,
-    /// Whether nothing has happened that requires a comparison with Docker's container list.
-    is_current: bool,
-    /// Whether the containers' names reflect their use.
-    is_named: bool,
-    /// When a sandbox was last assigned or recycled.
+    /// The sandboxes that have a [`Claim`], by key, with the replica that is entering or leaving, if any.
+    claimed: HashMap<String, Option<Tenancy>>,
+    backoff: Backoff,
+    /// Whether the sandboxes of the previous agent have been adopted.
+    has_adopted: bool,
+    /// When a sandbox was last assigned or became vacant.
     changed_at: Option<Instant>,
     /// The key of each sandbox in Docker's latest container list, and whether that sandbox was running.
     listed: BTreeSet<(String, bool)>,
+    /// The ids of the containers that had already exited when the engine was opened, as all have after a power cut.
+    old: BTreeSet<String>,
+    /// The old containers that their replicas no longer need.
+    abandoned: BTreeSet<String>,
 }
 
 /// A running sandbox with the current runtime.
@@ -80,49 +86,104 @@ struct Sandbox {
     address: IpAddr,
     /// Whether the kernel reports its number of processes, without which it cannot be recycled safely.
     is_countable: bool,
+    parent: Parent,
 }
 
-/// Protects a sandbox from removal while it is created for a replica, or cleaned after one.
+/// A replica's entry in the [`SandboxStock`].
+#[derive(Clone, Copy, Debug)]
+struct Tenancy {
+    replica: ReplicaId,
+    is_recyclable: bool,
+    parent: Memory,
+}
+
+impl Sandbox {
+    fn tenancy(&self, replica: ReplicaId) -> Tenancy {
+        Tenancy {
+            replica,
+            is_recyclable: self.is_countable,
+            parent: self.parent.memory,
+        }
+    }
+}
+
+/// The exclusive right to change a sandbox. Dropping it discards the sandbox, unless it has been settled.
 struct Claim<'a> {
     sandboxes: &'a Sandboxes,
     key: String,
-    replica: ReplicaId,
+    is_settled: bool,
+}
+
+impl Claim<'_> {
+    /// Ends the claim, and calls `enter` to put the sandbox back into the inventory at the same moment.
+    fn settle(mut self, enter: impl FnOnce(&mut Inventory)) {
+        self.is_settled = true;
+        let mut inventory = self.sandboxes.lock();
+        inventory.claimed.remove(&self.key);
+        inventory.changed_at = Some(Instant::now());
+        enter(&mut inventory);
+        // A sweep skips claimed sandboxes, so it may have missed an exit.
+        if !inventory.listed.contains(&(self.key.clone(), true)) {
+            self.sandboxes.sweep_now.notify_one();
+        }
+    }
+
+    /// Offers the clean sandbox to the replicas of `namespace`, or to all if it is unused.
+    fn vacate(self, sandbox: Sandbox, namespace: Option<String>) {
+        // Without the mark, the next agent would merely remove the sandbox.
+        _ = folder::mark_vacant(&self.sandboxes.home.join(&self.key), namespace.as_deref());
+        self.settle(|inventory| inventory.vacant.push(Vacant::new(sandbox, namespace)));
+    }
 }
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        let mut inventory = self.sandboxes.lock();
-        inventory
-            .claimed
-            .entry(self.key.clone())
-            .and_modify(|claims| *claims -= 1);
-        inventory.cleaning.remove(&self.replica);
-        if !inventory
-            .vacant
-            .iter()
-            .any(|vacant| vacant.sandbox.key == self.key)
-        {
-            inventory.is_current = false;
+        if !self.is_settled {
+            self.sandboxes.lock().claimed.remove(&self.key);
+            self.sandboxes.discard(&self.key);
         }
-        self.sandboxes.changed.notify_one();
     }
 }
 
 #[derive(Debug)]
 struct Vacant {
     sandbox: Sandbox,
-    /// The namespace that last used the sandbox, and when the sandbox was recycled. `None` if the sandbox has never
-    /// been used.
-    used: Option<(String, Instant)>,
+    /// The namespace that has used the sandbox, if any.
+    namespace: Option<String>,
+    since: Instant,
+}
+
+impl Vacant {
+    fn new(sandbox: Sandbox, namespace: Option<String>) -> Self {
+        Self {
+            sandbox,
+            namespace,
+            since: Instant::now(),
+        }
+    }
+
+    fn describe(&self) -> VacantSandbox {
+        VacantSandbox {
+            key: self.sandbox.key.clone(),
+            kind: self.sandbox.kind.clone(),
+            namespace: self.namespace.clone(),
+            vacant_for: self
+                .namespace
+                .as_ref()
+                .map_or(Duration::ZERO, |_| self.since.elapsed()),
+            imports: self.sandbox.parent.imports,
+            parent: self.sandbox.parent.memory,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
 struct Occupant {
     labels: HashMap<String, String>,
-    /// `None` if the sandbox has not appeared in Docker's container list yet, or has an outdated runtime.
+    /// `None` if the sandbox has not been adopted yet, is not running, or has an outdated runtime.
     sandbox: Option<Sandbox>,
-    /// Whether the sandbox was created for this replica, and has not been seen running yet.
-    is_new: bool,
+    /// The memory of the sandbox's parent interpreter.
+    parent: Memory,
     /// Whether the replica's container is being stopped.
     is_unloading: bool,
     /// Cancelled when the replica leaves the sandbox. This ends the replica's log streams before the next function's
@@ -131,20 +192,27 @@ struct Occupant {
 }
 
 impl Occupant {
-    fn new(labels: HashMap<String, String>, sandbox: Option<Sandbox>) -> Self {
-        Self {
-            labels,
-            sandbox,
-            ..Self::default()
-        }
-    }
-
     fn replica(&self) -> Option<ReplicaId> {
         self.labels.get(labels::REPLICA)?.parse().ok()
     }
 
     fn is_replica(&self, replica: ReplicaId) -> bool {
         self.replica() == Some(replica)
+    }
+
+    fn tenancy(&self) -> Option<Tenancy> {
+        Some(Tenancy {
+            replica: self.replica()?,
+            is_recyclable: self.recyclable().is_some(),
+            parent: self.parent,
+        })
+    }
+}
+
+fn preparation_failed(source: io::Error) -> EngineError {
+    EngineError::Failed {
+        what: "failed to prepare a sandbox".into(),
+        source: source.into(),
     }
 }
 
@@ -153,7 +221,7 @@ pub(super) fn run_id(container: &str, tag: Option<&str>) -> String {
     tag.map_or_else(|| container.to_owned(), |tag| format!("{container} {tag}"))
 }
 
-fn random_key() -> String {
+pub(super) fn random_key() -> String {
     format!("{:012x}", RandomState::new().hash_one(()) >> 16)
 }
 
@@ -162,72 +230,46 @@ pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
     label(container, labels::SANDBOX)
 }
 
-fn kind_of(container: &ContainerSummary) -> Option<SandboxKind> {
-    serde_json::from_str(label(container, labels::SANDBOX_KIND)?).ok()
-}
-
 impl Inventory {
-    fn target_size(&self, kind: &SandboxKind) -> usize {
-        let pool = self.pools.iter().flatten().find(|pool| pool.kind == *kind);
-        pool.map_or(0, |pool| pool.size.into())
-    }
-
     /// Returns the indexes of the vacant sandboxes of `kind` that `namespace` has used. If `namespace` is `None`,
     /// selects the sandboxes that have never been used.
     fn suitable(&self, kind: &SandboxKind, namespace: Option<&str>) -> impl Iterator<Item = usize> {
         (0..self.vacant.len()).filter(move |index| {
-            let Vacant { sandbox, used } = &self.vacant[*index];
-            sandbox.kind == *kind && used.as_ref().map(|(namespace, _)| namespace.as_str()) == namespace
+            let vacant = &self.vacant[*index];
+            vacant.sandbox.kind == *kind && vacant.namespace.as_deref() == namespace
         })
     }
 
-    fn unused(&self, kind: &SandboxKind) -> usize {
-        self.suitable(kind, None).count()
+    /// Returns the indexes of the vacant sandboxes that a replica in `namespace` may take, best first.
+    fn available(&self, kind: &SandboxKind, namespace: &str) -> impl Iterator<Item = usize> {
+        self.suitable(kind, Some(namespace))
+            .chain(self.suitable(kind, None))
     }
 
-    /// Whether a replica in `namespace` may take a vacant sandbox. Only an urgent one may use the pool's reserve.
-    fn is_available(&self, kind: &SandboxKind, namespace: &str, is_urgent: bool) -> bool {
-        let reserve = self.target_size(kind) / usize::from(POOL_RESERVE_DIVISOR);
-        self.suitable(kind, Some(namespace)).next().is_some()
-            || self.unused(kind) > if is_urgent { 0 } else { reserve }
+    /// Returns the keys of the vacant and the occupied sandboxes.
+    fn settled(&self) -> impl Iterator<Item = &String> {
+        let vacant = self.vacant.iter().map(|vacant| &vacant.sandbox.key);
+        vacant.chain(self.assigned.keys())
+    }
+
+    fn contains(&self, key: &str) -> bool {
+        self.claimed.contains_key(key) || self.settled().any(|other| other == key)
     }
 }
 
 impl DockerEngine {
-    /// Records Docker's full container list, so that new sandboxes can be recycled, and those that have exited or
-    /// disappeared are cleaned up.
-    pub(super) fn observe_sandboxes(&self, containers: &[ContainerSummary]) {
-        let mut inventory = self.sandboxes.lock();
-        let mut listed = BTreeSet::new();
-        for container in containers {
-            let Some(key) = key(container) else { continue };
-            listed.insert((key.clone(), container.state == Some(Shown::RUNNING)));
-            if let Some(occupant) = inventory.assigned.get_mut(key)
-                && occupant.is_new
-            {
-                occupant.sandbox = self.sandbox_in(container);
-                occupant.is_new = occupant.sandbox.is_none();
-            }
-        }
-        if inventory.listed != listed {
-            inventory.listed = listed;
-            inventory.is_current = false;
-            inventory.is_named = false;
-            self.sandboxes.changed.notify_one();
-        }
-    }
-
     /// Returns the sandbox in `container`, if it is running.
     fn sandbox_in(&self, container: &ContainerSummary) -> Option<Sandbox> {
         if container.state != Some(Shown::RUNNING) {
             return None;
         }
-        let kind = kind_of(container)?;
+        let kind: SandboxKind = serde_json::from_str(label(container, labels::SANDBOX_KIND)?).ok()?;
         let sandbox = Sandbox {
             key: key(container)?.clone(),
             container: container.id.clone()?,
             address: self.address(container, &kind.egress)?.ip(),
             is_countable: usage::tasks(&self.cgroups, container.id.as_ref()?).is_some(),
+            parent: Parent::read(&self.sandboxes.home.join(key(container)?)),
             kind,
         };
         self.sandboxes.first_check.call_once(|| {
@@ -241,17 +283,22 @@ impl DockerEngine {
 
 impl Sandboxes {
     /// Loads the sandbox assignments that a previous agent process left in the directory `home`.
-    pub(super) fn new(home: PathBuf) -> Self {
-        let inventory = Inventory {
-            assigned: folder::assigned(&home)
-                .map(|(key, labels)| (key, Occupant::new(labels, None)))
-                .collect(),
-            ..Inventory::default()
-        };
+    pub(super) fn new(home: PathBuf, changed: Arc<Notify>) -> Self {
+        let mut inventory = Inventory::default();
+        for (key, labels) in folder::assigned(&home) {
+            let occupant = Occupant {
+                labels,
+                parent: Parent::read(&home.join(&key)).memory,
+                ..Occupant::default()
+            };
+            inventory.assigned.insert(key, occupant);
+        }
         Self {
             home,
             inventory: Mutex::new(inventory),
-            changed: Notify::new(),
+            changed,
+            refill_now: Notify::new(),
+            sweep_now: Notify::new(),
             first_check: Once::new(),
         }
     }
@@ -260,56 +307,86 @@ impl Sandboxes {
         self.inventory.lock()
     }
 
-    fn claim(&self, inventory: &mut Inventory, key: &str, replica: ReplicaId) -> Claim<'_> {
-        *inventory.claimed.entry(key.to_owned()).or_default() += 1;
+    fn claim(&self, inventory: &mut Inventory, key: &str, tenancy: Option<Tenancy>) -> Claim<'_> {
+        folder::unmark_vacant(&self.home.join(key));
+        inventory.claimed.insert(key.to_owned(), tenancy);
         Claim {
             sandboxes: self,
             key: key.to_owned(),
-            replica,
+            is_settled: false,
         }
+    }
+
+    /// Frees the memory of a sandbox that has left the inventory. Its container is removed later.
+    fn discard(&self, key: &str) {
+        folder::dismiss(&self.home.join(key));
+        self.sweep_now.notify_one();
+        self.changed.notify_one();
     }
 
     pub(super) fn set_policy(&self, policy: StartPolicy) {
         let mut inventory = self.lock();
-        if inventory.pools.as_ref() != Some(&policy.pools) || policy.refill && !inventory.refill {
-            self.changed.notify_one();
+        let is_discarded = |vacant: &mut Vacant| policy.discard.contains(&vacant.sandbox.key);
+        for vacant in inventory.vacant.extract_if(.., is_discarded) {
+            self.discard(&vacant.sandbox.key);
         }
-        inventory.pools = Some(policy.pools);
-        inventory.retired = policy.retired;
-        inventory.refill = policy.refill;
+        if policy.refill.is_some() {
+            self.refill_now.notify_one();
+        }
+        if policy.is_calm && !inventory.is_calm() && !inventory.old.is_empty() {
+            self.sweep_now.notify_one();
+        }
+        inventory.policy = Some(policy);
     }
 
     pub(super) fn stock(&self) -> SandboxStock {
         let inventory = self.lock();
-        let mut stock = SandboxStock::default();
-        for Vacant { sandbox, used } in &inventory.vacant {
-            let namespace = used.as_ref().map(|(namespace, _)| namespace.clone());
-            stock.vacant.push((sandbox.kind.clone(), namespace));
-        }
-        for occupant in inventory.assigned.values() {
+        let mut stock = SandboxStock {
+            vacant: inventory.vacant.iter().map(Vacant::describe).collect(),
+            failing: inventory
+                .backoff
+                .failing(Instant::now())
+                .map(|(kind, _)| kind.clone())
+                .collect(),
+            ..SandboxStock::default()
+        };
+        let assigned = inventory.assigned.values().filter_map(Occupant::tenancy);
+        for tenancy in assigned.chain(inventory.claimed.values().flatten().copied()) {
             // A replica that has restarted may briefly be listed in its old sandbox too.
-            if let Some(replica) = occupant.replica() {
-                *stock.occupied.entry(replica).or_default() |= occupant.recyclable().is_some();
-            }
+            *stock.occupied.entry(tenancy.replica).or_default() |= tenancy.is_recyclable;
+            let parent = stock.parents.entry(tenancy.replica).or_default();
+            *parent = tenancy.parent.max(*parent);
         }
-        stock
-            .occupied
-            .extend(inventory.cleaning.iter().map(|replica| (*replica, true)));
         stock
     }
 
     /// Adds each replica's labels to the sandbox that it runs in, so that the sandbox looks like a normal replica
-    /// container.
-    pub(super) fn add_labels(&self, containers: &mut [ContainerSummary]) {
+    /// container. An abandoned container no longer looks like one.
+    pub(super) fn relabel(&self, containers: &mut [ContainerSummary]) {
         let inventory = self.lock();
         for container in containers {
-            if let Some(occupant) = key(container).and_then(|key| inventory.assigned.get(key)) {
-                container
-                    .labels
-                    .get_or_insert_default()
-                    .extend(occupant.labels.clone());
+            let occupant = key(container).and_then(|key| inventory.assigned.get(key));
+            let shown = container.labels.get_or_insert_default();
+            if container
+                .id
+                .as_ref()
+                .is_some_and(|id| inventory.abandoned.contains(id))
+            {
+                shown.remove(labels::REPLICA);
+            } else if let Some(occupant) = occupant {
+                shown.extend(occupant.labels.clone());
             }
         }
+    }
+
+    /// Returns the container of the running sandbox that `replica` occupies.
+    pub(super) fn container_of(&self, replica: ReplicaId) -> Option<String> {
+        let inventory = self.lock();
+        let mut own = inventory
+            .assigned
+            .values()
+            .filter(|occupant| occupant.is_replica(replica));
+        own.find_map(|occupant| Some(occupant.recyclable()?.container.clone()))
     }
 
     /// Whether `replica` has, or recently had, a sandbox.
@@ -323,16 +400,16 @@ impl Sandboxes {
     /// Whether a sandbox has just been assigned or recycled. If so, that is probably why the replicas are being listed,
     /// and the cached container list can be used.
     pub(super) fn has_just_changed(&self) -> bool {
-        self.lock()
-            .changed_at
-            .is_some_and(|at| at.elapsed() < Duration::from_millis(100))
+        self.lock().changed_at.is_some_and(|at| at.elapsed() < SETTLE)
     }
 
     /// Whether a vacant sandbox suits `desired`.
     pub(super) fn has_vacant_for(&self, desired: &DesiredReplica) -> bool {
         sandbox_kind(desired).is_some_and(|kind| {
             self.lock()
-                .is_available(&kind, desired.spec.name.namespace(), true)
+                .available(&kind, desired.spec.name.namespace())
+                .next()
+                .is_some()
         })
     }
 
@@ -362,12 +439,16 @@ impl Sandboxes {
             .map(Duration::from_micros)
     }
 
-    /// Whether a pool needs the network for `egress`.
+    /// Whether a sandbox without a replica may be on the network for `egress`.
     pub(super) fn needs_network(&self, egress: &Egress) -> bool {
-        self.lock()
-            .pools
-            .iter()
-            .flatten()
-            .any(|pool| pool.kind.egress == *egress)
+        let inventory = self.lock();
+        !inventory.claimed.is_empty()
+            || inventory
+                .vacant
+                .iter()
+                .any(|vacant| vacant.sandbox.kind.egress == *egress)
     }
 }
+
+#[cfg(test)]
+mod tests;

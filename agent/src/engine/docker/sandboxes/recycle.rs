@@ -1,7 +1,7 @@
 //! Recycles a stopping replica's sandbox for another function of the same namespace.
 //!
 //! The watchdog cleans the container, and exits if it cannot. A function could forge the watchdog's completion signal,
-//! so the signal is trusted only once the kernel reports that no other process is left.
+//! so the signal is trusted only once the kernel reports that none of the function's processes is left.
 
 use std::{io, time::Duration};
 
@@ -12,10 +12,10 @@ use tokio::{
 };
 use tracing::info;
 
-use super::{Claim, Occupant, Sandbox, Sandboxes, Vacant, folder};
+use super::{Claim, Occupant, Sandbox, Sandboxes, folder};
 use crate::engine::{
     EngineError,
-    docker::{Connection, DockerEngine, labels, priority, usage},
+    docker::{Connection, DockerEngine, labels, priority},
 };
 
 /// The time limit for cleaning a sandbox, after which it is removed.
@@ -41,18 +41,15 @@ impl Sandboxes {
     /// sandbox, and a guard that protects the sandbox from removal.
     fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Claim<'_>)> {
         let mut inventory = self.lock();
-        inventory.retired.get(&replica)?;
+        inventory.policy.as_ref()?.retired.get(&replica)?;
         let occupant = inventory
             .assigned
             .values()
             .find(|occupant| occupant.is_replica(replica) && occupant.recyclable().is_some())?;
         let function = occupant.labels.get(labels::FUNCTION)?.parse().ok()?;
         let sandbox = occupant.recyclable()?.clone();
-        let was_recycled = occupant.labels.contains_key(labels::TAG);
-        inventory.is_named &= was_recycled;
         inventory.assigned.remove(&sandbox.key)?.vacated.cancel();
-        inventory.cleaning.insert(replica);
-        let claim = self.claim(&mut inventory, &sandbox.key, replica);
+        let claim = self.claim(&mut inventory, &sandbox.key, Some(sandbox.tenancy(replica)));
         Some((function, sandbox, claim))
     }
 }
@@ -65,40 +62,38 @@ impl DockerEngine {
         connection: &Connection,
         replica: ReplicaId,
     ) -> Result<bool, EngineError> {
-        let Some((function, sandbox, _claim)) = self.sandboxes.release(replica) else {
+        let Some((function, mut sandbox, claim)) = self.sandboxes.release(replica) else {
             return Ok(false);
         };
         self.callers
             .set_occupant(sandbox.address, None, sandbox.container.clone());
-        let cleaned = self.clean(&sandbox).await;
+        let cleaned = self.clean(&mut sandbox).await;
         if let Err(error) = cleaned {
             info!(%replica, %error, "removing a sandbox that cannot be recycled");
             self.remove(&connection.docker, &sandbox.container).await?;
             return Ok(true);
         }
-        let used = Some((function.namespace().to_owned(), Instant::now()));
-        let mut inventory = self.sandboxes.lock();
-        inventory.cleaning.remove(&replica);
-        inventory.vacant.push(Vacant { sandbox, used });
-        inventory.changed_at = Some(Instant::now());
+        claim.vacate(sandbox, Some(function.namespace().to_owned()));
         Ok(true)
     }
 
-    async fn clean(&self, sandbox: &Sandbox) -> io::Result<()> {
-        let (id, started) = (&sandbox.container, Instant::now());
+    async fn clean(&self, sandbox: &mut Sandbox) -> io::Result<()> {
+        let (id, started) = (&sandbox.container.clone(), Instant::now());
         let (home, key) = (self.sandboxes.home.clone(), sandbox.key.clone());
         spawn_blocking(move || folder::unassign(&home, &key)).await??;
         _ = priority::set(&self.cgroups, id, false);
         let folder = self.sandboxes.home.join(&sandbox.key);
+        let is_signalling = || folder::open_pipe(&folder, folder::VACANT).is_ok();
         while started.elapsed() < CLEAN_TIMEOUT {
             if self.freezer.is_frozen(id) {
                 self.freezer.set(id, false).await?;
             }
-            match usage::tasks(&self.cgroups, id) {
-                None | Some(0) => return Err(io::Error::other("its watchdog has exited")),
-                Some(1) if folder::open_pipe(&folder, folder::VACANT).is_ok() => return Ok(()),
-                Some(_) => sleep((started.elapsed() / 16).max(Duration::from_micros(200))).await,
+            // The watchdog may end the parent until it signals, and a survivor may hold the pipe until the count.
+            let had_signalled = is_signalling();
+            if self.has_no_survivors(sandbox)? && had_signalled && is_signalling() {
+                return Ok(());
             }
+            sleep((started.elapsed() / 16).max(Duration::from_micros(200))).await;
         }
         Err(io::ErrorKind::TimedOut.into())
     }
