@@ -23,7 +23,8 @@ responds() {
 replica_memory() {
   on "$1" "sh -s $2" <<'SH'
 set -e
-id=$(docker ps --quiet --no-trunc --filter "name=bramble-$1-r" | head -1)
+key=$(grep -lsF "\"$1.openfaas-fn\"" /run/bramble-*/sandboxes/*/labels | cut -d/ -f5 | head -1)
+id=$(docker ps --quiet --no-trunc --filter "name=bramble-$1-r" --filter "name=bramble-sandbox-$key-" | head -1)
 group=/sys/fs/cgroup/system.slice/docker-$id.scope
 for process in $(find "$group" -name cgroup.procs -exec cat {} +); do cat "/proc/$process/smaps_rollup"; done |
   awk -v name="$1" '/^Pss:/ {p += $2} /^Anonymous:/ {a += $2} /^Swap:/ {s += $2}

@@ -21,12 +21,15 @@ docker rm --force "$id" >/dev/null
 SH
 }
 
-# has_pool SIZE: succeeds if the pool is full and no timed function is running.
+# has_pool SIZE: succeeds if no timed function is running, and at least SIZE sandboxes are unused, or none if SIZE is 0.
 has_pool() {
-  local names
   sleep 2
-  names=$(on one 'docker ps --all --format "{{.Names}} {{.State}}"')
-  [[ $names != *bramble-timed* && $names != *bramble-reused* && $(grep -c '^bramble-sandbox-.* running' <<<"$names") == "$1" ]]
+  on one "sh -es $1" <<'SH'
+if docker ps --all --format '{{.Names}}' | grep -q bramble-timed; then exit 1; fi
+if grep -qs '"timed' /run/bramble-*/sandboxes/*/labels; then exit 1; fi
+unused=$(grep -lsx null /run/bramble-*/sandboxes/*/clean | wc -l)
+if [ "$1" = 0 ]; then [ "$unused" = 0 ]; else [ "$unused" -ge "$1" ]; fi
+SH
 }
 
 call_timed() { responds one "$1.lab" hello hello >/dev/null; }
@@ -38,10 +41,10 @@ deploy_timed() { ask one POST /system/functions "{\"service\":\"$1\",\"namespace
 time_starts() {
   local new=() woken=()
   for _ in 1 2 3; do
-    until_it "$patience" "a full pool" has_pool 3
+    until_it "$patience" "a full pool" has_pool 2
     new+=("$(milliseconds deploy_timed timed "$2")")
     ask one POST /system/scale-function/timed '{"serviceName":"timed","namespace":"lab","replicas":0}'
-    until_it "$patience" "a full pool" has_pool 3
+    until_it "$patience" "a full pool" has_pool 2
     woken+=("$(milliseconds call_timed timed)")
     remove_timed timed
   done
@@ -65,7 +68,7 @@ part_latency() {
   ask one POST /system/namespace/ '{"name":"lab","annotations":{"openfaas":"1"}}'
   ask one POST /system/secrets '{"name":"word","namespace":"lab","value":"hello"}'
   ask one POST /system/functions "{\"service\":\"first\",\"namespace\":\"lab\",$python}"
-  until_it "$patience" "a full pool" has_pool 3
+  until_it "$patience" "a full pool" has_pool 2
   for _ in {1..5}; do
     crun+=("$(bare_run crun)")
     runc+=("$(bare_run runc)")

@@ -1,6 +1,7 @@
 //! Lessons, Python functions and sandboxes in a [`Demo`] that runs on Docker.
 
 use std::{
+    fs,
     process::Command,
     thread,
     time::{Duration, Instant},
@@ -60,6 +61,25 @@ pub fn open_lesson(teacher: &Client, visitor: &Client, pupils: usize) -> (String
     )
 }
 
+/// Returns a name that shows how a sandbox is used, or `None` for a container without a sandbox `key`.
+fn sandbox_role(node: &str, key: Option<&str>) -> Option<String> {
+    let sources = agent::files::sources::home(node.parse().ok()?);
+    let folder = sources.with_file_name("sandboxes").join(key?);
+    let labels: Value =
+        serde_json::from_slice(&fs::read(folder.join("labels")).unwrap_or_default()).unwrap_or_default();
+    let role = match labels["bramble.function"].as_str() {
+        Some(function) => format!(
+            "{}-{}",
+            function.split('.').next()?,
+            labels["bramble.replica"].as_str()?
+        ),
+        None if folder.join("used").exists() => "reused".to_owned(),
+        None if folder.join("clean").exists() => "sandbox".to_owned(),
+        None => "changing".to_owned(),
+    };
+    Some(format!("bramble-{role}-"))
+}
+
 impl Demo {
     /// Calls [`open_lesson`] as the admin.
     pub fn open_lesson(&self, pupils: usize) -> (String, Vec<String>) {
@@ -67,21 +87,21 @@ impl Demo {
     }
 
     /// Returns, for each node, the ids of the running containers whose names start with `bramble-` followed by
-    /// `prefix`.
+    /// `prefix`. A sandbox counts as named after its replica. A vacant one counts as `sandbox-`, or as `reused-` after use.
     pub fn containers(&self, prefix: &str) -> Vec<Vec<String>> {
         let of_node = |node: &Value| {
-            let label = format!(
-                "--filter=label=bramble.node={}",
-                node["id"].as_str().expect("nodes have ids")
-            );
-            let ids = docker(&[
-                "ps",
-                "--quiet",
-                "--no-trunc",
-                &label,
-                &format!("--filter=name=bramble-{prefix}"),
-            ]);
-            ids.lines().map(str::to_owned).collect()
+            let node = node["id"].as_str().expect("nodes have ids");
+            let label = format!("--filter=label=bramble.node={node}");
+            let format = r#"--format={{.ID}} {{.Names}} {{.Label "bramble.sandbox"}}"#;
+            let select = |line: &str| {
+                let mut words = line.split_whitespace();
+                let (id, name) = (words.next()?, words.next()?);
+                let name = sandbox_role(node, words.next()).unwrap_or_else(|| name.to_owned());
+                name.starts_with(&format!("bramble-{prefix}"))
+                    .then(|| id.to_owned())
+            };
+            let listed = docker(&["ps", "--no-trunc", format, &label]);
+            listed.lines().filter_map(select).collect()
         };
         self.nodes().iter().map(of_node).collect()
     }
@@ -100,14 +120,14 @@ impl Demo {
         });
     }
 
-    /// Waits until every node has exactly `count` unused sandboxes, and returns their ids.
+    /// Waits until every node has at least `count` unused sandboxes, and returns their ids.
     pub fn wait_for_sandboxes(&self, count: usize) -> Vec<String> {
         // This is slow, because the runtime's image is built first and sandboxes start one at a time. Frequent polling
         // would slow it further.
         let wait = Wait::up_to(3 * STEP_TIMEOUT).every(Duration::from_secs(2));
         wait.until(&format!("{count} sandboxes on each node"), || {
             let nodes = self.containers("sandbox-");
-            if nodes.iter().all(|ids| ids.len() == count) {
+            if nodes.iter().all(|ids| ids.len() >= count) {
                 Ok(nodes.concat())
             } else {
                 Err(nodes)

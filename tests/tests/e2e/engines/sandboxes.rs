@@ -16,10 +16,13 @@ def secret():
     return open("/var/openfaas/secrets/word").read()
 
 limits = "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"
+own_limit = int(os.environ["bramble_memory_limit"])
+# The control group also has room for a parent interpreter.
+assert 0 <= int(open(next(filter(os.path.exists, limits))).read()) - own_limit < 32 << 20
 at_start = {
     "secret": secret(),
     "variable": os.environ["GREETING"],
-    "limit": int(open(next(filter(os.path.exists, limits))).read()) >> 20,
+    "limit": own_limit >> 20,
     "node": os.strerror(socket.socket().connect_ex(("gateway", 9))),
     "starts": bramble.kv.add("starts"),
     "used": os.path.exists("/tmp/used"),
@@ -81,7 +84,8 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
         (call().json()["secret"] == "badger").then_some(())
     });
     assert_eq!(call().json()["at_start"], expected);
-    assert_eq!(demo.wait_for_sandboxes(11), pool);
+    let adopted = demo.containers("").concat();
+    assert!(pool.iter().all(|id| adopted.contains(id)));
 
     let pause = |paused| {
         change(
@@ -93,14 +97,15 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
     };
     pause(true);
     demo.wait("the replica to stop", || {
-        (!demo.containers("").concat().contains(&first)).then_some(())
+        demo.containers("inspect-").concat().is_empty()
     });
     pause(false);
     (expected["secret"], expected["starts"]) = ("badger".into(), 2.into());
     assert_eq!(call().json()["at_start"], expected);
-    assert!(pool.contains(&container("inspect-r2")));
+    assert!(adopted.contains(&container("inspect-r2")));
 
-    // A function with different resource limits cannot use a pooled sandbox, and gets its own container.
+    // A function with different limits uses the same pool.
+    let existing = demo.containers("").concat();
     function["service"] = "small".into();
     function["limits"] = json!({"memory": "48Mi"});
     change(&client, "POST", "/system/functions", &function);
@@ -108,6 +113,7 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
         client.get("/function/small.pupil-1").json()["at_start"]["limit"],
         48
     );
+    assert!(existing.contains(&container("small-")));
 
     let code = json!({"files": {"handler.py": "print('saved')"}});
     change(&client, "PUT", "/api/v1/functions/pupil-1/inspect/source", &code);
@@ -123,12 +129,16 @@ fn prestarted_sandbox_gets_the_settings_of_its_function() {
 fn stopped_sandboxes_are_replaced_without_causing_call_failures() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     demo.deploy(python("first", "openfaas-fn", "print(1)"));
-    let pool = demo.wait_for_sandboxes(3);
+    let pool = demo.wait_for_sandboxes(2);
     // `-t=-1` disables Docker's stop timeout, so this returns only if the sandboxes exit on SIGTERM.
-    docker(&["stop", "-t=-1", &pool[0], &pool[1], &pool[2]]);
+    docker(&["stop", "-t=-1", &pool[0], &pool[1]]);
     demo.deploy(python("second", "openfaas-fn", "print(2)"));
     assert_eq!(demo.client().get("/function/second").text(), "2\n");
-    assert!(demo.wait_for_sandboxes(3).iter().all(|id| !pool.contains(id)));
+    assert!(
+        demo.wait_for_sandboxes(1)
+            .iter()
+            .all(|id| !pool[..2].contains(id))
+    );
 }
 
 #[test]
@@ -156,12 +166,12 @@ help(len)
 fn sandboxed_replica_restarts_cleanly_after_a_reboot() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     demo.deploy(python("first", "openfaas-fn", "print(1)"));
-    demo.wait_for_sandboxes(3);
+    demo.wait_for_sandboxes(2);
     demo.deploy(python("second", "openfaas-fn", "print(2)"));
-    demo.wait("the sandbox to be renamed", || {
+    demo.wait("the sandbox to be assigned", || {
         demo.containers("second").concat().pop()
     });
-    demo.wait_for_sandboxes(3);
+    demo.deploy(json!({"service": "image", "image": "bramble/echo:latest"}));
     let (node, containers) = (demo.leader(), demo.containers("").concat());
     let files = format!("bramble-{}", demo.nodes()[0]["id"].as_str().unwrap());
     let agent = Pid::from_raw(demo.pid(&node)).unwrap();
@@ -180,6 +190,11 @@ fn sandboxed_replica_restarts_cleanly_after_a_reboot() {
     });
     let log = std::fs::read_to_string(demo.node_file(&node, "log")).unwrap();
     assert!(!log.contains("is used by a container"), "{log}");
+    assert_eq!(demo.client().post("/function/image", "3").text(), "3");
+    demo.wait("the old containers to be removed", || {
+        let all = docker(&["ps", "--all", "--quiet", "--no-trunc"]);
+        containers.iter().all(|id| !all.contains(id))
+    });
 }
 
 mod long {

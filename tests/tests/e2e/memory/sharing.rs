@@ -26,7 +26,7 @@ fn functions_that_fit_together_stay_loaded() {
         lab.scale_to_zero(name);
     }
     lab.demo.wait("only the pool to remain", || {
-        lab.demo.containers("").concat().len() <= 3
+        lab.demo.containers("") == lab.demo.containers("sandbox-")
     });
 
     // A function may lend its sandbox after its first call, but not once it has been called again.
