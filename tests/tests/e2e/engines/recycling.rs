@@ -46,15 +46,19 @@ roots = "/tmp", "/dev/shm", "/dev/mqueue", "/var/openfaas/secrets", "/home/app/f
 paths = [f"{folder}/{name}" for root in roots for folder, *names in os.walk(root) for name in sum(names, [])]
 sockets = [line.split() for line in read("/proc/net/tcp").splitlines()[1:]]
 limits = "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"
+others = [pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) not in (1, os.getpid())]
+# A parent interpreter may stay, and its memory is added to the limit. Unlike a function's processes, it is unreadable.
+parent = [pid for pid in others if read(f"/proc/{pid}/environ") == "Permission denied"][:1]
+limit = int(read(next(filter(os.path.exists, limits)))) >> 20
 found = {
     "files": [path for path in paths if needle in path or os.path.isfile(path) and needle in read(path)],
-    "processes": [pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) not in (1, os.getpid())],
+    "processes": [pid for pid in others if pid not in parent],
     "variables": needle in str(os.environ) + read("/proc/1/cmdline"),
     "connections": [row[2] for row in sockets if row[2].endswith(":1F90")],
     "shared memory": read("/proc/sysvipc/shm").splitlines()[1:],
     "watchdog's memory": read("/proc/1/mem"),
     "key": bramble.kv.get(needle),
-    "limits": [int(read(next(filter(os.path.exists, limits)))) >> 20, resource.getrlimit(resource.RLIMIT_NOFILE)[0]],
+    "limits": [limit - limit % 25 if parent else limit, resource.getrlimit(resource.RLIMIT_NOFILE)[0]],
     "node": os.strerror(socket.socket().connect_ex(("gateway", 9))),
 }
 
