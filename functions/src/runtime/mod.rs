@@ -4,6 +4,7 @@
 //!   functions runtime python FOLDER       executes `python3` (python/start.py)
 //!   functions runtime javascript FOLDER   runs a small embedded engine (javascript)
 //!   functions runtime shell FOLDER        starts a process for each call (shell)
+//!   functions runtime python-parent       executes the `python3` from which a sandbox forks interpreters
 //!   functions runtime python-byte-code    prints the Python runtime's compiled modules, for its image
 //! ```
 //!
@@ -40,6 +41,9 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let words = args::all_utf8(arguments)?;
     if words == ["python-byte-code"] {
         return python::print_byte_code();
+    }
+    if words == ["python-parent"] {
+        return python::run_parent();
     }
     let [language, folder] = words.as_slice() else {
         return Err(Failure::Usage(

@@ -1,5 +1,6 @@
 //! The Python runtime, which runs the package in `python/_bramble` with the `python3` in `PATH` (3.9 or later).
 
+use std::convert::Infallible;
 use std::env;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -44,6 +45,7 @@ const MODULES: &[(&str, &str)] = modules! {
     "_bramble/console/": __init__ events pins terminal;
     "_bramble/jobs/": __init__ caller chunks connection errors executor files fingerprint guard modules
         packer settings shared task values worker;
+    "_bramble/parent/": __init__ conflicts hidden recorder;
     "turtle/": __init__ _colours _drawing _images _navigator _picture _screen _turtle _window;
 };
 
@@ -56,15 +58,8 @@ const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
 /// # Errors
 /// If standard input cannot be used.
 pub(super) fn run(folder: &str) -> Result<u8, Failure> {
-    let (sources, index) = sources()?;
     let is_console = env::var_os("BRAMBLE_CONSOLE").is_some();
-    let error = Command::new("python3")
-        .args(is_console.then_some("-u"))
-        .args(OPTIONS)
-        .args([START, folder, &sources.as_raw_fd().to_string(), &index])
-        .arg(env::var_os("BRAMBLE_PYTHON_BYTE_CODE").unwrap_or_else(|| BYTE_CODE.into()))
-        .envs(packages().map(|folders| ("BRAMBLE_PYTHON_PACKAGES", folders)))
-        .exec();
+    let Err(error) = exec(folder, is_console);
     let message = match error.kind() {
         io::ErrorKind::NotFound => {
             "Python is not installed on this node. On Debian, run: apt install python3.".to_owned()
@@ -87,6 +82,26 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
             _ => outbox.respond(frame.call, "", b""),
         }
     }
+}
+
+/// Replaces this process with a sandbox's parent interpreter (`python/_bramble/parent`).
+///
+/// # Errors
+/// If Python cannot be started.
+pub(super) fn run_parent() -> Result<u8, Failure> {
+    let Err(error) = exec("", false);
+    Err(error.into())
+}
+
+fn exec(folder: &str, is_console: bool) -> io::Result<Infallible> {
+    let (sources, index) = sources()?;
+    Err(Command::new("python3")
+        .args(is_console.then_some("-u"))
+        .args(OPTIONS)
+        .args([START, folder, &sources.as_raw_fd().to_string(), &index])
+        .arg(env::var_os("BRAMBLE_PYTHON_BYTE_CODE").unwrap_or_else(|| BYTE_CODE.into()))
+        .envs(packages().map(|folders| ("BRAMBLE_PYTHON_PACKAGES", folders)))
+        .exec())
 }
 
 /// Replaces this process with the interpreter, which compiles all [`MODULES`] to standard output.

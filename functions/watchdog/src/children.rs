@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
 use std::io;
+use std::os::fd::BorrowedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::rc::Rc;
@@ -16,10 +17,14 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix;
 use tokio::sync::oneshot;
 
+use crate::sandbox::Parent;
+
 /// The running child processes, by pid.
 #[derive(Default)]
 pub(crate) struct Children {
     running: RefCell<HashMap<Pid, oneshot::Sender<ExitStatus>>>,
+    /// The sandbox's parent interpreter, which outlives the function.
+    pub(crate) parent: RefCell<Option<Parent>>,
 }
 
 /// A process's exit status. Displayed in Go's wording, as in OpenFaaS: `exit status 3` or `signal: killed`.
@@ -69,17 +74,31 @@ impl Children {
         let child = command.process_group(0).spawn()?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let leader = pid.ok_or_else(|| io::Error::other("the system returned an invalid process ID"))?;
+        let (group, receiver) = self.watch(leader);
+        Ok((child, group, receiver))
+    }
+
+    /// Like [`Self::spawn`], but forks the parent interpreter for the code in `folder`. A parent that fails is discarded.
+    pub(crate) fn fork(
+        self: &Rc<Self>,
+        folder: &str,
+        streams: [BorrowedFd<'_>; 3],
+    ) -> Option<(Group, oneshot::Receiver<ExitStatus>)> {
+        let parent = self.parent.take()?;
+        let Ok(leader) = parent.fork(folder, streams) else {
+            parent.kill();
+            return None;
+        };
+        self.parent.replace(Some(parent));
+        Some(self.watch(leader))
+    }
+
+    /// Registers a new child. There must be no await since its start, or it could already have been reaped.
+    fn watch(self: &Rc<Self>, leader: Pid) -> (Group, oneshot::Receiver<ExitStatus>) {
         let (sender, receiver) = oneshot::channel();
-        // There is no await between the spawn and this line, so the child cannot have been reaped yet.
         self.running.borrow_mut().insert(leader, sender);
-        Ok((
-            child,
-            Group {
-                leader,
-                children: Some(self.clone()),
-            },
-            receiver,
-        ))
+        let children = Some(self.clone());
+        (Group { leader, children }, receiver)
     }
 
     /// Reaps exited children for as long as the returned future is polled. `sigchld` must be registered before the

@@ -135,7 +135,7 @@ fn main() -> ExitCode {
     let children = Rc::new(Children::default());
     // Enter the sandbox only after creating the Tokio runtime. The runtime's signal sockets are never closed, so they
     // must be part of the baseline state that the sandbox records.
-    let sandbox = is_sandbox.then(Occupied::enter).flatten();
+    let sandbox = is_sandbox.then(|| Occupied::enter(&children)).flatten();
     let mut is_recalled = false;
     let result = runtime.block_on(async {
         let config = Config::from_env(env::vars_os(), env::temp_dir()).map_err(io::Error::other)?;
@@ -158,7 +158,7 @@ fn main() -> ExitCode {
     log::release_held();
     log_sink::flush();
     if let Some(sandbox) = sandbox.filter(|_| is_recalled) {
-        let Err(error) = sandbox.vacate();
+        let Err(error) = sandbox.vacate(children.parent.take());
         log!("This sandbox cannot be recycled: {error}");
     }
     code

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use rustix::io::{Errno, ioctl_fionread};
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, wait};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, test_kill_process, wait};
 use rustix::stdio::{stderr, stdout};
 
+use super::Parent;
 use crate::scratch;
 
 /// Every folder that a function can write to.
@@ -18,6 +19,9 @@ const WRITABLE: [&str; 3] = ["/tmp", "/dev/shm", "/dev/mqueue"];
 /// output.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long killed processes may take to disappear before the parent is given up.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The state of a container before a function's code runs.
 pub(super) struct Baseline {
     settings: String,
@@ -25,18 +29,19 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    pub(super) fn read() -> io::Result<Self> {
+    pub(super) fn read(has_parent: bool) -> io::Result<Self> {
         Ok(Self {
             settings: settings()?,
-            sockets: sockets()?,
+            sockets: sockets(has_parent)?,
         })
     }
 
-    /// Restores the container to this baseline state.
-    pub(super) fn restore(&self) -> io::Result<()> {
-        // This is `kill(-1)`, which reaches every other process in the container, however fast they fork.
-        _ = kill_process_group(Pid::INIT, Signal::KILL);
-        while matches!(wait(WaitOptions::empty()), Ok(_) | Err(Errno::INTR)) {}
+    /// Restores the container to this baseline state. Returns the parent if the function has left it intact.
+    pub(super) fn restore(&self, parent: Option<Parent>) -> io::Result<Option<Parent>> {
+        let parent = parent.filter(|parent| kill_all_except(parent).unwrap_or(false));
+        if parent.is_none() {
+            kill_all();
+        }
         for folder in WRITABLE
             .map(Path::new)
             .into_iter()
@@ -50,7 +55,7 @@ impl Baseline {
             ));
         }
         let started = Instant::now();
-        while sockets()?
+        while sockets(parent.is_some())?
             .iter()
             .zip(&self.sockets)
             .any(|(now, before)| now > before)
@@ -61,31 +66,72 @@ impl Baseline {
             }
             sleep(Duration::from_millis(1));
         }
-        Ok(())
+        Ok(parent)
     }
 }
 
-/// Returns a text snapshot of the container's System V IPC objects and of this process's settings. It covers the
-/// settings that another process could change and that child processes would inherit.
+/// Kills and reaps every other process in the container.
+pub(super) fn kill_all() {
+    // This is `kill(-1)`, which reaches them all, however fast they fork.
+    _ = kill_process_group(Pid::INIT, Signal::KILL);
+    while matches!(wait(WaitOptions::empty()), Ok(_) | Err(Errno::INTR)) {}
+}
+
+/// Kills and reaps the function's processes. Returns whether they are all gone, and `parent` is unchanged.
+fn kill_all_except(parent: &Parent) -> io::Result<bool> {
+    // Suspended processes cannot fork while they are listed.
+    kill_process_group(Pid::INIT, Signal::STOP)?;
+    let (mut remaining, started) = (processes_except(parent)?, Instant::now());
+    for pid in &remaining {
+        _ = kill_process(*pid, Signal::KILL);
+    }
+    kill_process(parent.pid, Signal::CONT)?;
+    while !remaining.is_empty() && started.elapsed() < EXIT_TIMEOUT {
+        if !matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {
+            sleep((started.elapsed() / 4).max(Duration::from_micros(500)));
+        }
+        remaining.retain(|pid| test_kill_process(*pid).is_ok());
+    }
+    // No process can evade the second listing by forking. It descends from a child of the watchdog, which stays listed
+    // until it is reaped.
+    Ok(parent.responds()
+        && processes_except(parent)?.is_empty()
+        && process_settings(parent.pid)? == process_settings(Pid::INIT)?)
+}
+
+fn processes_except(parent: &Parent) -> io::Result<Vec<Pid>> {
+    let entries = fs::read_dir("/proc")?.collect::<io::Result<Vec<_>>>()?;
+    let all = entries
+        .iter()
+        .filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?));
+    Ok(all.filter(|pid| !pid.is_init() && *pid != parent.pid).collect())
+}
+
+/// Returns a text snapshot of the container's System V IPC objects and of this process's settings.
 fn settings() -> io::Result<String> {
-    let mut text = fs::read_to_string("/proc/self/limits")?;
-    let status = fs::read_to_string("/proc/self/status")?;
-    text.extend(status.lines().filter(|line| line.starts_with("Cpus_allowed")));
-    let stat = fs::read_to_string("/proc/self/stat")?;
-    // These fields are the niceness and the scheduling policy.
-    text.extend(
-        [18, 40]
-            .into_iter()
-            .filter_map(|field| stat.split_inclusive(' ').nth(field)),
-    );
+    let mut text = process_settings(Pid::INIT)?;
     for kind in ["shm", "sem", "msg"] {
         text += &fs::read_to_string(format!("/proc/sysvipc/{kind}"))?;
     }
     Ok(text)
 }
 
-/// Counts the container's sockets by kind, including those that outlive their process.
-fn sockets() -> io::Result<Vec<u64>> {
+/// Returns the settings of a process that another one could change and that its children would inherit.
+fn process_settings(pid: Pid) -> io::Result<String> {
+    let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", pid.as_raw_nonzero()));
+    let (mut text, status, stat) = (read("limits")?, read("status")?, read("stat")?);
+    text.extend(status.lines().filter(|line| line.starts_with("Cpus_allowed")));
+    // These fields are the niceness and the scheduling policy.
+    text.extend(
+        [18, 40]
+            .into_iter()
+            .filter_map(|field| stat.split_inclusive(' ').nth(field)),
+    );
+    Ok(text)
+}
+
+/// Counts the container's sockets by kind, including those that outlive their process, but not the parent's pair.
+fn sockets(has_parent: bool) -> io::Result<Vec<u64>> {
     let text = fs::read_to_string("/proc/net/sockstat")?;
     let words: Vec<_> = text.split_whitespace().collect();
     // Only these counters are per container. The others cover the whole machine.
@@ -93,6 +139,9 @@ fn sockets() -> io::Result<Vec<u64>> {
         .windows(2)
         .filter(|pair| matches!(pair[0], "used" | "inuse" | "tw"));
     counters
-        .map(|pair| pair[1].parse().map_err(io::Error::other))
+        .map(|pair| {
+            let count: u64 = pair[1].parse().map_err(io::Error::other)?;
+            Ok(count.saturating_sub(if has_parent && pair[0] == "used" { 2 } else { 0 }))
+        })
         .collect()
 }

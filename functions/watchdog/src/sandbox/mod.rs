@@ -7,8 +7,12 @@
 //! Each arrow is an `exec` of the watchdog with the next flag, so no memory or open file carries over. The node assigns
 //! a function by opening the pipe `start`, writing the file `environment`, and closing the pipe. The node stops the
 //! function by opening and closing the pipe `stop`.
+//!
+//! The only exception is the [`Parent`] and its socket. To change the parent of a vacant sandbox, the node writes the
+//! file `imports` and sends a byte to the pipe `vacant`. The watchdog takes that byte once it has finished.
 
 mod cleanup;
+mod parent;
 
 use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};
@@ -18,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
 
+use rustix::io::{ioctl_fionread, read};
 use rustix::process::{DumpableBehavior, getpid, set_dumpable_behavior};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
@@ -25,6 +30,8 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::cleanup::Baseline;
+pub(crate) use self::parent::Parent;
+use crate::children::Children;
 use crate::log_sink;
 
 /// Waits for the node to assign a function, and then re-executes this program as that function's watchdog. Returns
@@ -35,23 +42,25 @@ use crate::log_sink;
 /// If the node closes the pipe without completing the assignment.
 pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
     let environment = folder.join("environment");
+    let mut parent = Parent::inherit()?;
     if !(is_new && environment.exists()) {
         let runtime = Builder::new_current_thread().enable_io().build()?;
-        if !runtime.block_on(wait_for_assignment(folder))? {
+        if !runtime.block_on(wait_for_assignment(folder, &mut parent))? {
             return Ok(());
         }
     }
     let environment = fs::read(environment)?;
     let original = env::vars_os().map(|(name, value)| [name, value].join(OsStr::new("=")));
-    Err(restart("-occupied", folder)?
+    Err(restart("-occupied", folder, parent)?
         .args(original)
         .envs(environment.split(|byte| *byte == 0).filter_map(parse_variable))
         .exec())
 }
 
-fn restart(flag: &str, folder: &Path) -> io::Result<Command> {
+fn restart(flag: &str, folder: &Path, parent: Option<Parent>) -> io::Result<Command> {
     let mut command = Command::new(env::current_exe()?);
     command.arg0("fwatchdog").arg(flag).arg(folder);
+    Parent::hand_over(parent, &mut command);
     Ok(command)
 }
 
@@ -60,18 +69,50 @@ fn parse_variable(entry: &[u8]) -> Option<(&OsStr, &OsStr)> {
     parts.next().zip(parts.next())
 }
 
-async fn wait_for_assignment(folder: &Path) -> io::Result<bool> {
+async fn wait_for_assignment(folder: &Path, parent: &mut Option<Parent>) -> io::Result<bool> {
     // Handle SIGTERM explicitly. As the container's first process, the watchdog would otherwise ignore the signal and
     // delay shutdown.
     let mut terminate = signal(SignalKind::terminate())?;
     let start = open(folder, "start")?;
     // Open a separate pipe to show that the sandbox is vacant. The node cannot test the `start` pipe for a reader,
     // because opening and closing `start` would end this wait.
-    let _vacant = open(folder, "vacant");
+    let vacant = open(folder, "vacant")?;
     tokio::select! {
         closed = until_closed(start) => closed.map(|()| true),
+        Err(error) = serve_imports(folder, vacant, parent) => Err(error),
         _ = terminate.recv() => Ok(false),
     }
+}
+
+/// Starts, extends or ends the parent whenever the node asks. If an import fails, the sandbox has no parent.
+async fn serve_imports(
+    folder: &Path,
+    mut vacant: pipe::Receiver,
+    parent: &mut Option<Parent>,
+) -> io::Result<()> {
+    loop {
+        vacant.readable().await?;
+        if ioctl_fionread(&vacant)? > 0 {
+            // Only the first process of a container inherits the forks, and may kill all other processes.
+            if getpid().is_init() {
+                *parent = with_imports(parent.take(), &fs::read_to_string(folder.join("imports"))?);
+                if parent.is_none() {
+                    cleanup::kill_all();
+                }
+            }
+            read(&vacant, &mut [0_u8; 1])?;
+        }
+        // A pipe stays readable after its writer has left. The new one opens first, so that there is always a reader.
+        vacant = open(folder, "vacant")?;
+    }
+}
+
+fn with_imports(parent: Option<Parent>, modules: &str) -> Option<Parent> {
+    if modules.is_empty() {
+        return None;
+    }
+    let parent = parent.or_else(|| Parent::start().ok())?;
+    parent.import(modules).is_ok().then_some(parent)
 }
 
 fn open(folder: &Path, pipe: &str) -> io::Result<pipe::Receiver> {
@@ -94,7 +135,9 @@ pub(crate) struct Occupied {
 impl Occupied {
     /// Prepares the sandbox for a function, before any of the function's code runs. Returns `None` if the sandbox
     /// cannot be recycled.
-    pub(crate) fn enter() -> Option<Self> {
+    pub(crate) fn enter(children: &Children) -> Option<Self> {
+        // If this fails, the socket is still standard input, which no child inherits.
+        let parent = Parent::inherit().ok()?;
         let mut arguments = env::args_os().skip(2);
         let folder = PathBuf::from(arguments.next()?);
         if let Ok(tag) = fs::read(folder.join("tag")) {
@@ -106,10 +149,12 @@ impl Occupied {
         // The function runs with the same user id as the watchdog. Make the watchdog non-dumpable, so that the function
         // cannot change its memory.
         set_dumpable_behavior(DumpableBehavior::NotDumpable).ok()?;
+        let baseline = Baseline::read(parent.is_some()).ok()?;
+        children.parent.replace(parent);
         Some(Self {
             folder,
-            environment: arguments.collect(),
-            baseline: Baseline::read().ok()?,
+            environment: arguments.skip(1).collect(),
+            baseline,
         })
     }
 
@@ -122,13 +167,13 @@ impl Occupied {
     ///
     /// # Errors
     /// Fails if anything remains, in which case the container must exit.
-    pub(crate) fn vacate(self) -> io::Result<Infallible> {
-        self.baseline.restore()?;
+    pub(crate) fn vacate(self, parent: Option<Parent>) -> io::Result<Infallible> {
+        let parent = self.baseline.restore(parent)?;
         let variables = self
             .environment
             .iter()
             .filter_map(|entry| parse_variable(entry.as_bytes()));
-        Err(restart("-vacant", &self.folder)?
+        Err(restart("-vacant", &self.folder, parent)?
             .env_clear()
             .envs(variables)
             .exec())

@@ -1,7 +1,7 @@
 """The Python runtime. This file imports the modules that python.rs lists, and sets up the module search path.
 
 `main` chooses between `threads`, which serves a handler, `processes`, which serves a script, `console`, which runs a program once, and
-`check`, which tests it.
+`check`, which tests it. In a sandbox, the process may have been forked from `parent`.
 An idle replica must stay small, so the modules that it needs import only what is part of the interpreter, and everything else is
 imported when a call needs it.
 """
@@ -19,7 +19,15 @@ if TYPE_CHECKING:
 # Provided by start.py.
 names: list[str] = globals()["names"]
 compiled: "Callable[[str], CodeType]" = globals()["compiled"]
-folder: str = globals()["folder"]
+
+# Set by `configure`.
+folder: str
+initial_environment: dict[bytes, bytes]
+packages: list[str]
+template: str
+# Whether Flask's conventions apply.
+like_flask: bool
+like_openfaas: bool
 
 TEXT = "text/plain; charset=utf-8"
 HTML = "text/html; charset=utf-8"
@@ -89,13 +97,18 @@ class Importer:
 
 in_console = bool(setting("BRAMBLE_CONSOLE"))
 in_check = bool(setting("BRAMBLE_CONSOLE_CHECK"))
-template = setting("handler_template")
-# Whether Flask's conventions apply.
-like_flask = template in ("python3-http", "python3-flask")
-like_openfaas = like_flask or template == "python3"
-
-packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
 kit_folders = [path for path in setting("BRAMBLE_PYTHON_KIT").split(":") if path]
-# The standard library comes first, so that neither an `email.py` nor an obsolete wheel of `typing` can break it.
-sys.path = [*sys.path, *packages, folder[:-1], *kit_folders]
+standard_folders = sys.path[:]
 sys.meta_path.insert(0, Importer)
+
+
+def configure(code: str) -> None:
+    """Reads the settings of the function in the folder `code`, which is empty in a parent interpreter."""
+    global folder, initial_environment, packages, template, like_flask, like_openfaas
+    folder, initial_environment = code + "/", dict(posix.environ)
+    template = setting("handler_template")
+    like_flask = template in ("python3-http", "python3-flask")
+    like_openfaas = like_flask or template == "python3"
+    packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
+    # The standard library comes first, so that neither an `email.py` nor an obsolete wheel of `typing` can break it.
+    sys.path[:] = filter(None, [*standard_folders, *packages, code, *kit_folders])

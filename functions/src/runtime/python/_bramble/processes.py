@@ -7,6 +7,7 @@ import gc
 import marshal
 import posix
 import select
+import sys
 
 from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, request, script, setting, writes
 
@@ -230,6 +231,8 @@ def capacity() -> int:
     # The control group's limit also covers the parent interpreter.
     limit = min(limit, int(setting("bramble_memory_limit") or limit))
     size = number("/proc/self/status", "VmRSS:", 10_000) << 10
+    if hidden := sys.modules.get("_bramble.parent.hidden"):
+        size = hidden.size_without_parent()
     return max(2, min(32, 2 * limit // size))
 
 

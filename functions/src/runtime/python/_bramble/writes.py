@@ -29,6 +29,9 @@ is_copied = False
 has_forked = False
 # Runs before the call starts its first process.
 on_first_process: "Callable[[], None] | None" = None
+# The wrappers that `suspend` has removed, each with its namespace and name.
+suspended: "list[tuple[dict[str, Any], str, Wrapper]]" = []
+is_wrapped = False
 
 
 def uses_copy() -> bool:
@@ -236,11 +239,30 @@ def adapt(module: "Any") -> None:
 
 def install() -> None:
     """Wraps the functions once, for all calls. It must run before `os` or any library has imported them."""
-    posix.register_at_fork(before=before_fork)
-    for name in RULES:
-        if name in sys.modules:
+    global start, is_wrapped
+    start = real_getcwd() + "/"
+    ADAPTERS.update({name: __name__ for name in RULES if name not in sys.modules})
+    while suspended:
+        namespace, name, wrapper = suspended.pop()
+        namespace[name] = wrapper
+    if not is_wrapped:
+        is_wrapped = True
+        posix.register_at_fork(before=before_fork)
+        for name in RULES.keys() & sys.modules.keys():
             adapt(sys.modules[name])
-        else:
-            ADAPTERS[name] = __name__
-    for name in "builtins", "io":
-        vars(sys.modules[name])["open"] = sys.modules["_io"].open
+        for name in "builtins", "io":
+            vars(sys.modules[name])["open"] = sys.modules["_io"].open
+
+
+def suspend() -> None:
+    """Gives all modules the real functions until the next `install`. A wrapper that is stored elsewhere only passes calls on."""
+    for name in RULES:
+        ADAPTERS.pop(name, None)
+    for namespace in map(vars, list(sys.modules.values())):
+        for name, value in list(namespace.items()):
+            if type(value) is Wrapper:
+                suspended.append((namespace, name, value))
+                namespace[name] = value.__wrapped__
+    for name, functions in vars(sys.modules["os"]).items():
+        if name.startswith("supports_") and isinstance(functions, set):
+            functions.update([function.__wrapped__ for function in functions if type(function) is Wrapper])

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream as Pair;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rustix::process::Signal;
+use rustix::stdio::{stderr, stdout};
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::UnixStream;
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf, pipe};
 use tokio::sync::{Semaphore, SetOnce, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
@@ -21,8 +22,10 @@ use tokio::time::timeout;
 use super::frame::{ASK, Frame, JOB};
 use crate::children::{Children, ExitStatus, Group};
 use crate::config::{Fprocess, LogFormat};
-use crate::log::log;
+use crate::log::{log, relay};
+use crate::log_sink::Stream;
 use crate::mode::http::Forked;
+use crate::sandbox::Parent;
 
 /// How long a process may take to exit after closing its socket.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,7 +65,7 @@ pub(super) struct Interpreter {
 }
 
 impl Interpreter {
-    /// Starts `fprocess` with the source code folder as its last argument.
+    /// Starts `fprocess` with the source code folder as its last argument, or forks an equivalent process.
     ///
     /// # Errors
     /// If the program cannot be started.
@@ -76,9 +79,11 @@ impl Interpreter {
         let (socket, child_socket) = Pair::pair()?;
         socket.set_nonblocking(true)?;
         let (reader, writer) = UnixStream::from_std(socket)?.into_split();
-        let child_socket = OwnedFd::from(child_socket).into();
-        let Forked { group, exit_receiver } =
-            Forked::start(fprocess, Some(folder), child_socket, log_format, children)?;
+        let stdin = OwnedFd::from(child_socket);
+        let Forked { group, exit_receiver } = match fork(fprocess, folder, &stdin, log_format, children) {
+            Some(forked) => forked,
+            None => Forked::start(fprocess, Some(folder), stdin.into(), log_format, children)?,
+        };
         let (outbox, messages) = mpsc::unbounded_channel();
         let interpreter = Rc::new(Self {
             started: SetOnce::new(),
@@ -234,6 +239,31 @@ impl Interpreter {
         }
         self.set_free();
     }
+}
+
+/// Forks an interpreter from the sandbox's parent, if it has a working one that can stand in for `fprocess`.
+fn fork(
+    fprocess: &Fprocess,
+    folder: &str,
+    stdin: &OwnedFd,
+    log_format: LogFormat,
+    children: &Rc<Children>,
+) -> Option<Forked> {
+    if fprocess.line != Parent::REPLACES || children.parent.borrow().is_none() {
+        return None;
+    }
+    let relayed = |stream| {
+        let (sender, receiver) = pipe::pipe().ok()?;
+        spawn_local(relay(receiver, stream, log_format));
+        sender.into_blocking_fd().ok()
+    };
+    let (group, exit_receiver) = if log_format.is_relayed() {
+        let (output, errors) = (relayed(Stream::Stdout)?, relayed(Stream::Stderr)?);
+        children.fork(folder, [stdin.as_fd(), output.as_fd(), errors.as_fd()])?
+    } else {
+        children.fork(folder, [stdin.as_fd(), stdout(), stderr()])?
+    };
+    Some(Forked { group, exit_receiver })
 }
 
 /// Returns the first location inside `folder` in a Python traceback, such as `File "FOLDER/handler.py", line 3 in

@@ -4,16 +4,13 @@ import os
 import sys
 import time
 
-import _bramble
-from _bramble import calls, folder
+from _bramble import calls, folder, initial_environment
 from _bramble.jobs.task import FOLDER
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# Provided by start.py.
-INITIAL_ENVIRONMENT: dict[bytes, bytes] = vars(_bramble)["initial_environment"]
 # These variables describe the worker's own process or call.
 NOT_SENT = (b"BRAMBLE_", b"MPLCONFIGDIR", b"Http_X_Bramble_", b"Http_Trace")
 # How a worker that runs version 0.8 declines the settings that it would ignore.
@@ -28,7 +25,7 @@ def capture(with_request: bool) -> "dict[str, Any]":
     """Returns the settings. Those of a library are included only if it has been imported."""
     now = {**calls.current.get().variables(), **os.environb}
     skipped = NOT_SENT if with_request else (*NOT_SENT, b"Http_")
-    changed = sorted({name for name, _ in now.items() ^ INITIAL_ENVIRONMENT.items() if not name.startswith(skipped)})
+    changed = sorted({name for name, _ in now.items() ^ initial_environment.items() if not name.startswith(skipped)})
     paths = [str(path) + "/" for path in sys.path if path != folder[:-1]]
     found: dict[str, Any] = {
         "environment": {os.fsdecode(name): os.fsdecode(now[name]) if name in now else None for name in changed},
