@@ -9,6 +9,7 @@ pub(crate) mod contract;
 mod demo_command;
 mod demo_cpu;
 mod demo_hosts;
+mod forking;
 mod log_floods;
 mod out_of_memory;
 pub(crate) mod packages;

@@ -7,6 +7,7 @@ mod console_kit;
 mod handlers;
 mod map;
 mod mistakes;
+mod parent;
 mod scripts;
 mod workspace;
 

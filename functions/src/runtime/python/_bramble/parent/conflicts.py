@@ -18,7 +18,8 @@ EARLY_VARIABLES = tuple(
 PATCHERS = {"dotenv", "eventlet", "freezegun", "gevent", "pyfakefs", "truststore", "wrapt"}
 # Signs that code changes how later imports behave.
 SIGNS = b""".environ .modules __dict__ addaudithook addsitedir builtins delattr( exec( meta_path mock path.append path.extend path.insert
-    path_hooks putenv reload( setattr( setdlopenflags setLoggerClass setlocale sys.path unsetenv vars( environ.""".split()
+    path_hooks putenv reload( setattr( setdlopenflags setLoggerClass setlocale sys.path unsetenv vars( environ.
+    dictConfig fileConfig""".split()
 
 
 def exist(variables: dict[bytes, bytes], folder: str, packages: list[str]) -> bool:
@@ -56,10 +57,12 @@ def changes_modules(source: bytes) -> bool:
     without_reads = source.replace(b"environ.get(", b"").replace(b"environ[", b"")
     if any(sign in without_reads for sign in SIGNS):
         return True
-    statements = source.replace(b";", b"\n").replace(b": ", b"\n").replace(b",", b" ").splitlines()
+    statements = source.replace(b";", b"\n").replace(b": ", b"\n").replace(b"):", b"\n").replace(b",", b" ").splitlines()
     imported = {word.strip(b"()").partition(b".")[0] for line in statements if b"import " in line for word in line.split()}
     for line in statements:
         targets = line if line.lstrip().startswith(b"del ") else line.replace(b"==", b"").rpartition(b"=")[0]
+        if b"environ[" in targets or b"environb" in line:
+            return True
         # After a call's bracket, `=` marks a keyword argument.
         for target in targets.replace(b"[", b". ").replace(b"=", b" ").split():
             if b"(" in target:

@@ -97,6 +97,10 @@ def refresh(names: set[str]) -> None:
         for reference in logging["_handlerList"]:
             if vars(reference()).get("stream") is first_stderr:
                 reference().stream = sys.stderr
+    if "zoneinfo" in names and b"PYTHONTZPATH" in posix.environ:
+        loaded["zoneinfo"].reset_tzpath()
+    if "PIL.Image" in names:
+        loaded["PIL.Image"]._apply_env_variables()
     if "numpy.random" in names:
         # `random` does this itself after every fork.
         loaded["numpy.random"].seed()
@@ -120,12 +124,16 @@ class Importer:
         # Other callers, such as `importlib.util.find_spec`, want to know about the real file.
         if name not in modules or sys._getframe(1).f_back.f_code.co_name != "_find_and_load_unlocked":  # type: ignore[union-attr]
             return None
-        if name in from_kit and surroundings() != cls.expected:
+        if (name in from_kit or name == "sysconfig") and surroundings() != cls.expected:
             # A wheel has done this, because `conflicts` would have found it in the function's own code.
             found = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name)
             is_replaced = not found or not str(found.origin).startswith(tuple(_bramble.kit_folders))
             forget(from_kit - COMPILED | ({name} if is_replaced else set()))
         module = modules.get(name)
+        if module and name == "numpy":
+            for variable, _ in posix.environ.items() - _bramble.initial_environment.items():
+                if variable.startswith((b"NPY_", b"NUMPY_")):
+                    raise ImportError(f"{variable.decode()} was set too late for numpy. Set it in the function's settings instead.")
         return module and machinery["ModuleSpec"](name, cls, loader_state=(module, module.__spec__))
 
     @staticmethod
