@@ -94,9 +94,8 @@ fn main() -> ExitCode {
             };
         }
         Some("occupied") => is_sandbox = true,
-        Some(flag @ ("sandbox" | "vacant")) => {
-            let Err(error) = sandbox::wait(arguments.next().unwrap_or_default().as_ref(), flag == "sandbox")
-            else {
+        Some("sandbox") => {
+            let Err(error) = sandbox::wait(arguments.next().unwrap_or_default().as_ref()) else {
                 return ExitCode::SUCCESS;
             };
             eprintln!("fwatchdog: this sandbox did not receive its function: {error}");

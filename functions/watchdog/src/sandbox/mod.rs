@@ -1,7 +1,7 @@
 //! Runs one function after another in a pre-started container (docs/internals/decisions/0041-sandboxes.md).
 //!
 //! ```text
-//! -sandbox ──► -occupied ──► -vacant ──► -occupied ──► …
+//! -sandbox ──► -occupied ──► -sandbox ──► -occupied ──► …
 //! ```
 //!
 //! Each arrow is an `exec` of the watchdog with the next flag, so no memory or open file carries over. The node assigns
@@ -35,21 +35,17 @@ use crate::children::Children;
 use crate::log_sink;
 
 /// Waits for the node to assign a function, and then re-executes this program as that function's watchdog. Returns
-/// early if the container is stopped. A new container may already have a function assigned, in which case there is no
-/// wait.
+/// early if the container is stopped.
 ///
 /// # Errors
 /// If the node closes the pipe without completing the assignment.
-pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
-    let environment = folder.join("environment");
+pub(crate) fn wait(folder: &Path) -> io::Result<()> {
     let mut parent = Parent::inherit()?;
-    if !(is_new && environment.exists()) {
-        let runtime = Builder::new_current_thread().enable_io().build()?;
-        if !runtime.block_on(wait_for_assignment(folder, &mut parent))? {
-            return Ok(());
-        }
+    let runtime = Builder::new_current_thread().enable_io().build()?;
+    if !runtime.block_on(wait_for_assignment(folder, &mut parent))? {
+        return Ok(());
     }
-    let environment = fs::read(environment)?;
+    let environment = fs::read(folder.join("environment"))?;
     let original = env::vars_os().map(|(name, value)| [name, value].join(OsStr::new("=")));
     Err(restart("-occupied", folder, parent)?
         .args(original)
@@ -173,7 +169,7 @@ impl Occupied {
             .environment
             .iter()
             .filter_map(|entry| parse_variable(entry.as_bytes()));
-        Err(restart("-vacant", &self.folder, parent)?
+        Err(restart("-sandbox", &self.folder, parent)?
             .env_clear()
             .envs(variables)
             .exec())
