@@ -1,7 +1,7 @@
 //! Provides the images that replicas need: finds local ones, pulls others, and creates the built-in ones.
 
 pub(super) mod build;
-mod card;
+pub(super) mod card;
 pub(super) mod image_index;
 pub(super) mod image_store;
 mod marks;

@@ -21,10 +21,13 @@ use tokio::time::{Instant, timeout};
 use super::{
     connect,
     ending::{KILLED, read_last_output},
-    images::{BuiltinImages, inspect},
+    images::{BuiltinImages, card::python_binds, inspect},
     labels,
 };
-use crate::engine::{EngineError, OOM_SCORE, Progress};
+use crate::{
+    engine::{EngineError, OOM_SCORE, Progress},
+    images::builtin::INTERNAL,
+};
 
 /// The built-in function whose image the self-test uses. Any would do, because every built-in image contains the
 /// command-line tools.
@@ -53,7 +56,7 @@ pub(crate) async fn run(
         Ok(docker) => docker,
         Err(error) => return DockerTest::Unreachable(root_cause(&error)),
     };
-    let tester = Tester::new(docker, node, FUNCTION);
+    let tester = Tester::new(docker, node, FUNCTION, None);
     let result = timeout(TEST_TIMEOUT, tester.test(builtin_dir, available)).await;
     tester.remove().await;
     result.unwrap_or(DockerTest::TimedOut(TEST_TIMEOUT))
@@ -73,7 +76,7 @@ pub(crate) async fn time_calls(
     node: Option<NodeId>,
 ) -> Result<CallTimes, RedactedText> {
     let docker = connect(address).await.map_err(|error| root_cause(&error))?;
-    let tester = Tester::new(docker, node, "python");
+    let tester = Tester::new(docker, node, "python", python_binds().await);
     let result = timeout(CALLS_TIMEOUT, tester.time_calls(builtin_dir)).await;
     tester.remove().await;
     result.map_err(|error| root_cause(&error))?
@@ -95,17 +98,21 @@ struct Tester {
     /// The built-in function that provides the image.
     function: &'static str,
     image: String,
+    /// The mounts, if the image is slim.
+    binds: Option<Vec<String>>,
 }
 
 impl Tester {
-    fn new(docker: Docker, node: Option<NodeId>, function: &'static str) -> Self {
+    fn new(docker: Docker, node: Option<NodeId>, function: &'static str, binds: Option<Vec<String>>) -> Self {
+        let prefix = if binds.is_some() { INTERNAL } else { "bramble/" };
         let owner = node.map_or_else(|| "local".to_owned(), |node| node.tail());
         Self {
             docker,
             node,
             name: format!("bramble-self-test-{owner}"),
             function,
-            image: format!("bramble/{function}:latest"),
+            image: format!("{prefix}{function}:latest"),
+            binds,
         }
     }
 
@@ -197,6 +204,7 @@ impl Tester {
                 .node
                 .map(|node| HashMap::from([(labels::NODE.to_owned(), node.to_string())])),
             host_config: Some(HostConfig {
+                binds: self.binds.clone(),
                 network_mode: Some("none".to_owned()),
                 memory: limit,
                 memory_swap: limit,

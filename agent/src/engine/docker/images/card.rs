@@ -8,9 +8,12 @@ use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::engine::{
-    EngineError,
-    docker::{Connection, DockerEngine, create, labels, network},
+use crate::{
+    engine::{
+        EngineError,
+        docker::{Connection, DockerEngine, create, labels, network},
+    },
+    images::builtin::{Need, Programs},
 };
 
 /// A file that every card has, and that the Debian package does not install.
@@ -35,6 +38,17 @@ const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Whether the system under `root` changes only at a reboot, which also ends all containers.
 pub(super) fn is_immutable(root: &Path) -> bool {
     root.join(RELEASE).exists()
+}
+
+/// Returns the mounts of the slim Python image in Docker's notation, or `None` if this machine uses the full image.
+pub(in crate::engine::docker) async fn python_binds() -> Option<Vec<String>> {
+    let need = is_immutable(Path::new("/")).then_some(Need::Python3);
+    let python = Programs::default().get(need).await.ok()??.slim();
+    let own = python.mounts?.into_iter().map(|path| (path.clone(), path));
+    let binds = own
+        .chain(python.kit?.mounts)
+        .map(|(host, inside)| format!("{}:{}:ro", host.display(), inside.display()));
+    Some(binds.collect())
 }
 
 impl DockerEngine {
