@@ -45,7 +45,7 @@ part_kit() {
   deploy_code one no-pins python handler.py <<<$'import gpiod, gpiozero\ngpiozero.LED(17)'
   until_it "$patience" "advice on how to get pins" responds one no-pins "" bramble.devices=gpio
 
-  on one 'docker image ls --format "{{.Repository}} {{.Size}}"' | grep -E '^bramble/(python|javascript) '
+  on one 'docker image ls --format "{{.Repository}} {{.Size}}"' | grep -E '^bramble-internal/(python|javascript) '
   for name in idle-python idle-javascript no-pins; do
     ask one DELETE /system/functions "{\"functionName\":\"$name\"}"
   done
