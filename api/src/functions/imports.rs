@@ -70,6 +70,7 @@ const MODULES: &[&str] = &[
     "paho.mqtt",
     "pygal",
     "requests",
+    Imports::JOBS,
 ];
 
 const _: () = assert!(MODULES.len() <= 64);
@@ -82,6 +83,9 @@ impl Imports {
     /// The empty set.
     pub const NONE: Self = Self(0);
 
+    /// The name that stands for the modules that a job needs.
+    pub const JOBS: &str = "bramble.map";
+
     /// Returns the modules that Python `code` appears to import. A wrong guess only costs time or memory.
     pub fn scan(code: &str) -> Self {
         let lines = code.lines().filter(|line| line.contains("import "));
@@ -91,7 +95,12 @@ impl Imports {
         let packages = paths
             .iter()
             .flat_map(|path| path.match_indices('.').map(move |(end, _)| &path[..end]));
-        packages.chain(paths.iter().map(String::as_str)).collect()
+        let mentions = |name: &str| code.contains(name) || paths.iter().any(|path| path == name);
+        let jobs = (mentions(Self::JOBS) || mentions("bramble.Executor")).then_some(Self::JOBS);
+        packages
+            .chain(paths.iter().map(String::as_str))
+            .chain(jobs)
+            .collect()
     }
 
     /// Whether the set has no modules.

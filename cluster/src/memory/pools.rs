@@ -16,9 +16,6 @@ use api::{
 
 use crate::state::State;
 
-/// The import that stands for the modules that jobs need.
-const JOBS: &str = "bramble.map";
-
 /// The imports of each function's source code, by name and version.
 pub(crate) type Scans = BTreeMap<(FunctionName, u64), Imports>;
 
@@ -55,7 +52,7 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
             let found = files.flat_map(|(_, text)| Imports::scan(text).names());
             let imports = known.get(&key).copied().unwrap_or_else(|| found.collect());
             scans.insert(key, imports);
-            demand.has_jobs |= imports.names().any(|module| module == JOBS);
+            demand.has_jobs |= imports.names().any(|module| module == Imports::JOBS);
             if state.idle_limit(&function.spec).is_some() {
                 demand.namespaces.insert(name.namespace());
                 demand.functions += 1;
@@ -94,7 +91,7 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
             let expected = share(namespaces.max(pupils).max(functions / FUNCTIONS_PER_SANDBOX));
             let common = functions.max(namespaces).div_ceil(COMMON_IMPORT);
             demand.modules.retain(|_, uses| *uses >= common);
-            let jobs = demand.has_jobs.then_some(JOBS);
+            let jobs = demand.has_jobs.then_some(Imports::JOBS);
             Pool {
                 kind,
                 size: (expected + spares).max(if demand.has_jobs { JOB_POOL } else { least }),
