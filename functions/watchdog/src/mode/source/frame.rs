@@ -124,7 +124,7 @@ impl Frame {
         })
     }
 
-    /// Writes the frame.
+    /// Writes the frame, without flushing.
     ///
     /// # Errors
     /// If the interpreter has exited.
@@ -140,8 +140,7 @@ impl Frame {
             .write_all(numbers.map(u32::to_ne_bytes).as_flattened())
             .await?;
         writer.write_all(&self.head).await?;
-        writer.write_all(&self.body).await?;
-        writer.flush().await
+        writer.write_all(&self.body).await
     }
 }
 

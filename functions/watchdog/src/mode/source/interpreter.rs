@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustix::process::Signal;
 use rustix::stdio::{stderr, stdout};
-use tokio::io::{BufReader, BufWriter};
+use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf, pipe};
 use tokio::sync::{Semaphore, SetOnce, mpsc, oneshot, watch};
@@ -280,7 +280,8 @@ fn find_location(trace: &str, folder: &str) -> Option<Location> {
 async fn write_frames(mut messages: mpsc::UnboundedReceiver<Frame>, socket: OwnedWriteHalf) {
     let mut writer = BufWriter::new(socket);
     while let Some(frame) = messages.recv().await {
-        if frame.write(&mut writer).await.is_err() {
+        // A call and the `ASK` after it share one write, so that the interpreter wakes only once.
+        if frame.write(&mut writer).await.is_err() || (messages.is_empty() && writer.flush().await.is_err()) {
             return;
         }
     }
