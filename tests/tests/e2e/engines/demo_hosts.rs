@@ -50,7 +50,7 @@ const fn without_docker(name: &'static str, reason: &'static str) -> Host {
 }
 
 /// Returns a folder that every user may write to.
-fn public_folder() -> TempDir {
+pub(super) fn public_folder() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(&folder, fs::Permissions::from_mode(0o777)).unwrap();
     folder

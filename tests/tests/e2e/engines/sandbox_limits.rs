@@ -4,10 +4,13 @@ use serde_json::{Value, json};
 use tests::{
     classroom::{change, python},
     console::Console,
-    demo::Demo,
+    demo::{Demo, program_on},
 };
 
-use super::packages::{wheel, wheel_file_name};
+use super::{
+    demo_hosts::public_folder,
+    packages::{wheel, wheel_file_name},
+};
 
 /// A handler that reports the limits under which its first line ran, and uses half of its memory for a file.
 const INSPECTOR: &str = r#"
@@ -29,7 +32,17 @@ def handle(event, context):
 
 #[test]
 fn functions_with_different_limits_and_large_files_share_a_sandbox() {
-    let demo = Demo::builder().nodes(1).engine("docker").start();
+    assert_sandbox_is_shared(&Demo::builder().nodes(1).engine("docker").start());
+}
+
+#[test]
+fn limits_change_through_docker_if_control_groups_are_not_writable() {
+    let folder = public_folder();
+    let builder = Demo::builder().command(program_on("docker-group"));
+    assert_sandbox_is_shared(&builder.nodes(1).engine("docker").data(folder.path()).start());
+}
+
+fn assert_sandbox_is_shared(demo: &Demo) {
     let client = demo.client();
     let path = format!("/api/v1/packages/wheels/{}", wheel_file_name("dice"));
     assert!(client.send("PUT", &path, wheel("dice", "")).status.is_success());
