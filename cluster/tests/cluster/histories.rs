@@ -105,6 +105,24 @@ struct Planned {
 }
 
 impl Planned {
+    /// Returns the nodes where the plan reserves memory that cached replicas hold, and that have gained a replica since.
+    ///
+    /// `apply` sees only the sum of both sorts, so another plan's reservation can stand in for a cached replica that is
+    /// missing. The next plan drains the excess. Plans overlap only after an election or a proposal that timed out.
+    fn may_overcommit(&self, now: &State) -> BTreeSet<NodeId> {
+        let Action::Placement(PlacementAction::Assign { relies_on, .. }) = &self.action else {
+            return BTreeSet::new();
+        };
+        let nodes = relies_on.nodes.iter().filter(|(id, limits)| {
+            let room = capacity::for_replicas(&self.state.node(**id).unwrap().facts);
+            (limits.memory > room.memory || limits.cpu > room.cpu)
+                && now
+                    .replicas_on(**id)
+                    .any(|(replica, _)| self.state.replica(replica).is_none())
+        });
+        nodes.map(|(id, _)| *id).collect()
+    }
+
     /// Whether anything that the plan relied on has changed.
     fn is_outdated(&self, now: &State) -> bool {
         let Action::Placement(PlacementAction::Assign { relies_on, .. }) = &self.action else {
@@ -139,6 +157,8 @@ struct History {
     routes: Vec<Routes>,
     pending: Vec<Planned>,
     seen: BTreeSet<ReplicaId>,
+    /// The nodes that the action being applied [may overcommit](Planned::may_overcommit).
+    overcommittable: BTreeSet<NodeId>,
 }
 
 /// The code of the only lesson.
@@ -279,7 +299,9 @@ impl History {
     fn apply_plan(&mut self, planned: Planned) {
         let outdated = planned.is_outdated(&self.state);
         let before = self.state.clone();
+        self.overcommittable = planned.may_overcommit(&self.state);
         let outcome = self.apply(planned.action.clone());
+        self.overcommittable.clear();
         match outcome {
             Outcome::Applied(_) => assert!(!outdated, "a stale plan was applied: {}", planned.action),
             Outcome::Refused(Refusal::Stale(Stale::Node(id))) => {
@@ -387,6 +409,39 @@ impl History {
         }
         panic!("the bramble does not settle");
     }
+}
+
+#[test]
+fn the_next_plan_drains_the_excess_of_overlapping_plans() {
+    let mut history = History::new();
+    history.run(Event::Admit { node: 0, mib: 595 });
+    history.converge();
+    for (function, mib) in [(0, 300), (1, 200), (3, 250)] {
+        history.run(Event::Put {
+            function,
+            mib,
+            min: None,
+        });
+    }
+    // The first plan reserves 200 MiB. The second caches 250 MiB, which never arrives, and reserves 300 MiB.
+    history.run(Event::Plan { waiting: Some(1) });
+    history.pending.truncate(1);
+    history.run(Event::Plan { waiting: Some(3) });
+    history.run(Event::Arrive { which: 0 });
+    history.run(Event::Arrive { which: 1 });
+    let staying = |history: &History| -> Memory {
+        let replicas = history.state.replicas().values();
+        replicas
+            .filter(|replica| !replica.is_draining())
+            .map(|replica| replica.memory)
+            .sum()
+    };
+    assert_eq!(staying(&history), Memory::from_mib(500));
+    history
+        .plan(None)
+        .into_iter()
+        .for_each(|action| history.does(action));
+    assert_eq!(staying(&history), Memory::from_mib(200));
 }
 
 proptest! {

@@ -30,7 +30,9 @@ impl History {
                 node.phase == NodePhase::Up && !node.cordoned && !node.is_evacuating(),
                 "placed on a node that accepts no replicas"
             );
-            self.check_capacity(id);
+            if !self.overcommittable.contains(&id) {
+                self.check_capacity(id);
+            }
         }
     }
 
