@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 
 use super::{
-    shop,
+    shop, sleep,
     target::{Target, python},
 };
 
@@ -153,9 +153,11 @@ pub(super) fn wait_for_all_nodes(target: &Target) {
 }
 
 fn survive_a_blackout(target: &mut Target) {
+    sleep::deploy_the_forecast(target);
     // Cut the power just after this deployment is acknowledged.
     target.deploy(&json!({"service": "env", "image": "bramble/env:latest"}));
     cut_the_power(target);
+    sleep::wake_and_edit_the_forecast(target);
 }
 
 /// Switches every Pi off and on, and waits until the bramble works again.
