@@ -70,6 +70,8 @@ pub(crate) struct Room<'a> {
     pub(crate) reserved: Amounts,
     /// The part of the cache that running work holds, or is about to.
     pub(crate) busy: Memory,
+    /// The number of cached replicas that are loading, or waiting for their turn.
+    pub(crate) backlog: usize,
     cached: Tally,
     /// Has an entry for each namespace with a replica that may sleep.
     pub(super) namespaces: BTreeMap<&'a str, Tally>,

@@ -246,6 +246,8 @@ impl<'a> Draft<'a> {
                     }
                     _ => false,
                 };
+                let is_loading = is_on_its_way || self.residence(node, id) == Residence::Loading;
+                room.backlog += usize::from(is_loading && room.caches(&footprint));
                 if is_on_its_way && room.caches(&footprint) {
                     room.busy = room.busy.saturating_add(footprint.request.memory);
                 }
@@ -264,6 +266,7 @@ impl<'a> Draft<'a> {
             room.add(&footprint);
             if room.caches(&footprint) {
                 room.busy = room.busy.saturating_add(footprint.request.memory);
+                room.backlog += 1;
                 stored = v0_8::amounts_to_store(footprint.request, unclaimed);
             }
         }

@@ -93,6 +93,48 @@ fn only_replicas_that_cannot_answer_leave_a_failed_engine() {
 }
 
 #[test]
+fn the_first_node_to_start_takes_over_cached_replicas_as_fast_as_it_loads_them() {
+    for is_reachable in [false, true] {
+        let mut leader = Leader::new(nodes(1));
+        for number in 0..20 {
+            leader = leader.deploy(&cached(&format!("f{number}"), 24));
+        }
+        let mut world = leader.world.planned().current_node(2);
+        let mut observed = crate::Observed {
+            leader: pi(1),
+            nodes_booting: true,
+            ..Default::default()
+        };
+        if is_reachable {
+            let report = MemoryReport {
+                engine: EngineHealth::Down,
+                ..Default::default()
+            };
+            observed.memory.insert(pi(1), Arc::new(report));
+        } else {
+            world = world.down(1);
+        }
+        for moved in [8, 16, 20] {
+            for _ in 0..2 {
+                let actions = crate::placement::plan::plan(&world.state, &observed).actions;
+                world = actions.into_iter().fold(world, World::does);
+            }
+            let arrived: Vec<_> = world
+                .state
+                .replicas_on(pi(2))
+                .map(|(id, _)| (id, Residence::Idle))
+                .collect();
+            assert_eq!(arrived.len(), moved);
+            let report = MemoryReport {
+                residences: arrived.into_iter().collect(),
+                ..Default::default()
+            };
+            observed.memory.insert(pi(2), Arc::new(report));
+        }
+    }
+}
+
+#[test]
 fn calls_on_a_single_node_wait_for_docker_to_restart() {
     let mut leader = Leader::new(nodes(1).deployed("a").scaled("a", 0));
     leader.node(1).engine = EngineHealth::Down;

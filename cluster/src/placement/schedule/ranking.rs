@@ -5,12 +5,17 @@ use std::{
     collections::{BTreeMap, BinaryHeap},
 };
 
-use api::{Memory, NodeId, functions::sandboxes::SandboxKind, memory::EngineHealth};
+use api::{
+    Memory, NodeId,
+    functions::sandboxes::SandboxKind,
+    memory::{EngineHealth, tuning::PLACEMENTS_IN_FLOOD},
+};
 
 use super::{Draft, PlacementRequest, Reason};
 use crate::{
     functions::Function,
     memory::{Affinity, Footprint, sleeping_requests},
+    nodes::NodePhase,
     placement::Placement,
 };
 
@@ -52,6 +57,9 @@ struct Ranking<'r> {
     footprint: Footprint<'r>,
     occasion: Occasion,
     predecessor: Option<NodeId>,
+    /// Whether the function has a replica on a node that may still be starting. It then joins no long queue elsewhere,
+    /// or the first Pi to start after a power cut would have to create every container.
+    may_return: bool,
     /// Set if the replica should stay with its namespace.
     affinity: Option<Affinity>,
     nodes: BinaryHeap<Reverse<Rank>>,
@@ -65,11 +73,22 @@ impl<'r> Ranking<'r> {
         occasion: Occasion,
     ) -> Self {
         let footprint = Footprint::of(draft.state, request.spec);
+        let is_absent = |id: NodeId| {
+            draft.engine(id) != EngineHealth::Working
+                || draft
+                    .state
+                    .node(id)
+                    .is_some_and(|node| node.phase == NodePhase::Down)
+        };
+        let mut replicas = draft.state.replicas_of(&request.spec.name);
+        let may_return = draft.nodes_booting
+            && replicas.any(|(_, replica)| !replica.is_draining() && is_absent(replica.node));
         let mut ranking = Self {
             request,
             footprint,
             occasion,
             predecessor: None,
+            may_return,
             affinity: None,
             nodes: BinaryHeap::new(),
         };
@@ -101,6 +120,7 @@ impl<'r> Ranking<'r> {
         let is_busy = memory > room.available();
         let is_late = draft.engine(node) != EngineHealth::Working;
         let is_useless = match self.occasion {
+            _ if self.may_return && is_cached && room.backlog >= PLACEMENTS_IN_FLOOD => true,
             Occasion::Missing | Occasion::Called => false,
             Occasion::Blocked => is_late || is_busy || draft.blocks(node, self.footprint.name),
             Occasion::Rebalancing => is_late,
