@@ -2,6 +2,7 @@
 
 pub(crate) mod channels;
 pub(crate) mod counts;
+mod flood;
 pub(crate) mod heartbeat;
 pub(crate) mod members;
 mod reported;

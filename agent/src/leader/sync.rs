@@ -33,6 +33,7 @@ use crate::{
     leader::{
         channels::{Inputs, NameStatus, Outputs},
         counts::Counts,
+        flood,
         heartbeat::Heartbeat,
         members::Members,
         reported::Reported,
@@ -213,14 +214,16 @@ impl SyncLoop {
         let body = versioned::encode(&request);
         self.pace.record(building);
         let started = Instant::now();
+        let patience = flood::patience(&request);
+        let replace_after = self.replace_after.max(patience.unwrap_or_default());
         let has_changes = async {
             tokio::select! {
                 true = async { self.inputs.report.wait_for(|new| new.has_urgent_changes(&report)).await.is_ok() } => {}
                 Ok(()) = self.inputs.triggered.changed() => {}
                 () = self.gateway.woken() => {}
             }
-            if started.elapsed() < self.replace_after {
-                sleep_until(started + self.replace_after).await;
+            if started.elapsed() < replace_after {
+                sleep_until(started + replace_after).await;
             }
             self.pace.rest().await;
         };
@@ -259,7 +262,8 @@ impl SyncLoop {
                 }
                 if !request.brief {
                     self.brief_until = if orders.accepts_brief {
-                        started + BRIEF_WAIT
+                        // In a flood, a late response must not make the next request a full one too.
+                        (started + patience.unwrap_or_default()).min(Instant::now()) + BRIEF_WAIT
                     } else {
                         started
                     };
