@@ -522,7 +522,7 @@ impl SyncLoop {
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.synced_images_version = orders.holdings;
-        let has_jobs = !orders.job_callers.is_empty();
+        let jobs = orders.job_callers.iter().cloned().collect();
         self.gateway.record_job_callers(orders.job_callers);
         self.gateway.set_job_limit(orders.job_limit_s);
         if !orders.brief {
@@ -540,7 +540,7 @@ impl SyncLoop {
             urgent: orders.urgent,
             pools: orders.pools,
             app_memory: orders.app_memory.unwrap_or_default(),
-            has_jobs,
+            jobs,
         });
         let Some(desired) = orders.desired else {
             return true;

@@ -382,9 +382,18 @@ impl<'a> Planner<'a> {
         let node = self.node;
         // Parents must not crowd out running work. A popular replica stays loaded, so it gains nothing from one,
         // unless it starts interpreters for a job.
-        let is_roomy = self.account.available() >= self.account.busy.max(PARENT_MEMORY) && !node.is_short;
+        let parents = self
+            .working
+            .iter()
+            .filter_map(|entry| node.sandboxes.parents.get(&entry.replica));
+        let margin: Memory = parents.copied().chain([PARENT_MEMORY; 2]).sum();
+        let is_roomy = self.account.available() >= margin && !node.is_short;
         let gains = |entry: &Entry<'_>| {
-            node.has_jobs || entry.class == Class::Cached && entry.need == Need::Call && !entry.is_popular
+            entry.class == Class::Cached && entry.need == Need::Call && !entry.is_popular
+                || node
+                    .jobs
+                    .iter()
+                    .any(|job| (job.namespace(), job.name()) == (entry.namespace, entry.function))
         };
         let starts = |entry: &Entry<'_>| {
             entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica)
@@ -415,8 +424,10 @@ impl<'a> Planner<'a> {
         let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
         let has_settled = self.plan.load.is_empty() && last_load.is_none_or(|at| self.is_past(at + SETTLE));
         if self.plan.sandboxes.is_calm && !self.has_just_unloaded() {
+            // The pools may have caused a shortage, so each one halves their room.
+            let room = Memory::from_bytes(room.bytes().unbounded_shr(node.shortages));
             // An empty pool cannot wait for a lull.
-            let is_due = |size| !node.has_jobs && (size == 1 || has_settled);
+            let is_due = |size| node.jobs.is_empty() && (size == 1 || has_settled);
             self.plan.sandboxes.refill = self.spares.refill(room).filter(|pool| is_due(pool.size));
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::{
-    Memory, ReplicaId,
+    FunctionName, Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     memory::{EngineHealth, MemoryAccount, Residence},
 };
@@ -21,8 +21,10 @@ pub struct Snapshot<'a> {
     pub apps: Memory,
     /// Whether the kernel reports a shortage, because programs use more than they requested.
     pub is_short: bool,
-    /// Whether a job needs the processor.
-    pub has_jobs: bool,
+    /// The number of shortages since the orders last changed.
+    pub shortages: u32,
+    /// The functions whose jobs need the processor.
+    pub jobs: &'a [FunctionName],
     /// When a replica was last unloaded.
     pub unloaded_at: Option<Duration>,
     /// The condition of the engine.

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use api::{
     Memory,
-    functions::sandboxes::{Pool, SANDBOX_MEMORY},
+    functions::{
+        imports::Imports,
+        sandboxes::{Pool, SANDBOX_MEMORY},
+    },
     memory::{
         Residence,
         tuning::{IN_USE, PARENT_MEMORY},
@@ -108,17 +111,26 @@ impl<'a> Spares<'a> {
         let room = room.saturating_sub(self.vacant.iter().map(occupied).sum());
         let candidates = self.node.pools.iter().filter_map(|pool| {
             let (unused, (namespaces, replicas)) = (self.unused(pool).count(), self.awaited(pool));
-            let is_prepared = self
-                .unused(pool)
-                .all(|spare| spare.imports.includes(pool.imports));
+            // The first sandbox is worth having even if no parent interpreter fits.
+            let imports = if unused == 0 { Imports::NONE } else { pool.imports };
+            let is_prepared = self.unused(pool).all(|spare| spare.imports == imports);
             let is_full = unused >= usize::from(pool.size.saturating_sub(pool.expected)) + replicas;
-            let parent = (!pool.imports.is_empty()).then_some(PARENT_MEMORY);
+            let parent = (!imports.is_empty()).then_some(PARENT_MEMORY);
             let needed = parent.into_iter().chain(is_prepared.then(|| pool.kind.request()));
             let is_possible =
                 needed.sum::<Memory>() <= room && !self.node.sandboxes.failing.contains(&pool.kind);
             let size = u8::try_from(unused + usize::from(is_prepared)).ok()?;
             let rank = (is_prepared, unused.cast_signed() - namespaces.cast_signed());
-            (is_possible && !(is_prepared && is_full)).then(|| (rank, Pool { size, ..pool.clone() }))
+            (is_possible && !(is_prepared && is_full)).then(|| {
+                (
+                    rank,
+                    Pool {
+                        size,
+                        imports,
+                        ..pool.clone()
+                    },
+                )
+            })
         });
         candidates.min_by_key(|(rank, _)| *rank).map(|(_, pool)| pool)
     }

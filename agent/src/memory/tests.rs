@@ -99,7 +99,8 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
         capacity: Memory::from_mib(800),
         apps: Memory::ZERO,
         is_short: false,
-        has_jobs: false,
+        shortages: 0,
+        jobs: &[],
         unloaded_at: None,
         engine: EngineHealth::Working,
         pools: &[],
@@ -240,6 +241,19 @@ fn refilling_and_clearing_up_wait_for_calls() {
     node.entries.push(python(1, "anna", Waiting));
     assert_eq!(plan(&node).sandboxes.refill, None);
     assert!(!plan(&node).sandboxes.is_calm);
+}
+
+#[test]
+fn pool_is_not_refilled_after_repeated_shortages() {
+    let pools = [class_pool(3)];
+    for (shortages, refills) in [(1, true), (6, false)] {
+        let node = Snapshot {
+            pools: &pools,
+            shortages,
+            ..node(Vec::new())
+        };
+        assert_eq!(plan(&node).sandboxes.refill.is_some(), refills);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{
-    Memory, ReplicaId,
+    FunctionName, Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
     memory::{
@@ -34,8 +34,8 @@ pub struct Advice {
     pub pools: Vec<Pool>,
     /// The memory that apps have reserved on this node.
     pub app_memory: Memory,
-    /// Whether functions are waiting for jobs.
-    pub has_jobs: bool,
+    /// The functions that are waiting for jobs.
+    pub jobs: Vec<FunctionName>,
 }
 
 /// The facts that follow from a replica's latest order. They are too slow to derive in every pass.
@@ -164,6 +164,7 @@ impl Replicas {
 
     /// Records whether the node is short of memory, and returns whether that has changed.
     pub fn set_short_of_memory(&mut self, is_short: bool) -> bool {
+        self.shortages += u32::from(is_short && !self.is_short_of_memory);
         std::mem::replace(&mut self.is_short_of_memory, is_short) != is_short
     }
 
@@ -236,7 +237,8 @@ impl Replicas {
             capacity: self.capacity,
             apps: self.advice.app_memory,
             is_short: self.is_short_of_memory,
-            has_jobs: self.advice.has_jobs,
+            shortages: self.shortages,
+            jobs: &self.advice.jobs,
             unloaded_at: self.unloaded_at,
             engine: self.engine,
             pools: &self.advice.pools,

@@ -110,6 +110,8 @@ pub struct Replicas {
     /// The leader's latest scheduling hints, as received.
     advice: Advice,
     is_short_of_memory: bool,
+    /// The number of shortages since the orders last changed.
+    shortages: u32,
     /// During a listing, the replicas whose steps have finished since it began.
     changed_during_listing: Option<BTreeSet<ReplicaId>>,
     sandboxes: SandboxStock,
@@ -166,6 +168,9 @@ impl Replicas {
         for (replica, desired) in &replicas {
             self.tracked.entry(*replica).or_default().profile =
                 Profile::new(desired, oldest[&desired.spec.name]);
+        }
+        if self.generation() != Some(generation) {
+            self.shortages = 0;
         }
         self.wanted = Some(DesiredSet { generation, replicas });
         self.mark_unwanted(now);

@@ -219,6 +219,11 @@ impl Engine {
             return false;
         }
         let pool = self.policy.refill.as_ref();
+        // Changing a parent interpreter is modelled as replacing its sandbox.
+        self.vacant.retain(|vacant| {
+            vacant.namespace.is_some()
+                || pool.is_none_or(|pool| pool.kind != vacant.kind || pool.imports == vacant.imports)
+        });
         let missing = pool.filter(|pool| self.find(&pool.kind, None, usize::from(pool.size) - 1).is_none());
         self.creating = missing.cloned();
         self.creating.is_some()

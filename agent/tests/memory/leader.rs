@@ -281,7 +281,7 @@ impl World {
             urgent: orders.urgent,
             pools: orders.pools,
             app_memory: orders.app_memory.unwrap_or_default(),
-            has_jobs: !orders.job_callers.is_empty(),
+            jobs: orders.job_callers.iter().cloned().collect(),
         });
         if let Some(desired) = orders.desired {
             pi.replicas.order(orders.generation, desired, time).unwrap();
