@@ -47,6 +47,7 @@ pub fn plan(node: &Snapshot<'_>) -> Plan {
         planner.shed_excess();
         planner.load_reserved();
         planner.load_cached();
+        planner.keep_last_sandboxes();
         planner.break_deadlock();
         planner.freeze_idle();
     }
@@ -342,6 +343,25 @@ impl<'a> Planner<'a> {
     fn should_borrow(&self, entry: &Entry<'_>) -> bool {
         let has_unused = self.spares.find(entry, None).is_some() && !self.spares.is_held_back(entry);
         self.node.is_short || !(entry.is_popular || has_unused && entry.request <= self.account.free())
+    }
+
+    /// Unloads replicas that are out of use, rather than remove a namespace's last sandbox. They leave theirs behind,
+    /// so they can come back quickly.
+    fn keep_last_sandboxes(&mut self) {
+        let (node, essential) = (self.node, self.spares.essential());
+        let is_stale = |entry: &&Entry<'_>| {
+            !entry.is_popular
+                && node.can_lend(entry)
+                && entry
+                    .used_at
+                    .max(entry.loaded_at)
+                    .is_none_or(|at| node.now >= at + IN_USE)
+        };
+        while essential > self.account.free()
+            && let Some(index) = self.idle.iter().position(is_stale)
+        {
+            self.unload(index);
+        }
     }
 
     /// Gives up one nested call if every working replica is waiting for one, and no work has begun or ended for a

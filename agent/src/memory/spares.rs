@@ -66,7 +66,12 @@ impl<'a> Spares<'a> {
     fn awaited(&self, pool: &Pool) -> (usize, usize) {
         let mut occupants = self.occupants.clone();
         occupants.retain(|entry| entry.kind == Some(&pool.kind));
-        let present: BTreeSet<_> = occupants.iter().map(|entry| entry.namespace).collect();
+        let mut present: BTreeSet<_> = occupants.iter().map(|entry| entry.namespace).collect();
+        let recycled = self
+            .vacant
+            .iter()
+            .filter(|spare| spare.kind == pool.kind && self.is_last(spare));
+        present.extend(recycled.filter_map(|spare| spare.namespace.as_deref()));
         let namespaces = usize::from(pool.namespaces).saturating_sub(present.len());
         let replicas = usize::from(pool.expected).saturating_sub(occupants.len());
         (namespaces, replicas.max(namespaces))
@@ -84,14 +89,38 @@ impl<'a> Spares<'a> {
         })
     }
 
+    /// Whether `spare` is the only sandbox into which some unloaded replica could return.
+    fn is_last(&self, spare: &VacantSandbox) -> bool {
+        let suits = |entry: &Entry<'_>| {
+            spare.namespace.as_deref() == Some(entry.namespace) && entry.kind == Some(&spare.kind)
+        };
+        let is_newer = |other: &VacantSandbox| {
+            other.vacant_for < spare.vacant_for
+                && (&other.namespace, &other.kind) == (&spare.namespace, &spare.kind)
+        };
+        self.node
+            .entries
+            .iter()
+            .any(|entry| entry.class == Class::Cached && suits(entry))
+            && !self.occupants.iter().any(|entry| suits(entry))
+            && !self.node.sandboxes.vacant.iter().any(is_newer)
+    }
+
+    /// Returns the memory of the namespaces' last sandboxes.
+    pub(super) fn essential(&self) -> Memory {
+        size(self.vacant.iter().copied().filter(|spare| self.is_last(spare)))
+    }
+
     /// Gives up the sandboxes that are not wanted or do not fit in `room`, and returns their keys.
     pub(super) fn trim(&mut self, room: Memory) -> BTreeSet<String> {
         let mut discarded = BTreeSet::new();
-        for spare in std::mem::take(&mut self.vacant) {
+        let mut all = std::mem::take(&mut self.vacant);
+        all.sort_by_cached_key(|spare| (!self.is_last(spare), spare.vacant_for));
+        for spare in all {
             let has_gap =
                 |pool: &Pool| pool.kind == spare.kind && self.unused(pool).count() < pool.size.into();
             let is_wanted = match spare.namespace {
-                Some(_) => spare.vacant_for < IN_USE,
+                Some(_) => spare.vacant_for < IN_USE || self.is_last(spare),
                 None => self.node.pools.iter().any(has_gap),
             };
             self.vacant.push(spare);

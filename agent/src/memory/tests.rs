@@ -219,6 +219,23 @@ fn namespace_keeps_its_last_sandbox_while_another_has_two() {
 }
 
 #[test]
+fn last_sandbox_of_a_namespace_outlasts_a_replica_that_is_out_of_use() {
+    let mut sandboxes = stock(&[2], 1);
+    sandboxes.vacant[0].namespace = Some("anna".to_owned());
+    sandboxes.vacant[0].vacant_for = Duration::from_secs(100);
+    let mut node = node(vec![
+        python(1, "anna", Residence::Unloaded),
+        python(2, "ben", Idle),
+    ]);
+    (node.sandboxes, node.capacity) = (&sandboxes, Memory::from_mib(30));
+    assert_eq!(plan(&node).sandboxes.discard.len(), 1);
+
+    node.entries[1].used_at = Some(ago(20));
+    assert_eq!(plan(&node).unload, [ReplicaId(2)]);
+    assert!(plan(&node).sandboxes.discard.is_empty());
+}
+
+#[test]
 fn unused_sandboxes_are_kept_for_pupils_who_have_none() {
     let (sandboxes, pools) = (stock(&[1], 3), [class_pool(3)]);
     let mut node = node(vec![python(1, "anna", Idle)]);

@@ -11,7 +11,7 @@ use api::{
     leader::sync::DesiredReplica,
     memory::{
         MemoryReport, Residence,
-        tuning::{POPULAR_CALLS, SETTLE},
+        tuning::{IN_USE, POPULAR_CALLS, SETTLE},
     },
 };
 use gateway::Activity;
@@ -182,13 +182,20 @@ impl Replicas {
     }
 
     /// Finds the working set, which is the most recently used replicas that fit in the cache together. A replica is
-    /// popular once it has had enough calls without dropping out. On a nearly empty node, two are enough.
-    pub(super) fn rate_popularity(&mut self, cache: Memory) {
+    /// popular once it has had enough calls without dropping out. Two are enough on a nearly empty node, or if the same
+    /// replicas keep being called. It takes more while many come and go, because some have several calls by chance.
+    pub(super) fn rate_popularity(&mut self, cache: Memory, now: Now) {
         let mut called: Vec<_> = self.tracked.values_mut().collect();
         called.retain(|tracked| tracked.class == Class::Cached && tracked.demand.activity.started > 0);
         called.sort_by_key(|tracked| (tracked.residence() == Residence::Busy, tracked.demand.used_at));
         let mut newer: Memory = called.iter().map(|tracked| tracked.profile.request).sum();
-        let enough = (POPULAR_CALLS * newer.min(cache).bytes()).div_ceil(cache.bytes().max(1));
+        let passing = called.iter().map(|tracked| &tracked.demand).filter(|demand| {
+            demand.activity.started <= demand.forgotten_calls + 1
+                && demand.used_at.is_some_and(|at| now < at + IN_USE)
+        });
+        let passing = passing.count() as u64;
+        let for_fullness = (POPULAR_CALLS * newer.min(cache).bytes()).div_ceil(cache.bytes().max(1));
+        let enough = for_fullness.min(passing + 2) + passing.saturating_sub(POPULAR_CALLS);
         for TrackedReplica { demand, profile, .. } in called {
             if newer > cache {
                 (demand.forgotten_calls, demand.is_popular) = (demand.activity.started, false);

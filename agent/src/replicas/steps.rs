@@ -125,7 +125,7 @@ impl Replicas {
 
     fn replan(&mut self, now: Now) {
         let account = self.snapshot(now).account();
-        self.rate_popularity(account.cache());
+        self.rate_popularity(account.cache(), now);
         self.plan = memory::plan(&self.snapshot(now));
         self.is_overdrawn = account.busy > Memory::ZERO && account.shortfall(Memory::ZERO) > Memory::ZERO;
         self.plan.freeze.retain(|replica| {
