@@ -202,7 +202,7 @@ pub struct StartPolicy {
     pub forking: BTreeSet<ReplicaId>,
     /// The keys of the vacant sandboxes to remove. They exit and leave the [`SandboxStock`] at once.
     pub discard: BTreeSet<String>,
-    /// The pool to fill, until it has `size` unused sandboxes whose parent interpreters include its `imports`.
+    /// The pool to fill, until it has `size` unused sandboxes whose parent interpreters have exactly its `imports`.
     pub refill: Option<Pool>,
     /// Whether no call is waiting, so that the containers from before a reboot may be removed.
     pub is_calm: bool,

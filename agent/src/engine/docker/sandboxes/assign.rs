@@ -3,9 +3,10 @@
 use std::{fs::File, io, time::Duration};
 
 use api::{
-    ReplicaId, ToMessage,
+    Memory, ReplicaId, ToMessage,
     functions::{imports::Imports, sandboxes::SandboxKind},
     leader::sync::DesiredReplica,
+    memory::tuning::PARENT_MEMORY,
 };
 use tokio::{
     task::spawn_blocking,
@@ -13,7 +14,7 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use super::{Claim, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key};
+use super::{Claim, Inventory, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key};
 use crate::engine::{
     EngineError,
     docker::{
@@ -26,6 +27,14 @@ use crate::engine::{
 
 /// The time limit for a watchdog to start, which allows for reading it from a busy card.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Inventory {
+    fn is_forking(&self, replica: ReplicaId) -> bool {
+        self.policy
+            .as_ref()
+            .is_some_and(|policy| policy.forking.contains(&replica))
+    }
+}
 
 impl Sandboxes {
     /// Claims the best vacant sandbox whose watchdog is still waiting.
@@ -42,7 +51,11 @@ impl Sandboxes {
         };
         let index = inventory.available(kind, namespace).find(is_waiting)?;
         let vacant = inventory.vacant.remove(index);
-        let tenancy = vacant.sandbox.tenancy(replica);
+        let mut tenancy = vacant.sandbox.tenancy(replica);
+        if !inventory.is_forking(replica) {
+            // The parent ends before the function starts.
+            tenancy.parent = Memory::ZERO;
+        }
         Some((
             self.claim(&mut inventory, &vacant.sandbox.key, Some(tenancy)),
             vacant,
@@ -105,12 +118,16 @@ impl DockerEngine {
         desired: &DesiredReplica,
     ) -> Result<(), EngineError> {
         let mut sandbox = vacant.sandbox;
-        let is_forking = self
-            .sandboxes
-            .lock()
-            .policy
-            .as_ref()
-            .is_some_and(|policy| policy.forking.contains(&labels.replica));
+        // No limit exceeds the node's memory, so a parent could otherwise take from the function's share.
+        let has_room = connection.capabilities.memory.is_none_or(|cap| {
+            desired
+                .spec
+                .memory_limit()
+                .unwrap_or(cap)
+                .saturating_add(PARENT_MEMORY)
+                <= cap
+        });
+        let is_forking = has_room && self.sandboxes.lock().is_forking(labels.replica);
         let imports = if is_forking {
             sandbox.parent.imports.union(self.imports_of(desired))
         } else {

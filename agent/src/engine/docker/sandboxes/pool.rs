@@ -54,13 +54,7 @@ impl Sandboxes {
     pub(super) fn short_pool(&self) -> Option<Pool> {
         let inventory = self.lock();
         let pool = inventory.policy.as_ref()?.refill.as_ref()?;
-        let is_ready = |index: &usize| {
-            inventory.vacant[*index]
-                .sandbox
-                .parent
-                .imports
-                .includes(pool.imports)
-        };
+        let is_ready = |index: &usize| inventory.vacant[*index].sandbox.parent.imports == pool.imports;
         let is_short = inventory.suitable(&pool.kind, None).filter(is_ready).count() < usize::from(pool.size);
         let is_failing = inventory
             .backoff
@@ -69,13 +63,13 @@ impl Sandboxes {
         (is_short && !is_failing && inventory.has_adopted).then(|| pool.clone())
     }
 
-    /// Claims an unused sandbox that lacks some of the pool's imports.
+    /// Claims an unused sandbox whose imports differ from the pool's.
     fn take_unprepared(&self, pool: &Pool) -> Option<(Claim<'_>, Sandbox)> {
         let mut inventory = self.lock();
         let imports = |index: &usize| inventory.vacant[*index].sandbox.parent.imports;
         let index = inventory
             .suitable(&pool.kind, None)
-            .find(|index| !imports(index).includes(pool.imports))?;
+            .find(|index| imports(index) != pool.imports)?;
         let sandbox = inventory.vacant.remove(index).sandbox;
         Some((self.claim(&mut inventory, &sandbox.key, None), sandbox))
     }
@@ -109,8 +103,7 @@ impl DockerEngine {
 
     async fn refill(&self, connection: &Connection, pool: &Pool) -> Result<(), EngineError> {
         if let Some((claim, mut sandbox)) = self.sandboxes.take_unprepared(pool) {
-            let imports = sandbox.parent.imports.union(pool.imports);
-            self.set_imports(connection, &mut sandbox, imports).await?;
+            self.set_imports(connection, &mut sandbox, pool.imports).await?;
             claim.vacate(sandbox, None);
             return Ok(());
         }
