@@ -4,6 +4,7 @@
 
 mod elsewhere;
 mod lab;
+mod long;
 mod nested;
 mod relay;
 mod sharing;
