@@ -120,9 +120,12 @@ def fork() -> bool:
 
 def receive_function(private: int) -> tuple[str, dict[bytes, bytes]]:
     """Returns the function's folder and variables. Exits if the watchdog has stopped waiting for this fork."""
-    posix.write(private, posix.getpid().to_bytes(4, sys.byteorder))
-    with open(private, "rb", 0) as file:
-        request = file.read()
+    try:
+        posix.write(private, posix.getpid().to_bytes(4, sys.byteorder))
+        with open(private, "rb", 0) as file:
+            request = file.read()
+    except ConnectionError:
+        request = b""
     if not request.endswith(b"\0\0"):
         posix._exit(1)
     folder, *variables = request[:-2].split(b"\0")

@@ -31,8 +31,19 @@ def exist(variables: dict[bytes, bytes], folder: str, packages: list[str]) -> bo
         module = entry.partition(".")[0] if entry.endswith((".py", ".pyc", ".so")) else entry
         if module in hidden.from_kit or module in recorder.missing or module in PATCHERS:
             return True
+    # A wheel may configure numpy before importing it, and numpy cannot be loaded a second time.
+    if "numpy" in hidden.from_kit and any(map(depends_on_numpy, packages)):
+        return True
     files = list(sources(folder))
     return any(map(changes_modules, files if len(files) > 1 else map(before_last_import, files)))
+
+
+def depends_on_numpy(package: str) -> bool:
+    for entry in posix.listdir(package):
+        if entry.endswith(".dist-info") and posix.access(path := f"{package}/{entry}/METADATA", posix.F_OK):
+            with open(path, "rb", 0) as file:
+                return b"requires-dist: numpy" in file.read().lower()
+    return False
 
 
 def sources(folder: str) -> "Iterator[bytes]":
