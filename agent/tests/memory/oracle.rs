@@ -168,10 +168,22 @@ impl World {
             if self.leader.state.function(name).is_some()
                 && (0..self.pis.len()).any(|pi| self.has_room(pi, call))
             {
-                let mut hosts = self
-                    .leader
-                    .state
-                    .replicas_of(name)
+                // The calls that leave a failed engine queue behind each other's starts.
+                let failed = call
+                    .target
+                    .map(|target| target.pi)
+                    .filter(|pi| !self.pis[*pi].engine.works());
+                let fellows = self
+                    .calls
+                    .values()
+                    .filter(|other| other.is_waiting() && failed.is_some_and(|pi| other.is_on(pi)));
+                let mut hosts = fellows
+                    .chain([call])
+                    .flat_map(|other| {
+                        self.leader
+                            .state
+                            .replicas_of(&self.leader.names[other.work.function])
+                    })
                     .map(|(_, replica)| self.pi_of(replica.node));
                 let delay = if hosts.any(|pi| self.is_changing(pi)) {
                     0
