@@ -2,17 +2,18 @@
 //!
 //! [`mod@node`] runs one node (the `node` crate) in the version that [`launch`] starts. [`demo`] runs several
 //! virtual Pis on this computer. The operator's commands are in the `client` crate, and [`doctor`] lets them test
-//! this machine. [`builtin`] locates the files of the built-in functions.
+//! this machine. [`builtin`] locates the files of the built-in functions, and [`help`] groups the commands.
 
 mod builtin;
 mod demo;
 mod doctor;
+mod help;
 mod launch;
 mod node;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 /// Turns a handful of Raspberry Pis into one serverless computer.
 #[derive(Debug, Parser)]
@@ -36,6 +37,10 @@ enum Command {
 /// process engine starts replicas this way. The argument is handled before normal argument parsing.
 const SANDBOX: &str = "sandbox";
 
+fn parser() -> clap::Command {
+    help::grouped(Cli::command())
+}
+
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     let first = arguments.next().unwrap_or_default();
@@ -46,10 +51,11 @@ fn main() -> ExitCode {
         print_error(&agent::engine::process::sandbox::exec(arguments).into());
         return ExitCode::FAILURE;
     }
-    let outcome = match Cli::parse().command {
+    let cli = Cli::from_arg_matches(&parser().get_matches()).unwrap_or_else(|error| error.exit());
+    let outcome = match cli.command {
         Command::Node(args) => node::run(args),
         Command::Demo(args) => block_on(demo::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Operate(command) => return client::run(command, Cli::command(), doctor::open),
+        Command::Operate(command) => return client::run(command, parser(), doctor::open),
     };
     outcome.unwrap_or_else(|error| {
         print_error(&error);

@@ -471,13 +471,13 @@ fn commands_have_help_examples_and_shell_completions() {
     );
     let commands = help
         .lines()
-        .skip_while(|line| *line != "Commands:")
-        .skip(1)
-        .take_while(|line| !line.is_empty());
+        .skip_while(|line| *line != "Everyday commands:")
+        .take_while(|line| *line != "Options:")
+        .filter(|line| line.starts_with("  "));
     let names: Vec<&str> = commands
         .filter_map(|line| line.split_whitespace().next())
         .collect();
-    assert!(names.len() > 15, "{names:?}");
+    assert!(names.len() > 50, "{names:?}");
     let nested = [
         "app check",
         "app up",
@@ -556,7 +556,6 @@ fn commands_have_help_examples_and_shell_completions() {
     ];
     let plain = [
         "app",
-        "help",
         "node",
         "demo",
         "store",
