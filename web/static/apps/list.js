@@ -1,12 +1,13 @@
-// The list of apps, with earlier copies, USB disks and the ready-made apps.
+// The list of apps, with earlier copies and USB disks.
 
 import { get, send } from "../api.js";
 import { h, list, notify } from "../dom.js";
 import { bytes } from "../format.js";
 import { t } from "../texts.js";
 import { showCopies } from "./copies.js";
+import { appIcon, openButton } from "./launcher.js";
 import { badge, pageOf } from "./model.js";
-import { byId, confirmFirst, draw, load, poll } from "./view.js";
+import { byId, confirmFirst, draw, poll } from "./view.js";
 
 /** @type {() => Promise<unknown>} */
 let refresh;
@@ -21,8 +22,16 @@ function summary({ name, status, sentence, warnings, volumes }) {
 
 /** @param {import("./model.js").App} app */
 function appRow({ name }) {
-  const link = h("a", { class: "row", href: pageOf(name) });
-  return { element: h("li", null, link), update: (/** @type {import("./model.js").App} */ app) => draw(link, [app], summary) };
+  const link = h("a", { class: "summary", href: pageOf(name) });
+  const open = openButton(name);
+  return {
+    element: h("li", { class: "row" }, appIcon(name), link, open.element),
+    /** @param {import("./model.js").App} app */
+    update(app) {
+      draw(link, [app], summary);
+      open.update(app);
+    },
+  };
 }
 
 /** @param {import("./model.js").Disk & { node: string }} disk */
@@ -40,18 +49,9 @@ function diskRow({ node, id, model, bytes: size, free_bytes: free }) {
     free === null && h("button", { type: "button", class: "risky", onclick: format }, t("apps.format")));
 }
 
-/** @param {import("./model.js").StoreApp} entry */
-function storeCard({ name, title, description, memory_bytes: memory, needs_internet: needsInternet, does_not_fit: misfit }) {
-  return h("li", { class: "card" },
-    h("h3", null, title),
-    h("p", { class: "faint" }, description.text),
-    misfit && h("p", { class: "problem small" }, t("apps.does_not_fit", { reason: misfit.text })),
-    h("p", { class: "line spread" },
-      h("span", { class: "hint" }, t("apps.memory", { size: bytes(memory) }), " · ", needsInternet ? t("apps.needs_internet") : t("apps.works_offline")),
-      h("a", { class: "button", href: `/ui/new-app?store=${name}`, "aria-label": t("apps.set_up_named", { name: title }) }, t("apps.set_up"))));
-}
-
 export function start() {
+  // Bookmarks from 0.8 look for the ready-made apps here.
+  if (location.hash === "#store") location.replace(byId("store").href);
   const showApps = list(byId("apps"), (/** @type {import("./model.js").App} */ app) => app.name, appRow);
   refresh = poll(async () => {
     /** @type {import("./model.js").Apps} */
@@ -63,5 +63,4 @@ export function start() {
     byId("none").hidden = apps.length > 0;
     byId("disks").hidden = !allDisks.length;
   }, byId("problem"));
-  load(async () => draw(byId("ready-made"), await get("/api/v1/app-store"), storeCard), byId("store-problem"));
 }

@@ -10,6 +10,7 @@ import { commandForm } from "./access/command.js";
 import { brokerForm } from "./broker.js";
 import { chosenNamespaces, offerNamespaces } from "./choices.js";
 import { showCopies } from "./copies.js";
+import { openButton } from "./launcher.js";
 import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
@@ -64,7 +65,7 @@ function show(app, notes) {
   const urls = app.web?.url ? [app.web.url] : [];
   byId("web").hidden = !urls.length;
   draw(byId("web-link"), urls, (href) => h("a", { href, target: "_blank", rel: "noreferrer" }, href));
-  say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
+  say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop")).classList.toggle("primary", isStopped(app));
   draw(byId("warnings"), notes.concat(app.warnings, failure ?? []), ({ text }) => h("li", null, withCode(text)));
   draw(byId("services"), app.services, serviceRow);
   say(byId("allowed"), namespaces.length ? t("apps.allowed", { namespaces: namespaces.join(", ") }) : t("apps.none_allowed"));
@@ -83,7 +84,9 @@ export function start() {
   const refresh = poll(look, byId("problem"));
   const logs = logView(path);
   const broker = brokerForm(path);
-  const parts = [logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
+  const open = openButton(name);
+  byId("actions").prepend(open.element);
+  const parts = [open.update, logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

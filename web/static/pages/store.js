@@ -1,21 +1,25 @@
-// The built-in functions: one press deploys one and leads to its page, where the example runs.
+// The built-in functions and ready-made apps. One press deploys a function and leads to its page, where the example runs.
 
 import "../shell.js";
 import { $, h, list, say, set, withCode } from "../dom.js";
-import { on } from "../live.js";
-import { HOME, Refusal, deploymentOf, send, store } from "../api.js";
+import { isStill, on } from "../live.js";
+import { HOME, Refusal, deploymentOf, may, send, store } from "../api.js";
+import { poll } from "../apps/view.js";
 import { icon } from "../emblem.js";
 import { runOnArrival } from "../first-run.js";
 import { pageOf } from "../format.js";
 import { passNotesOn } from "../functions/notes.js";
 import { search } from "../search.js";
+import { appCard, appEntries } from "../store/apps.js";
 import { t } from "../texts.js";
 
 const CATEGORIES = {
+  apps: t("apps.title"),
   text: t("store.text"), pictures: t("store.pictures"), numbers: t("store.numbers"), network: t("store.network"), machine: t("store.machine"), pages: t("store.pages"),
 };
 
 let entries = [];
+let apps = [];
 let running = new Map();
 let category = new URLSearchParams(location.search).get("category") ?? "";
 const matches = search(show);
@@ -61,15 +65,22 @@ function card(entry) {
   };
 }
 
-const showCards = list($("cards"), (entry) => entry.name, card);
+const isApp = (entry) => entry.category === "apps";
+const showCards = list($("cards"), (entry) => `${entry.category}/${entry.name}`, (entry) => (isApp(entry) ? appCard(entry) : card(entry)));
 
 function chips() {
-  const used = Object.entries(CATEGORIES).filter(([name]) => entries.some((entry) => entry.category === name));
+  const used = Object.entries(CATEGORIES).filter(([name]) => (name === "apps" ? may("change_nodes") : entries.some((entry) => entry.category === name)));
+  if (!used.some(([name]) => name === category)) category = "";
   $("categories").replaceChildren(...[["", t("store.all")], ...used].map(([name, title]) => h("button", {
     type: "button",
+    value: name,
     "aria-pressed": String(name === category),
     onclick: (event) => {
       category = name;
+      const address = new URL(location.href);
+      if (name) address.searchParams.set("category", name);
+      else address.searchParams.delete("category");
+      history.replaceState(null, "", address);
       for (const chip of $("categories").children) set(chip, "aria-pressed", chip === event.currentTarget ? "true" : "false");
       show();
     },
@@ -77,10 +88,13 @@ function chips() {
 }
 
 function show() {
-  const found = entries.filter((entry) => (!category || entry.category === category)
+  const found = [...entries, ...apps].filter((entry) => (!category || entry.category === category)
     && matches(entry.name, entry.title, entry.description, CATEGORIES[entry.category] ?? ""));
   showCards(found);
-  if (entries.length) say($("count"), found.length ? t("functions.count", { count: found.length }) : t("functions.not_found", { words: $("search").value.trim() }));
+  if (!(category === "apps" ? apps : entries).length) return;
+  const appCount = found.filter(isApp).length;
+  const counts = [found.length > appCount && t("functions.count", { count: found.length - appCount }), appCount && t("store.app_count", { count: appCount })];
+  say($("count"), counts.filter(Boolean).join(", ") || t("functions.not_found", { words: $("search").value.trim() }));
 }
 
 on("functions", (functions) => {
@@ -95,4 +109,13 @@ try {
   show();
 } catch (error) {
   say($("count"), error.message);
+}
+
+if (may("change_nodes")) {
+  poll(async () => {
+    // Only a leader knows the apps' state, and the page already says that there is none.
+    if (isStill() || "stale" in document.body.dataset) return;
+    apps = await appEntries();
+    show();
+  }, $("apps-problem"));
 }

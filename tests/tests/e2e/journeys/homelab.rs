@@ -102,9 +102,10 @@ pub(super) fn assert_everything_works(target: &Target) {
 fn set_up_the_broker(target: &Target) {
     let browser = target.browser();
     target.sign_in(&browser, "admin", &target.password);
-    target.open(&browser, "/ui/apps");
-    browser.wait_for_text("#ready-made li", "Works offline");
-    browser.click("#ready-made a[href$=mosquitto]");
+    target.open(&browser, "/ui/store");
+    browser.click("#categories [value=apps]");
+    browser.wait_for_text("#cards li", "Works offline");
+    browser.click("#cards [href$='store=mosquitto']");
     browser.wait_for_text("#verdict", "still missing");
     browser.type_into("#variable-MQTT_PASSWORD", BROKER_PASSWORD);
     browser.click("#namespaces [value=openfaas-fn]");

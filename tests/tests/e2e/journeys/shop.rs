@@ -89,6 +89,7 @@ fn recover_in_the_portal(target: &Target) {
     let expect = |image: &str, products: u32| {
         browser.wait_for_text("#services", image);
         browser.wait_for_text("#status", "Running");
+        browser.wait_for_text("#actions .primary[href]:not([hidden])", "Open");
         expect_products(target, products);
     };
     for (image, left) in [("bramble/env", 10), ("bramble/figlet", 3)] {

@@ -129,7 +129,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     wait_for_text(browser, "#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
-    browser.click("#move .primary");
+    browser.click("#move-start button");
     let second = visit
         .demo
         .wait("the move", || Some(host()).filter(|node| *node != first));
@@ -178,7 +178,6 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
 fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
     wait_for_text(browser, "#kept", "Use this copy");
     // The page's layout can shift while the rest of it loads, so each event aims at the button again.
-    wait_for_text(browser, "#ready-made", "Mosquitto");
     let mouse = |kind: &str| {
         let corner = browser.position("#kept .use");
         let [top, right] = [0, 1].map(|index| corner[index].as_f64().unwrap());
@@ -389,7 +388,10 @@ fn ready_made_app_can_be_deployed_by_entering_only_a_password() {
             Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": name}));
         assert!(joined.status.is_success(), "{}", joined.text());
     }
-    browser.click("#ready-made a[href$=mosquitto]");
+    browser.open("about:blank");
+    visit.open("/ui/apps#store");
+    wait_for_text(browser, "#count", "6 apps");
+    browser.click("#cards [href$='store=mosquitto']");
     wait_for_text(browser, "#namespaces", "Class 7b");
     wait_for_text(browser, "h1", "Set up Mosquitto");
     assert_accessible(browser);
@@ -414,6 +416,12 @@ fn ready_made_app_can_be_deployed_by_entering_only_a_password() {
     assert_eq!(
         admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
         json!(["ada", "ben"])
+    );
+    visit.open("/ui/store?search=broker");
+    wait_for_text(browser, "[data-app=mosquitto]", "Running");
+    assert_eq!(
+        browser.text("[data-app=mosquitto] .button:not([hidden])"),
+        "Manage"
     );
 
     visit.open("/ui/");
