@@ -20,7 +20,7 @@ function portalName(form) {
     const shown = name ?? usual;
     say(brand.querySelector("span"), shown);
     brand.setAttribute("aria-label", shown);
-    document.title = `${t("settings.title")} · ${shown}`;
+    document.title = `${$("heading").textContent} · ${shown}`;
   }
   saves(form, ({ called }) => send("PUT", path, { name: called.value }), look);
   loads(form, look);

@@ -9,4 +9,7 @@ if (document.querySelector("form[action$=sign-in]") && joinedClass()) {
   else location.replace("/ui/join?ended");
 }
 
+// The server never sees an anchor such as #backup. The browser carries it over from the form's address to the requested page.
+for (const form of document.querySelectorAll("form[action$=sign-in]")) form.action += location.hash;
+
 translateElements(document);

@@ -1,6 +1,7 @@
 // Settings of the whole bramble. Each part is disabled until it knows how things are.
 
 import "../shell.js";
+import "../settings/pages.js";
 import "../power.js";
 import "../general.js";
 import "../lights.js";

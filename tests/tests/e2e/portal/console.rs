@@ -280,7 +280,7 @@ fn shell_script_runs_in_the_console_and_over_http(visit: &Visit) {
     run(visit, "sent");
     browser.wait_for_text("#answer .http", "200 OK");
 
-    visit.open("/ui/settings");
+    visit.open("/ui/settings#runs");
     browser.fill("#runs-form input:enabled", "1");
     browser.click("#runs-form button");
     browser.wait_for_text("#notices", "Saved");

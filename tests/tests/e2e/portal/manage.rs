@@ -240,7 +240,7 @@ fn pis_can_be_shut_down_and_restarted_from_the_portal() {
     });
 
     let before = visit.demo.pid(&leader);
-    visit.open("/ui/settings");
+    visit.open("/ui/settings#power");
     press_twice("#power-reboot");
     visit.demo.wait("the leader to start again", || {
         (visit.demo.pid(&leader) != before).then_some(())

@@ -9,7 +9,8 @@ use crate::engines::packages::{prevent_installation, set_index, wheel, wheel_fil
 const INDEX: &str = "/api/v1/packages/index";
 
 fn open_settings(visit: &Visit) {
-    visit.open("/ui/settings");
+    visit.browser.open("about:blank");
+    visit.open("/ui/settings#packages");
     let is_loaded = "document.querySelectorAll('#packages fieldset:enabled').length === 2";
     visit.browser.wait("the package settings", is_loaded);
 }

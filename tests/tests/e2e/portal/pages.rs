@@ -67,6 +67,12 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
             browser.open("about:blank");
             visit.open(page.path);
             browser.wait(page.path, page.ready_when);
+            if page.name == "settings" {
+                // Check all its pages in one pass, because axe is slow to start.
+                let show_all =
+                    "for (const page of document.querySelector('.settings').children) page.hidden = false";
+                browser.run(show_all, Vec::new());
+            }
             assert_eq!(browser.value("document.documentElement.lang"), language);
             for &(screen, with_axe) in screens {
                 browser.screen(screen);
@@ -159,7 +165,7 @@ fn chosen_theme_persists_and_has_enough_contrast() {
     );
 
     browser.fill("#search", " ");
-    browser.click("#categories button:nth-child(3)");
+    browser.click("#categories [value=pictures]");
     browser.wait(
         "one category",
         "document.querySelectorAll('#cards > li').length < 15",

@@ -139,7 +139,7 @@ fn race_page_does_not_overwrite_a_function_with_an_example() {
     visit.open(lanes.as_str().unwrap());
     browser.wait_for_text("#progress", "24 of 24");
 
-    visit.open("/ui/settings");
+    visit.open("/ui/settings#jobs");
     browser.wait(
         "the limits",
         "document.querySelector('[name=time_limit_s]:enabled')?.value === '600'",

@@ -1,4 +1,4 @@
-//! The settings page.
+//! The settings pages.
 
 use serde_json::{Value, json};
 use tests::{
@@ -29,21 +29,65 @@ fn every_section_of_the_settings_page_works() {
     visit.browser.watch_network();
     visit.open("/ui/");
     visit.sign_in();
-    let steps: [fn(&Visit); 5] = [
-        // The backup step runs first, because a restore would ask for confirmation after another step had changed a
-        // setting.
-        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
-        updates::versions_are_shown_and_an_invalid_file_is_rejected,
-        lights::brightness_and_quiet_hours_are_saved,
-        name_time_zone_sleep_and_broker_are_saved,
-        https_only_is_offered_over_https_and_can_be_turned_off,
-    ];
-    for step in steps {
+    visit.open("/ui/settings");
+    wait_until_loaded(&visit.browser);
+    every_anchor_opens_a_short_page(&visit);
+    let step = |section: &str, check: fn(&Visit)| {
         visit.browser.screen(Screen::projector(false));
         visit.open("/ui/settings");
         wait_until_loaded(&visit.browser);
-        step(&visit);
+        choose(&visit.browser, section);
+        check(&visit);
+    };
+    // The backup step runs first, because a restore would ask for confirmation after another step had changed a setting.
+    step(
+        "backup",
+        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
+    );
+    step(
+        "updates",
+        updates::versions_are_shown_and_an_invalid_file_is_rejected,
+    );
+    step("lights", lights::brightness_and_quiet_hours_are_saved);
+    step("general", name_time_zone_sleep_and_broker_are_saved);
+    step("https", https_only_is_offered_over_https_and_can_be_turned_off);
+}
+
+fn wait_until_shown(browser: &Browser, id: &str) {
+    browser.wait(id, &format!("document.getElementById('{id}').checkVisibility()"));
+}
+
+/// Opens a section from the list of pages.
+fn choose(browser: &Browser, section: &str) {
+    if browser.value("document.querySelector('#index').hidden") == true {
+        browser.click("#back");
+        wait_until_shown(browser, "index");
     }
+    browser.click(&format!("#index [href='#{section}']"));
+    wait_until_shown(browser, section);
+}
+
+/// Bookmarks and notifications contain these anchors.
+fn every_anchor_opens_a_short_page(visit: &Visit) {
+    let browser = &visit.browser;
+    browser.screen(Screen::LAPTOP);
+    let first = "[...document.querySelectorAll('#index a')].slice(0, 2).map((link) => link.text)";
+    assert_eq!(browser.value(first), json!(["Backup", "Updates"]));
+    let anchors =
+        "general sleep account mqtt jobs lights runs https packages notifications backup updates power";
+    for anchor in anchors.split(' ') {
+        visit.open(&format!("/ui/settings#{anchor}"));
+        wait_until_shown(browser, anchor);
+        let top = format!("document.getElementById('{anchor}').getBoundingClientRect().top");
+        browser.wait(anchor, &format!("{top} > 0 && {top} < innerHeight"));
+        assert_eq!(
+            browser.value("document.body.offsetHeight < 1400"),
+            true,
+            "{anchor}"
+        );
+    }
+    visit.open("/ui/settings#unknown");
+    wait_until_shown(browser, "index");
 }
 
 fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
@@ -55,11 +99,6 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     };
     for (screen, name) in Screen::SIZES.into_iter().zip(["Class 4b", "Class 5a", "Robots"]) {
         browser.screen(screen);
-        browser.run("scrollTo(0, 0)", vec![]);
-        assert!(
-            !browser.is_in_view("#power-shutdown"),
-            "dangerous actions come last"
-        );
         browser.fill("#portal-name input", name);
         browser.click("#portal-name button");
         wait_for_text(browser, ".brand", name);
@@ -70,9 +109,11 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     browser.fill("#local-name input", "bramble");
     browser.click("#local-name button");
     wait_for_text(browser, "#local-address", "http://bramble.local:");
+    choose(browser, "sleep");
     browser.choose("#sleep-form select", "after 30 minutes");
     browser.click("#sleep-form button");
     wait_for_setting("/api/v1/sleep", "after_seconds", json!(1800));
+    choose(browser, "mqtt");
     browser.fill("#mqtt [name=broker]", "127.0.0.1:1883");
     browser.fill("#mqtt [name=user]", "ada");
     browser.fill("#mqtt [name=secret]", "hunter2");
@@ -83,6 +124,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
         "will connect to mqtt://127.0.0.1:1883 when",
     );
 
+    choose(browser, "general");
     browser.cdp(
         "Emulation.setTimezoneOverride",
         json!({"timezoneId": "Pacific/Auckland"}),
@@ -117,7 +159,7 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     browser.click("#https-address a");
     browser.wait(
         "the HTTPS sign-in page",
-        "location.protocol === 'https:' && !!document.querySelector('.door')",
+        "location.protocol === 'https:' && !!document.querySelector('.door [action$=https]')",
     );
     visit.sign_in();
     wait_until_loaded(browser);

@@ -21,7 +21,7 @@ fn volume_excluded_from_a_backup_is_restored_empty() {
     visit.demo.wait("the app to run", || {
         admin.get("/api/v1/apps/wiki").json()["status"] == "running"
     });
-    visit.open("/ui/settings");
+    visit.open("/ui/settings#backup");
     wait_for_text("#backup-volumes", "wiki/data");
     browser.wait("the form", "!document.querySelector('#backup fieldset:disabled')");
     browser.click("#backup-volumes [name=always]");
