@@ -42,7 +42,7 @@ const MODULES: &[(&str, &str)] = modules! {
         to_json workspace writes;
     "_bramble/check/": __init__ assertions clock pins store;
     "_bramble/cloudpickle/": __init__ cloudpickle;
-    "_bramble/console/": __init__ events pins terminal;
+    "_bramble/console/": __init__ events full_screen passwords pins terminal;
     "_bramble/jobs/": __init__ caller chunks connection errors executor files fingerprint guard modules
         packer settings shared task values worker;
     "_bramble/parent/": __init__ conflicts hidden recorder;

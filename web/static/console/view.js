@@ -10,7 +10,7 @@ import { keyboard } from "./keyboard.js";
 import { pictures } from "./pictures.js";
 import { pins } from "./pins.js";
 import { Run } from "./run.js";
-import { ROWS } from "./screen.js";
+import { FULL_SIZE, ROWS } from "./screen.js";
 import { terminal } from "./terminal.js";
 
 /** @import { Exit } from "./run.js" */
@@ -89,7 +89,7 @@ export async function runInConsole(place, page, version, stop) {
   }
   /** @param {string} text */
   function type(text) {
-    if (text.includes("\n")) printed.answered();
+    if (/[\r\n]/.test(text)) printed.answered();
     run.type(text);
   }
 
@@ -99,11 +99,30 @@ export async function runInConsole(place, page, version, stop) {
   let field;
   /** @type {ReturnType<typeof responseOf>} */
   let failed;
+  /** @type {ReturnType<typeof keyboard> | undefined} */
+  let input;
+  let wasFull = false;
+  let readsKeys = false;
+  function resize() {
+    const next = output.screen.isFull ? FULL_SIZE : sizeOf(screen);
+    wasFull ||= output.screen.isFull;
+    if (next.rows !== size.rows || next.columns !== size.columns) run.send("resize", size = next);
+  }
+  /** @param {string} mode */
+  function setMode(mode) {
+    input?.setMode(mode);
+    output.screen.wrapAt = mode === "keys" ? size.columns : undefined;
+    output.write("");
+    // A player who closes the on-screen keyboard does not want it back after every key.
+    if (field && (mode === "password" || (mode === "keys" && !readsKeys))) focus(field);
+    readsKeys ||= mode === "keys";
+  }
   // An on-screen keyboard or a picture makes the screen smaller, which must not hide the question.
   const resizes = new ResizeObserver(() => {
     screen.scrollTop = screen.scrollHeight;
     if (document.activeElement === field) field.scrollIntoView({ block: "nearest" });
-    if (sizeOf(screen).columns !== size.columns) run.send("resize", size = sizeOf(screen));
+    output.write("");
+    resize();
   });
   resizes.observe(screen);
   stop.addEventListener("abort", () => {
@@ -116,7 +135,7 @@ export async function runInConsole(place, page, version, stop) {
     started(node) {
       began = performance.now();
       where.append(...parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }));
-      const input = keyboard(screen, type, ended.signal);
+      input = keyboard(screen, type, ended.signal, () => output.screen.hasApplicationKeys);
       bar.append(input.end);
       field = input.field;
       // An on-screen keyboard takes half the screen, so it opens only for a question.
@@ -126,10 +145,12 @@ export async function runInConsole(place, page, version, stop) {
       const text = decoder.decode(bytes, { stream: true });
       printed.add(bytes);
       output.write(text);
-      if (field && /[?:>] ?$/.test(text) && !String(getSelection())) focus(field);
+      if (output.screen.isFull !== (size === FULL_SIZE)) resize();
+      if (field && !output.screen.isFull && /[?:>] ?$/.test(text) && !String(getSelection())) focus(field);
     },
     event(event) {
       if (event?.type === "picture") showPicture(event);
+      if (event?.type === "keyboard") setMode(event.mode);
       if (event?.type === "pins") showPins(event);
       if (event?.type === "failure") failed = responseOf(event);
     },
@@ -153,7 +174,7 @@ export async function runInConsole(place, page, version, stop) {
   if (result?.html) content.append(...preview(result.html, page), h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")));
   if (result) place.append(h("details", null, h("summary", null, t("printed.title")), screen));
   screen.hidden = !screen.textContent;
-  if (screen.hidden && exit.code === 0 && board.hidden && !gallery.firstChild) content.append(h("p", { class: "faint" }, t("console.empty")));
+  if (screen.hidden && !wasFull && exit.code === 0 && board.hidden && !gallery.firstChild) content.append(h("p", { class: "faint" }, t("console.empty")));
   screen.scrollTop = screen.scrollHeight;
   return { exit, failed };
 }

@@ -8,6 +8,7 @@
 //! process, the supervisor can block without delaying function calls. The run ends when the node disconnects.
 
 mod folder;
+mod keyboard;
 mod link;
 mod program;
 mod supervisor;

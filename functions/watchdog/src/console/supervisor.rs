@@ -1,4 +1,4 @@
-//! Supervises one console run. Each stream has a thread with blocking I/O, so an idle run uses no CPU.
+//! Supervises one console run. Each stream has a thread with blocking I/O, so an idle run uses almost no CPU.
 
 use std::env;
 use std::fs::{self, File};
@@ -15,6 +15,7 @@ use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
 
 use super::folder::{self, WorkingFolder};
+use super::keyboard::{self, Mode};
 use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
 use super::program::{self, Streams};
 use crate::config::MEMORY_LIMIT;
@@ -172,8 +173,25 @@ impl Supervisor {
 
     fn send_output(&self, kind: u8, mut output: File, rate: f64) {
         let mut buffer = vec![0; 32 << 10];
-        while let Ok(count @ 1..) = output.read(&mut buffer) {
-            self.send_paced(kind, &buffer[..count], rate);
+        let is_terminal = output.is_terminal();
+        let mut announced = Mode::Lines;
+        loop {
+            let count = if is_terminal && keyboard::stays_silent(&output) {
+                0
+            } else if let Ok(count @ 1..) = output.read(&mut buffer) {
+                count
+            } else {
+                return;
+            };
+            // The mode goes first, so that typing is already hidden when the prompt for a password appears.
+            let mode = Mode::of(&output);
+            if mode != announced {
+                announced = mode;
+                _ = self.link.send(EVENT, mode.event().as_bytes());
+            }
+            if count > 0 {
+                self.send_paced(kind, &buffer[..count], rate);
+            }
         }
     }
 

@@ -76,6 +76,9 @@ fn escape_sequences_work_however_they_are_split(browser: &Browser) {
         ("old\n\x1bc\x1b[2;3Hx", "\n  x"),
         ("\x1b7a\x1b8b", "b"),
         ("\x1b[?25l\x1b]0;title\x07\x1b(B\x1b[38;5;9ma\x07", "a"),
+        ("\x1b(0lq\x1b[2bk\x1b(Bq", "┌───┐q"),
+        ("abcd\r\x1b[P\x1b[X\x1b[2C\x1b[@", " c d"),
+        ("a\x1b[?1049hgame\x1b[?1049lb", "ab"),
     ];
     let shown = "[[input], [...input]].map((pieces) => {
         const screen = new module.Screen();
@@ -150,6 +153,39 @@ fn a_lost_connection_neither_drops_nor_repeats_anything(browser: &Browser) {
     browser.screen(Screen::TABLET);
 }
 
+const KEYS: &str = "import curses, getpass, sys, termios, tty
+before = termios.tcgetattr(0)
+tty.setraw(0)
+keys = sys.stdin.read(5)
+termios.tcsetattr(0, termios.TCSADRAIN, before)
+def game(screen):
+    screen.box()
+    screen.addstr(22, 70, 'Move')
+    return screen.getkey(), screen.getkey()
+print(repr(keys), *curses.wrapper(game))
+int(getpass.getpass())";
+
+fn single_keys_arrive_and_passwords_stay_hidden(browser: &Browser) {
+    const UP: &str = "\u{e013}";
+    start(browser, KEYS);
+    browser.wait_for_text(".key-row", "Esc");
+    browser.click("#console");
+    browser.press(&format!("a{UP}"));
+    browser.cdp("Input.insertText", json!({"text": "ü"}));
+    wait_for_output(browser, "─┘");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    browser.click("[data-key=ArrowLeft]");
+    browser.press(UP);
+    wait_for_output(browser, r"'a\x1b[Aü' KEY_LEFT KEY_UP");
+    wait_for_output(browser, "Password:");
+    browser.type_into("#console-input[type=password]", "swordfish\n");
+    browser.wait_for_text("#answer .failure", "***");
+    assert_eq!(
+        browser.value("document.body.textContent.includes('swordfish')"),
+        false
+    );
+}
+
 const COUNTER: &str = "with open('runs.txt', 'a') as file:
     file.write('x')
 input(f\"Run {len(open('runs.txt').read())}: \")
@@ -192,6 +228,7 @@ fn scripts_run_interactively_in_the_console(visit: &Visit) {
     escape_sequences_work_however_they_are_split(browser);
     handlers_are_distinguished_from_scripts(browser);
     output_is_coloured_text_of_limited_length(browser);
+    single_keys_arrive_and_passwords_stay_hidden(browser);
     a_lost_connection_neither_drops_nor_repeats_anything(browser);
     restarting_and_leaving_end_the_run_and_keep_its_files(visit);
     visit.assert_no_errors("the console", &[]);

@@ -7,7 +7,7 @@ import io
 import posix
 import sys
 
-from _bramble import Mistake, calls, folder, interactive, main, setting
+from _bramble import ADAPTERS, Mistake, calls, folder, interactive, main, setting
 from _bramble.console import terminal
 
 # `signal` would import `enum`.
@@ -71,6 +71,7 @@ def prepare() -> None:
     signal.signal(LAST_WARNING, flush_and_die)
     interactive.install()
     terminal.install()
+    ADAPTERS.update(curses="_bramble.console.full_screen", getpass="_bramble.console.passwords")
     # A run has no time limit to pause.
     calls.outside.announce_job = lambda is_start: None
     # Otherwise matplotlib would warn about the read-only home folder, and list the fonts again on every run.
@@ -119,6 +120,8 @@ def report(error: BaseException) -> None:
     from _bramble.console import events
     from _bramble.failure import failed, is_outage
 
+    if passwords := sys.modules.get("_bramble.console.passwords"):
+        passwords.remove_from(error)
     head, body = failed(error, None, is_logged=False)
     if type(error) is Mistake or is_outage(error):
         sys.stderr.write(body.decode())
