@@ -432,6 +432,7 @@ impl Agent {
         self.runs.set_host(runs::Host {
             gateway: gateway.clone(),
             client: client.clone(),
+            bulk: self.bulk.clone(),
             keeper: RunFileSaver::new(self.bulk.clone(), gateway.clone(), stop.clone()),
             replicas: self.replicas.clone(),
             set_priority: Box::new(move |run, is_low| scheduler.set_low_priority(run, is_low)),

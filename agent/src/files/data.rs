@@ -38,7 +38,7 @@ const BUDGET: u64 = 96 << 20;
 const RESERVE: u64 = 24 << 20;
 
 /// The time limit for fetching one file.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a function's previous version is kept even if unused, because a job on another node may still send items to
 /// that version.
@@ -200,7 +200,7 @@ fn remove_replaced(function: &Path) -> io::Result<()> {
         .try_for_each(fs::remove_dir_all)
 }
 
-async fn download(
+pub(crate) async fn download(
     bulk: &Client,
     leader: Option<Peer>,
     function: &FunctionName,

@@ -45,6 +45,7 @@ use tracing::warn;
 use transport::{Body, Client, Peer};
 
 use crate::engine::{EngineError, create_readable_dir, docker::write_through};
+pub(crate) use data::{FETCH_TIMEOUT, download};
 pub use keeper::RunFileSaver;
 use packages::Installer;
 
@@ -69,7 +70,7 @@ pub(crate) fn sandboxes_beside(home: &Path) -> PathBuf {
     home.with_file_name("sandboxes")
 }
 
-fn leader(gateway: &Gateway) -> Option<Peer> {
+pub(crate) fn leader(gateway: &Gateway) -> Option<Peer> {
     let routes = gateway.routes();
     let id = routes.leader?;
     Some(Peer {

@@ -28,7 +28,7 @@ use transport::{
 };
 
 use super::{
-    Host,
+    Host, check_files,
     run::{Batch, Run, expiry},
     session::{self, Collected, Ending, INTERRUPTED},
 };
@@ -61,12 +61,16 @@ impl Lifecycle {
         call: RunCall,
         input: mpsc::Receiver<Batch>,
     ) {
-        let (reader, writer) = tokio::io::split(watchdog);
+        let (reader, mut writer) = tokio::io::split(watchdog);
         let (mut frames, ended) = (frames::read(reader), CancellationToken::new());
         let _claim = self.host.replicas.claim(self.replica);
         let work = async {
             let _ended = ended.drop_guard_ref();
             let send = async {
+                if let Some(check) = &self.check {
+                    _ = check_files::send(&self.host, &self.run, &self.key.function, check, &mut writer)
+                        .await;
+                }
                 _ = session::send(&self.run, &self.request, self.check.as_deref(), input, writer).await;
                 pending().await
             };

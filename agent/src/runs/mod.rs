@@ -4,9 +4,10 @@
 //! | --- | --- |
 //! | `lifecycle` | takes a run from its start to its result |
 //! | `run`, `backlog` | serve its client |
-//! | `session` | talks to its replica's watchdog |
+//! | `session`, `check_files` | talk to its replica's watchdog |
 
 mod backlog;
+mod check_files;
 mod lifecycle;
 mod run;
 mod session;
@@ -55,6 +56,7 @@ type Refusal = (StatusCode, Message);
 pub(crate) struct Host {
     pub(crate) gateway: Gateway,
     pub(crate) client: Client,
+    pub(crate) bulk: Client,
     pub(crate) keeper: RunFileSaver,
     pub(crate) replicas: SharedReplicas,
     pub(crate) set_priority: SetPriority,

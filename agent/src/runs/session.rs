@@ -4,6 +4,7 @@
 //!
 //! | Sender | Frame | Meaning |
 //! | --- | --- | --- |
+//! | Node | `deleted NAME`, `file NAME`, `data BYTES` | Changes to a check's files, before `start` |
 //! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. |
 //! | Node | `resize ROWS COLUMNS`, `stop` | |
 //! | Watchdog | `read` | A chunk of input has been forwarded. |

@@ -6,12 +6,15 @@
 
 mod outcome;
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     FunctionName, Message, Reason, ReplicaId,
     encoding::versioned::Versioned,
+    functions::source::DataFile,
     message,
     streams::{Exit, TerminalSize},
 };
@@ -82,6 +85,9 @@ pub struct CheckRun {
     /// The name and text of a file that is replaced for this run only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replacement: Option<(String, String)>,
+    /// Files that have other contents for this run only, or are absent (`None`). Release 0.8 ignores them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, Option<DataFile>>,
 }
 
 /// Python statements that test a program's variables.

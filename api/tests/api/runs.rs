@@ -40,10 +40,21 @@ fn messages_for_console_runs_match_their_golden_files() {
             proof: "0123".to_owned(),
         }),
         replacement: Some(("handler.py".to_owned(), "print(1)".to_owned())),
+        ..CheckRun::default()
+    };
+    let guests = api::functions::source::DataFile::of(b"Ada");
+    let with_files = CheckRun {
+        files: [
+            ("guests.txt".to_owned(), Some(guests)),
+            ("log.txt".to_owned(), None),
+        ]
+        .into(),
+        ..CheckRun::default()
     };
     for (file, operation) in [
         ("run-start", start(None)),
         ("run-start-check", start(Some(Box::new(check)))),
+        ("run-start-check-files", start(Some(Box::new(with_files)))),
         ("run-follow", Operation::Follow { from: 3 }),
         ("run-input", Operation::Input { sequence: Some(1) }),
         ("run-stop", Operation::Stop),

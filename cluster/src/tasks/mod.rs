@@ -5,6 +5,7 @@
 
 mod action;
 mod apply;
+pub mod check_files;
 pub mod customised;
 pub mod plan;
 #[cfg(test)]

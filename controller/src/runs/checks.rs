@@ -21,6 +21,7 @@ use cluster::{
         progress::{Fingerprint, Score},
     },
     runs::check_access,
+    tasks::check_files::to_reset,
 };
 use tokio::time::Instant;
 
@@ -71,10 +72,10 @@ fn plan(
             "this function has no model answer to check; only the teacher's own task can have one"
         )));
     }
-    let mut checks = Vec::new();
+    let (mut checks, originals) = (Vec::new(), to_reset(state, name));
     for check in tasks::checks(source).map_err(ApiError::conflict)? {
         let replacement = model.map(|text| (source.runtime.handler().to_owned(), text.to_owned()));
-        let run = prepare(&check, replacement, proof()?);
+        let mut run = prepare(&check, replacement, proof()?);
         if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
             return Err(ApiError::conflict(message!(
                 "checks.too-large",
@@ -82,6 +83,10 @@ fn plan(
                 name = check.name,
                 limit = MAX_REQUEST_BYTES >> 10
             )));
+        }
+        for (path, original) in &originals {
+            let file = original.as_ref().map(|original| original.file.clone());
+            run.files.insert(path.clone(), file);
         }
         checks.push((check, run));
     }

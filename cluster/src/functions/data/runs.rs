@@ -24,7 +24,14 @@ impl Planner<'_> {
     /// # Errors
     /// Fails if the files can be neither saved nor set aside.
     pub fn run(&self, run: &RunFiles, written: &DataFiles) -> Result<FilePlan, Message> {
-        self.plan_run(run, written, None)
+        let task = self.state.task(self.name()).filter(|_| self.supports_sets);
+        let refusal = task.map(|_| {
+            message!(
+                "files.run-of-task",
+                "a run does not change a task's files, because every pupil and every check starts with them"
+            )
+        });
+        self.plan_run(run, written, refusal)
     }
 
     /// Sets the files of `run` aside for `reason`, without any change to the function's current files.

@@ -3,6 +3,7 @@
 //! A check is a console run. The expected output stays on the controller. Assertions run inside the pupil's process, so
 //! they count as passed only if the runtime returns a random token, the *proof*, that was sent with them.
 
+mod compare;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: Stri
         input,
         assertions: check.python.clone().map(|python| Assertions { python, proof }),
         replacement,
+        ..CheckRun::default()
     }
 }
 

@@ -9,7 +9,10 @@ use api::{
     message,
 };
 use axum::body::Body;
-use cluster::{EarlierFilesAction, Refusal, State, access::permissions::Denied, functions::source::granted};
+use cluster::{
+    EarlierFilesAction, Refusal, State, access::permissions::Denied, functions::source::granted,
+    tasks::check_files::to_reset,
+};
 use http::StatusCode;
 use tokio::{task::spawn_blocking, time::timeout};
 
@@ -19,20 +22,25 @@ use crate::{
     packages::{Packages, copies::streamed, store::IDLE_TIMEOUT},
 };
 
-/// Sends a data file, if it belongs to a function that the calling node has to run.
+/// Sends a data file, if it belongs to a function that the calling node has to run, or to that function's checks.
 pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest) -> Result<Body, StatusCode> {
     let (from, path) = (request.from, request.rest);
     let (function, sha256) = path.split_once('/').ok_or(StatusCode::NOT_FOUND)?;
     let function: FunctionName = function.parse().map_err(|_| StatusCode::NOT_FOUND)?;
     let state = packages.bramble.state();
-    let is_granted = granted(&state, from, &function).is_some_and(|source| {
-        let mut files = source.data.iter();
-        files.any(|(path, stored)| stored.file.sha256 == sha256 && !state.is_withheld(&function, path))
-    });
-    drop(state);
-    if !is_granted {
-        return Err(StatusCode::NOT_FOUND);
+    let source = granted(&state, from, &function).ok_or(StatusCode::NOT_FOUND)?;
+    let is_own = source
+        .data
+        .iter()
+        .any(|(path, stored)| stored.file.sha256 == sha256 && !state.is_withheld(&function, path));
+    if !is_own {
+        let mut originals = to_reset(&state, &function).into_values().flatten();
+        let original = originals.find(|original| original.file.sha256 == sha256);
+        if let Some(text) = original.ok_or(StatusCode::NOT_FOUND)?.text {
+            return Ok(text.into());
+        }
     }
+    drop(state);
     packages
         .open_file(sha256)
         .await

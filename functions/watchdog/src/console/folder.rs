@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
+use std::ffi::OsStr;
 use std::fs::{self, File, FileType, Permissions};
 use std::hash::{DefaultHasher, Hasher};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -122,6 +123,29 @@ impl WorkingFolder {
             version,
             original,
         })
+    }
+
+    /// Applies the changes that the node sends before a check. Returns the first frame that is not such a change.
+    pub(super) fn receive_changes(&self, link: &Link) -> io::Result<Vec<u8>> {
+        let path = |name: &[u8]| self.path.join(OsStr::from_bytes(name));
+        let mut file = None;
+        loop {
+            let (_, frame) = link.receive()?;
+            if let Some(path) = frame.strip_prefix(b"deleted ").map(path) {
+                _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+                // A program that created a folder must be able to create it again. Only empty folders can be removed.
+                for folder in path.ancestors().take_while(|folder| *folder != self.path) {
+                    _ = fs::remove_dir(folder);
+                }
+            } else if let Some(path) = frame.strip_prefix(b"file ").map(path) {
+                fs::create_dir_all(path.parent().unwrap_or(&self.path))?;
+                file = Some(File::create(path)?);
+            } else if let (Some(chunk), Some(file)) = (frame.strip_prefix(b"data "), &mut file) {
+                file.write_all(chunk)?;
+            } else {
+                return Ok(frame);
+            }
+        }
     }
 
     /// Sends the files that were created, changed or deleted. A database and its journals are sent together, even if

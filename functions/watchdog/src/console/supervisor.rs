@@ -79,12 +79,12 @@ impl Supervisor {
         home: &Path,
         runtime: impl Iterator<Item = String>,
     ) -> io::Result<u64> {
-        let start = String::from_utf8(self.link.receive()?.1).unwrap_or_default();
+        let folder = WorkingFolder::create(source, home)?;
+        let start = String::from_utf8(folder.receive_changes(&self.link)?).unwrap_or_default();
         let mut lines = start.trim_start_matches("start ").splitn(5, '\n');
         let (Some(size), Some(arguments), check) = (lines.next(), lines.next(), lines.next()) else {
             return Err(io::ErrorKind::InvalidData.into());
         };
-        let folder = WorkingFolder::create(source, home)?;
         // Bind with a relative path, because the full path may be too long for a socket address.
         env::set_current_dir(home)?;
         let listener = UnixListener::bind(SOCKET)?;
