@@ -57,7 +57,7 @@ pub const PAGES: &[Page] = &[
     page("secrets", "/ui/secrets", "!document.querySelector('#none').textContent.endsWith('…')"),
     page("problems", "/ui/problems", "/problem/i.test(document.querySelector('#count').textContent)"),
     page("activity", "/ui/activity", "document.querySelectorAll('#events > li').length > 2"),
-    page("lessons", "/ui/lessons", "document.querySelector('#code')?.textContent.includes('-') && document.querySelector('#function').length > 5"),
+    page("lessons", "/ui/lessons", "document.querySelector('#code')?.textContent.includes('-') && document.querySelectorAll('#task-list li').length > 5"),
     page("report", "/ui/lessons/report", "!!document.querySelector('#work pre')"),
     page("plan", "/ui/plans/faster-together", "!!document.querySelector('.plan table')"),
     page("join", "/ui/join", "!!document.querySelector('#join')"),

@@ -25,8 +25,7 @@ export function showInvitation({ code, title, closed, joining_closed: isJoiningC
 }
 
 /**
- * The large view hides everything else on the page, with or without the browser's full screen. It outlasts the full
- * screen, so that pressing Escape does not put pupils' errors on the wall.
+ * The large view hides everything else on the page, with or without the browser's full screen.
  * @param {boolean} isOn
  */
 function present(isOn) {

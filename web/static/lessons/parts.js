@@ -1,6 +1,6 @@
 // Small helpers that the modules of the Classes page and the report share.
 
-import { send } from "../api.js";
+import { get, send } from "../api.js";
 import { $, h } from "../dom.js";
 import { download } from "../download.js";
 import { sure } from "../sure.js";
@@ -50,4 +50,25 @@ export function offerDownload({ code, title }) {
   link.href = `/api/v1/lessons/${code}/export?format=zip`;
   link.download = `${title}.zip`;
   link.onclick = download;
+}
+
+/**
+ * Fetches the state of each pupil's copy of each task, by namespace.
+ * @param {Lesson} lesson
+ * @returns {Promise<Record<string, { name: string, copy: string, progress?: import("./progress.js").Result }[]>>}
+ */
+export const copiesOf = ({ code }) => get(`/api/v1/lessons/${code}/tasks`);
+
+/**
+ * Calls `work` for every item, with at most `limit` calls running at once.
+ * @template T
+ * @param {number} limit
+ * @param {T[]} items
+ * @param {(item: T) => Promise<void>} work
+ */
+export async function inParallel(limit, items, work) {
+  const queue = items.values();
+  await Promise.all(Array.from({ length: limit }, async () => {
+    for (const item of queue) await work(item);
+  }));
 }

@@ -1,5 +1,6 @@
-// How each pupil's programs are doing, which decides whose tile the teacher sees first.
+// How each pupil's programs are doing.
 
+import { compare } from "../lists/sort.js";
 import { t } from "../texts.js";
 
 /** @typedef {{ at: number, ok: boolean, error?: string, file?: string, line?: number, outdated?: boolean }} Run */
@@ -9,18 +10,17 @@ import { t } from "../texts.js";
  * @typedef {{ name: string, namespace: string, image: string, status: string, sentence: string, error?: string,
  *   invocationCount?: number, pupil?: object }} Summary
  */
-/** @typedef {Summary & Result & { stage: typeof STAGES[number] }} Work */
-
-/** The most urgent comes first. */
-export const STAGES = /** @type {const} */ (["failing", "stuck", "not_started", "working"]);
+/** @typedef {Summary & Result & { stage: "failing" | "stuck" | "not_started" | "working" }} Work */
+/** @typedef {import("./classes.js").Pupil & { namespace: string, work: Work[] }} Seat */
 
 /**
- * The pupil's own last run counts for more than the calls that anyone can make.
+ * A full score counts for more than the pupil's last run, and that run for more than the calls that anyone can make.
  * @param {Summary & Result} fn
  * @param {boolean} isSuspended Whether the whole class is paused or closed, so that waiting is to be expected.
  * @returns {Work["stage"]}
  */
 function stageOf(fn, isSuspended) {
+  if (hasPassed(fn)) return "working";
   if (fn.last_run ? !fn.last_run.ok && !fn.last_run.outdated : fn.status === "failing" || fn.error) return "failing";
   if (fn.status === "waiting" && !isSuspended) return "stuck";
   return fn.last_run || fn.checks || fn.invocationCount ? "working" : "not_started";
@@ -34,7 +34,7 @@ function stageOf(fn, isSuspended) {
  * @param {Results} results
  * @returns {Work[]}
  */
-export function workOf(lesson, namespace, functions, results) {
+function workOf(lesson, namespace, functions, results) {
   return functions.filter((fn) => fn.namespace === namespace).map((summary) => {
     const { last_run: lastRun, checks } = results[namespace]?.[summary.name] ?? {};
     const fn = { ...summary, last_run: lastRun, checks };
@@ -43,8 +43,22 @@ export function workOf(lesson, namespace, functions, results) {
 }
 
 /**
- * Returns the function that a tile reports on: the one that was run last, unless another has a problem that no run has
- * recorded. An error from an earlier week therefore does not keep the tile red.
+ * Returns a class's pupils with their work, in alphabetical order.
+ * @param {import("./classes.js").Lesson} lesson
+ * @param {Summary[]} functions
+ * @param {Results} results
+ * @returns {Seat[]}
+ */
+export const seatsOf = (lesson, functions, results) => Object.entries(lesson.pupils)
+  .map(([namespace, pupil]) => ({ ...pupil, namespace, work: workOf(lesson, namespace, functions, results) }))
+  .sort((a, b) => compare(a.name, b.name));
+
+/** @param {Work} [fn] */
+export const needsHelp = (fn) => fn?.stage === "failing" || fn?.stage === "stuck";
+
+/**
+ * Returns the program that was run last, unless another has a problem that no run has recorded. An error from an earlier
+ * week therefore does not hide today's work.
  * @param {Work[]} work
  * @returns {Work | undefined}
  */
@@ -56,12 +70,11 @@ export function latest(work) {
 }
 
 /**
- * Describes the outcome of a function's last run, to follow its name.
+ * Describes the outcome of a function's last run.
  * @param {Work} fn
  */
-export function outcomeOf({ stage, last_run: run, checks, error, sentence }) {
+function outcomeOf({ stage, last_run: run, error, sentence }) {
   if (stage === "working" && run?.outdated) return t("lessons.changed");
-  if (stage === "working" && !run && checks) return t("lessons.checked");
   if (stage === "working") return run ? t("lessons.ran") : t("lessons.called");
   if (stage === "not_started") return t("lessons.not_run");
   if (stage === "stuck") return t("lessons.cannot_run", { reason: sentence.replaceAll("`", "") });
@@ -69,6 +82,12 @@ export function outcomeOf({ stage, last_run: run, checks, error, sentence }) {
   if (run?.line) return t("lessons.error_in_line", { line: run.line, reason });
   return reason ? t("lessons.error", { reason }) : t("lessons.error_unknown");
 }
+
+/**
+ * Describes a function by its score and any error, or by its last run if it has no score.
+ * @param {Work} fn
+ */
+export const describe = (fn) => (fn.checks && needsHelp(fn) ? `${checksOf(fn)} · ${outcomeOf(fn)}` : checksOf(fn) || outcomeOf(fn));
 
 /**
  * Returns the file and line of the last run's error, unless the code has changed since.
@@ -80,7 +99,7 @@ export const errorPlace = ({ last_run: run }) => (run?.file && run.line && !run.
  * Returns "3 of 4 checks", or an empty string if the function has not been checked.
  * @param {Result} [fn]
  */
-export function checksOf({ checks } = {}) {
+function checksOf({ checks } = {}) {
   if (!checks) return "";
   const text = t("lessons.checks", { passed: checks.passed, count: checks.total });
   return checks.outdated ? t("lessons.outdated", { checks: text }) : text;

@@ -1,4 +1,4 @@
-// The dialog behind a tile: all of a pupil's functions, and renaming, merging and removing the pupil.
+// The dialog for renaming, merging and removing a pupil. While results are shown, it also lists the pupil's work.
 
 import { get } from "../api.js";
 import { h, list, notify, say, set } from "../dom.js";
@@ -8,10 +8,11 @@ import { compare } from "../lists/sort.js";
 import { t } from "../texts.js";
 import { shownClass } from "./classes.js";
 import { RUNTIMES, changeClass, classPath, part, riskyButton } from "./parts.js";
-import { checksOf, errorPlace, hasPassed, outcomeOf } from "./progress.js";
+import { describe, errorPlace, needsHelp } from "./progress.js";
+import { taskTitle } from "./task-choice.js";
 
 /** @typedef {import("./progress.js").Work} Work */
-/** @typedef {import("./tiles.js").Seat} Seat */
+/** @typedef {import("./progress.js").Seat} Seat */
 /** @typedef {{ namespace: string, functions: string[] }} Leftover */
 
 const dialog = /** @type {HTMLDialogElement} */ (part("pupil"));
@@ -30,13 +31,13 @@ export function addressOf(fn) {
 }
 
 const showWork = list(part("pupil-work"), (/** @type {Work} */ fn) => `${fn.namespace}/${fn.name}`, (/** @type {Work} */ { name }) => {
-  const [link, outcome, checks] = [h("a", null, name), h("span"), h("span")];
+  const [link, outcome] = [h("a", { dir: "auto" }), h("span")];
   return {
-    element: h("li", null, link, " ", outcome, " ", checks),
+    element: h("li", null, link, " ", outcome),
     update(/** @type {Work} */ fn) {
-      set(link, "href", addressOf(fn));
-      set(say(outcome, outcomeOf(fn)), "class", fn.stage === "failing" ? "problem" : "faint");
-      set(say(checks, checksOf(fn)), "class", hasPassed(fn) ? "status good" : "status");
+      const lesson = shownClass();
+      set(say(link, (lesson && taskTitle(lesson, name)) ?? name), "href", addressOf(fn));
+      set(say(outcome, describe(fn)), "class", needsHelp(fn) ? "problem" : "faint");
     },
   };
 });
@@ -45,8 +46,8 @@ const showWork = list(part("pupil-work"), (/** @type {Work} */ fn) => `${fn.name
 function show(seat) {
   opened = seat;
   say(part("pupil-name"), seat.name);
-  part("pupil-nothing").hidden = seat.work.length > 0;
-  showWork([...seat.work].sort((a, b) => compare(a.name, b.name)));
+  const isIdle = (/** @type {Work} */ fn) => Number(fn.stage === "not_started");
+  showWork([...seat.work].sort((a, b) => isIdle(a) - isIdle(b) || compare(a.name, b.name)));
 }
 
 /**

@@ -1,36 +1,36 @@
 // The teacher's page: how to join, what each pupil does, and what can be done for all at once.
 
 import "../shell.js";
-import { $, h, list, notify, say, set } from "../dom.js";
+import { $, h, list, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, json, may, send } from "../api.js";
+import { Refusal, get, may, send } from "../api.js";
 import { sends } from "../form.js";
-import { DEFAULT_NAMESPACE } from "../format.js";
 import { allClasses, classOf, onClasses, refreshClasses, shownClass } from "../lessons/classes.js";
 import { closedFunctions } from "../lessons/closed.js";
 import { setCurrentClass } from "../lessons/current.js";
+import { clearGrid, showGrid } from "../lessons/grid.js";
 import { showInvitation } from "../lessons/invitation.js";
+import { showNames } from "../lessons/names.js";
 import { RUNTIMES, changeClass, classPath, offerDownload } from "../lessons/parts.js";
+import { seatsOf } from "../lessons/progress.js";
+import { followPupil } from "../lessons/pupil-dialog.js";
 import { showRequests } from "../lessons/requests.js";
 import { showSettings } from "../lessons/settings.js";
-import { offerTasks } from "../lessons/task-choice.js";
-import { showClass } from "../lessons/tiles.js";
 import { compare } from "../lists/sort.js";
 import { followHost } from "../neighbours.js";
-import { LANGUAGES } from "../start.js";
 import { t } from "../texts.js";
 
 /** The interval at which results and join requests are fetched. */
 const POLL_MS = 2000;
 
 let functions = [];
-let examples = [];
-let results = {};
+/** Whether the teacher has asked for results. This is never stored, because the screen may be mirrored next time. */
+let wantsResults = false;
+/** Undefined until they have been asked for and fetched. */
+let results;
 let isCreating = false;
 /** The class that was shown last. */
 let shownCode;
-/** The task that the teacher has chosen; otherwise the tiles show the latest. */
-let chosenTask;
 
 /** Does what somebody has pressed, and says what stands in the way. */
 async function act(what) {
@@ -56,10 +56,6 @@ const groups = [[$("open-classes"), false], [$("closed-classes"), true]].map(([g
   };
 });
 $("lessons").addEventListener("change", () => setCurrentClass($("lessons").value));
-$("shown-task").addEventListener("change", () => {
-  chosenTask = $("shown-task").value;
-  show();
-});
 
 function show() {
   const classes = allClasses();
@@ -67,15 +63,14 @@ function show() {
   const lesson = shownClass();
   $("newcomer").hidden = Boolean(lesson) && !isCreating;
   set($("new-class"), "aria-expanded", String(isCreating));
-  for (const id of ["lessons", "new-class", "tally", "to-tasks", "lesson"]) $(id).hidden = !lesson;
-  $("task-field").hidden = !lesson?.tasks?.length;
+  for (const id of ["lessons", "new-class", "lesson"]) $(id).hidden = !lesson;
   for (const showGroup of groups) showGroup(classes);
   if (!lesson) {
     document.body.classList.remove("presenting");
     return;
   }
   if (lesson.code !== shownCode) {
-    [shownCode, results, chosenTask] = [lesson.code, {}, undefined];
+    [shownCode, wantsResults, results] = [lesson.code, false, undefined];
     say($("problem"), "");
     showRequests([]);
     poll();
@@ -84,28 +79,52 @@ function show() {
   set($("lesson"), "data-state", lesson.closed ? "closed" : "open");
   say($("pause"), lesson.paused ? t("lessons.resume") : t("lessons.pause")).classList.toggle("paused", lesson.paused);
   set($("report"), "href", `/ui/lessons/report?class=${lesson.code}`);
-  const tasks = offerTasks($("shown-task"), lesson, show);
-  const task = tasks.includes(chosenTask) ? chosenTask : tasks.at(-1) ?? "";
-  if ($("shown-task").value !== task) $("shown-task").value = task;
   const stored = closedFunctions(lesson, show);
   const own = lesson.closed && stored ? stored : functions.filter((fn) => classOf(fn.namespace) === lesson);
   showInvitation(lesson);
   offerDownload(lesson);
-  showClass(lesson, own, results, task);
+  showPupils(lesson, own);
   showSettings(lesson, own.length);
-  offer();
   showTasks(lesson);
 }
+
+function showPupils(lesson, own) {
+  const seats = results ? seatsOf(lesson, own, results) : seatsOf(lesson, [], {});
+  const hasGrid = Boolean(results) && seats.length > 0;
+  say($("joined"), t("lessons.joined", { count: seats.length }));
+  set(say($("show-results"), wantsResults ? t("lessons.hide_results") : t("lessons.show_results")), "aria-expanded", String(wantsResults));
+  $("nobody").hidden = seats.length > 0;
+  $("pupils").hidden = hasGrid || !seats.length;
+  for (const id of ["results", "result-tools"]) $(id).hidden = !hasGrid;
+  $("results-hint").hidden = hasGrid;
+  showNames(seats);
+  if (hasGrid) showGrid(lesson, seats);
+  else clearGrid();
+  followPupil(seats);
+}
+
+function askForResults(isWanted) {
+  [wantsResults, results] = [isWanted, undefined];
+  show();
+  poll();
+}
+$("show-results").addEventListener("click", () => askForResults(!wantsResults));
+// After any of these, the page may be on the wall when it is next seen.
+for (const id of ["large", "close", "reopen"]) $(id).addEventListener("click", () => askForResults(false));
+document.addEventListener("visibilitychange", () => askForResults(false));
+
+/** The functions with source code that are not a pupil's, as `name.namespace`. */
+const originals = () => functions.filter((fn) => !fn.pupil && RUNTIMES.includes(fn.image)).map((fn) => `${fn.name}.${fn.namespace}`);
 
 let tasksPanel;
 /** The class and tasks that the panel shows. */
 let shownTasks;
-function showTasks({ code, tasks = [] }) {
-  const now = String([code, ...tasks]);
+function showTasks({ code, tasks = [], tasks_version: version }) {
+  const now = JSON.stringify([code, tasks, version, originals(), document.hidden]);
   if (now === shownTasks) return;
   shownTasks = now;
   if (tasksPanel) tasksPanel.then(({ refresh }) => refresh());
-  else tasksPanel = import("../tasks/list.js").then(({ taskList }) => taskList($("task-list"), shownClass));
+  else tasksPanel = import("../tasks/list.js").then(({ taskList }) => taskList($("task-list"), shownClass, originals));
 }
 
 let polls = 0;
@@ -117,7 +136,7 @@ async function poll() {
   if (lesson && !document.hidden) {
     // The banner reports a lost connection, and the next round tries again.
     const fetched = (rest) => get(classPath(rest)).catch(() => null);
-    const [progress, requests] = await Promise.all([fetched("/progress"), lesson.private && !lesson.closed ? fetched("/requests") : []]);
+    const [progress, requests] = await Promise.all([wantsResults ? fetched("/progress") : null, lesson.private && !lesson.closed ? fetched("/requests") : []]);
     if (own !== polls) return;
     results = progress ?? results;
     if (requests) showRequests(requests);
@@ -125,51 +144,8 @@ async function poll() {
   }
   if (own === polls) nextPoll = setTimeout(poll, POLL_MS);
 }
-document.addEventListener("visibilitychange", poll);
 
 // What is done for all at once.
-
-/** The entry that was chosen last. */
-let picked;
-$("function").addEventListener("change", () => { picked = $("function").value; });
-
-/** Lists what can be copied: functions that are neither a pupil's nor a task, then examples under other names. */
-function offer() {
-  const own = functions.filter((fn) => !fn.pupil && RUNTIMES.includes(fn.image) && fn.annotations?.["bramble.task"] !== "true");
-  const others = examples.filter(({ name }) => !functions.some((fn) => !fn.pupil && fn.name === name));
-  const options = [
-    ...own.map((fn) => [`${fn.name}.${fn.namespace}`, fn.namespace === DEFAULT_NAMESPACE ? fn.name : `${fn.name}.${fn.namespace}`]),
-    ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${title} (${LANGUAGES[source.runtime]})`]),
-  ];
-  const text = JSON.stringify(options);
-  // A list that somebody has open stays as it is.
-  if ($("function").dataset.options === text) return;
-  $("function").dataset.options = text;
-  $("function").replaceChildren(...options.map(([value, words]) => h("option", { value, selected: value === picked }, words)));
-}
-
-/** The function to copy; an example becomes one first, which the teacher can show. */
-async function chosen() {
-  const { value } = $("function");
-  const example = examples.find(({ name, source }) => `${source.runtime}/${name}` === value);
-  if (!example) return value;
-  await send("POST", "/system/functions", { service: example.name, envVars: example.envVars, source: example.source });
-  picked = `${example.name}.${DEFAULT_NAMESPACE}`;
-  return picked;
-}
-
-$("copy").addEventListener("submit", (event) => {
-  event.preventDefault();
-  act(async () => {
-    const path = classPath("/copy");
-    const name = await chosen();
-    const { copied, kept, refused = {} } = await json(await send("POST", path, { function: name }));
-    const own = kept.length ? t("lessons.kept", { count: kept.length, names: kept.join(", ") }) : "";
-    notify(`${t("lessons.copied", { count: copied, name: name.split(".")[0] })} ${own}`.trim());
-    const reasons = Object.entries(refused).map(([pupil, why]) => `${pupil}: ${why}.`);
-    say($("problem"), reasons.join(" "));
-  });
-});
 
 $("pause").addEventListener("click", () => act(() => changeClass("PUT", "/pause", { paused: !shownClass().paused })));
 
@@ -217,8 +193,6 @@ if (may("teach")) {
   on("functions", (data) => { functions = data; show(); });
   followHost(show);
   refreshClasses();
-  examples = await get("/ui/examples.json");
-  show();
 } else {
   say($("problem"), t("lessons.admins_only"));
 }

@@ -1,4 +1,4 @@
-// The controls that add a task: a link to the editor, and importing a ZIP archive.
+// The controls that add a task or program: links to the editor, and importing a ZIP archive.
 
 import { Refusal, json, send } from "../api.js";
 import { h, say, set } from "../dom.js";
@@ -48,5 +48,6 @@ export function importer(imported) {
     upload(name.value.trim());
   });
   const create = h("a", { class: "button", href: "/ui/new?task" }, t("task_list.new"));
-  return h("div", { class: "adding" }, h("p", { class: "buttons" }, create, choose, chooser), outcome, naming);
+  const program = h("a", { class: "button", href: "/ui/new" }, t("task_list.new_program"));
+  return h("div", { class: "adding" }, h("p", { class: "buttons" }, create, program, choose, chooser), outcome, naming);
 }

@@ -1,24 +1,23 @@
-// The teacher's list of tasks: the built-in course and their own, to hand out, edit, export and withdraw.
+// The one place where things are handed out: the built-in course, and the teacher's own tasks and programs.
 
 import { Refusal, get, json, send } from "../api.js";
-import { h, list, notify, say, set, useStyles } from "../dom.js";
+import { h, list, notify, say, sayWithCode, set, useStyles } from "../dom.js";
 import { download } from "../download.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
 import { refreshClasses } from "../lessons/classes.js";
+import { rememberTasks } from "../lessons/task-choice.js";
+import { compare } from "../lists/sort.js";
 import { t } from "../texts.js";
 import { importer } from "./import.js";
 
 /** @typedef {import("../lessons/classes.js").Lesson} Lesson */
-/** @typedef {{ function: string, title: string, checks: number, problem?: string }} Task */
-/** @typedef {{ name: string, title: string, files: object, annotations: object, envVars: object }} Entry */
+/** @typedef {{ function: string, title: string, checks: number, problem?: string, warnings?: string[] }} Task */
+/** @typedef {{ name: string, title: string, files: object, annotations: object, envVars: object, translations?: string[] }} Entry */
 /**
- * A task, or an entry of the course that has not become one yet. `id` is `name.namespace`.
+ * A task, an entry of the course that has not become one yet, or a program, which has neither. `id` is `name.namespace`.
  * @typedef {{ id: string, task?: Task, entry?: Entry, lesson?: Lesson }} Item
  */
-/**
- * @typedef {{ copied: number, kept: string[], unrelated?: string[], refused?: Record<string, string>,
- *   refused_i18n?: Record<string, { id: string }> }} Report
- */
+/** @typedef {{ copied: number, kept: string[], unrelated?: string[], refused?: Record<string, string> }} Report */
 
 /**
  * Deploys an entry of the course, unless that has been done before.
@@ -35,16 +34,18 @@ async function deploy({ task, entry }) {
 }
 
 /**
- * Returns a sentence for each group of pupils who did not get the starter code.
+ * Explains who did not get the starter code. The names are folded away, because the screen may be mirrored.
  * @param {Report} report
  */
 function exceptions({ kept, unrelated = [], refused = {} }) {
   const names = (/** @type {string[]} */ all) => ({ count: all.length, names: all.join(", ") });
   const pupilsWith = (/** @type {string} */ reason) => Object.keys(refused).filter((name) => refused[name] === reason);
+  const folded = (/** @type {string} */ title, /** @type {string[]} */ texts) => h("details", null, h("summary", null, title), texts.map((text) => h("p", null, text)));
+  const reasons = [...new Set(Object.values(refused))].map((reason) => t("task_list.refused", { ...names(pupilsWith(reason)), reason }));
+  if (unrelated.length) reasons.push(t("task_list.unrelated", names(unrelated)));
   return [
-    ...(kept.length ? [t("task_list.kept", names(kept))] : []),
-    ...(unrelated.length ? [t("task_list.unrelated", names(unrelated))] : []),
-    ...[...new Set(Object.values(refused))].map((reason) => t("task_list.refused", { ...names(pupilsWith(reason)), reason })),
+    ...(kept.length ? [folded(t("task_list.kept", { count: kept.length }), [kept.join(", ")])] : []),
+    ...(reasons.length ? [folded(t("task_list.missed", { count: unrelated.length + Object.keys(refused).length }), reasons)] : []),
   ];
 }
 
@@ -76,19 +77,17 @@ function row(item, refresh) {
     }
   }
 
-  const handOut = (/** @type {boolean} */ raise) => act(async () => {
+  const isProgram = () => !item.task && !item.entry;
+  async function handOut() {
     const path = `/api/v1/lessons/${item.lesson?.code}/copy`;
     await deploy(item);
     /** @type {Report} */
-    const report = await json(await send("POST", path, { function: item.id, raise_quota: raise }));
-    const summary = report.copied ? t("task_list.copied", { count: report.copied }) : t("task_list.for_later");
-    outcome.replaceChildren(...[summary, ...exceptions(report)].map((text) => h("p", null, text)));
-    if (Object.values(report.refused_i18n ?? {}).some(({ id }) => id === "tasks.quota-reached")) {
-      outcome.append(h("button", { type: "button", onclick: () => handOut(true) }, t("task_list.raise_quota")));
-    }
-    if (raise) give.focus();
-  });
-  const give = h("button", { type: "button", class: "give", onclick: () => handOut(false) });
+    const report = await json(await send("POST", path, { function: item.id }));
+    const count = report.copied;
+    const forTask = count ? t("task_list.copied", { count }) : t("task_list.for_later");
+    outcome.replaceChildren(h("p", null, isProgram() ? t("task_list.copied_program", { count }) : forTask), ...exceptions(report));
+  }
+  const give = h("button", { type: "button", class: "give", onclick: () => act(handOut) });
   const withdraw = h("button", { type: "button", class: "quiet", onclick: () => act(async () => {
     await send("DELETE", `/api/v1/lessons/${item.lesson?.code}/tasks/${item.id}`);
     outcome.replaceChildren(h("p", null, t("task_list.withdrawn")));
@@ -97,7 +96,7 @@ function row(item, refresh) {
 
   /** Deploys an entry of the course before a click on it takes effect. @type {(event: Event) => void} */
   const deployFirst = (event) => {
-    if (item.task) return;
+    if (item.task || isProgram()) return;
     const link = /** @type {HTMLElement} */ (event.currentTarget);
     event.preventDefault();
     event.stopImmediatePropagation();
@@ -119,9 +118,13 @@ function row(item, refresh) {
     const { task, entry, lesson } = item;
     const isGiven = lesson?.tasks?.includes(item.id) ?? false;
     const shown = namespace === DEFAULT_NAMESPACE ? name : item.id;
-    set(buttons, "aria-label", say(title, (task ?? entry)?.title).textContent);
-    say(facts, task && !task.problem ? `${shown} · ${t("task_list.checks", { count: task.checks })}` : shown);
-    say(problem, task?.problem && t("task_list.problem", { problem: task.problem }));
+    set(buttons, "aria-label", say(title, (task ?? entry)?.title ?? shown).textContent);
+    // The name tells apart a teacher's tasks that have the same title.
+    const checks = task && !task.problem && t("task_list.checks", { count: task.checks });
+    say(facts, isProgram() ? t("task_list.program") : [!entry && shown, checks].filter(Boolean).join(" · "));
+    set(save, "hidden", isProgram());
+    const warnings = task?.warnings?.map((warning) => t("task_list.warning", { warning })).join(" ") ?? "";
+    sayWithCode(problem, task?.problem ? t("task_list.problem", { problem: task.problem }) : warnings);
     say(give, isGiven ? t("task_list.hand_out_again") : t("task_list.hand_out"));
     set(give, "disabled", Boolean(task?.problem) || !lesson);
     for (const part of [given, withdraw]) set(part, "hidden", !isGiven);
@@ -133,10 +136,9 @@ function row(item, refresh) {
  * Fills `element` with the list. Call `refresh` when the class or its tasks have changed.
  * @param {HTMLElement} element
  * @param {() => Lesson | undefined} currentLesson
+ * @param {() => string[]} originals Returns the ids of the functions that can be handed out.
  */
-export function taskList(element, currentLesson) {
-  /** @type {Entry[] | undefined} */
-  let course;
+export function taskList(element, currentLesson, originals) {
   let loading = Promise.resolve();
   const [own, builtIn] = [h("ul"), h("ol")];
   const [showOwn, showCourse] = [own, builtIn].map((parent) =>
@@ -152,12 +154,16 @@ export function taskList(element, currentLesson) {
   async function load() {
     try {
       /** @type {[Task[], Entry[]]} */
-      const [tasks, entries] = await Promise.all([get("/api/v1/tasks"), course ?? get("/ui/course.json")]);
-      course = entries;
+      const [tasks, entries] = await Promise.all([get("/api/v1/tasks"), get("/ui/course.json")]);
+      rememberTasks(tasks);
       const lesson = currentLesson();
       const ids = entries.map(({ name }) => `${name}.${DEFAULT_NAMESPACE}`);
       showCourse(entries.map((entry, at) => ({ id: ids[at], entry, task: tasks.find((task) => task.function === ids[at]), lesson })));
-      showOwn(tasks.filter((task) => !ids.includes(task.function)).map((task) => ({ id: task.function, task, lesson })));
+      const translations = entries.flatMap((entry) => entry.translations ?? []).map((name) => `${name}.${DEFAULT_NAMESPACE}`);
+      const isOwn = (/** @type {string} */ id) => !ids.includes(id) && (!translations.includes(id) || lesson?.tasks?.includes(id));
+      const ownTasks = tasks.filter((task) => isOwn(task.function)).sort((a, b) => compare(a.title, b.title));
+      const programs = originals().filter((id) => !tasks.some((task) => task.function === id));
+      showOwn([...ownTasks.map((task) => ({ id: task.function, task, lesson })), ...programs.map((id) => ({ id, lesson }))]);
       set(none, "hidden", own.children.length > 0);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
@@ -169,7 +175,7 @@ export function taskList(element, currentLesson) {
   element.classList.add("task-list");
   element.replaceChildren(
     h("section", null, h("h3", null, t("task_list.course")), builtIn),
-    h("section", null, h("h3", null, t("task_list.own")), none, own, importer(refresh)),
+    h("section", null, h("h3", null, t("task_list.own")), none, importer(refresh), own),
   );
   refresh();
   return { refresh };

@@ -30,22 +30,6 @@ fn wait_for_texts(browser: &Browser, selector: &str, wanted: &[&str]) {
     browser.wait(&format!("{wanted:?} in {selector}"), &script);
 }
 
-/// Moves the pointer to the middle of an element.
-fn point_at(browser: &Browser, selector: &str) {
-    let centre = browser.value(&format!(
-        "(({{ x, y, width, height }}) => [x + width / 2, y + height / 2])(document.querySelector({selector:?}).getBoundingClientRect())"
-    ));
-    let event = json!({"type": "mouseMoved", "x": centre[0], "y": centre[1]});
-    browser.cdp("Input.dispatchMouseEvent", event);
-}
-
-fn deploy(visit: &Visit, name: &str, namespace: &str, code: &str) {
-    let source = json!({"runtime": "python", "files": {"handler.py": code}});
-    let function = json!({"service": name, "namespace": namespace, "source": source});
-    let response = visit.demo.client().post_json("/system/functions", &function);
-    assert_eq!(response.status, 202);
-}
-
 /// Repeatedly calls a buggy function until the bramble reports it as failing.
 fn make_failing(visit: &Visit, name: &str, namespace: &str) {
     let client = visit.demo.client();
@@ -68,34 +52,52 @@ fn class_of_thirty_pupils_fits_on_one_screen() {
     visit.open("/ui/");
     visit.sign_in();
 
-    all_pupils_are_visible_and_those_with_errors_come_first(&visit);
+    results_are_hidden_until_the_teacher_asks(&visit);
     the_projector_names_pupils_and_hides_their_errors(&visit, &code);
-    tiles_are_not_reordered_while_hovered(&visit);
     users_are_found_by_their_typed_names(&visit);
     a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(&visit, &code);
     visit.assert_no_errors("with a class", &["401 (Unauthorized)", "409 (Conflict)"]);
 }
 
-fn all_pupils_are_visible_and_those_with_errors_come_first(visit: &Visit) {
+fn results_are_hidden_until_the_teacher_asks(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/lessons");
-    wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
-    wait_for_texts(
-        browser,
-        "#pupils > :nth-child(n + 5):nth-child(-n + 7) h3",
-        &["Grace", "Quentin", "Софія"],
-    );
-    assert!(browser.text("#pupils > li").contains("nmae"));
-    assert_eq!(browser.text("#need-help"), "4 programs need attention");
-    for selector in ["#pupils > :nth-child(30)", "#code", "#pause", "#export"] {
+    let assert_hidden = || {
+        wait_for_texts(
+            browser,
+            "#pupils > :nth-child(-n + 4)",
+            &["Anna", "Anna B.", "Annika", "Ben"],
+        );
+        browser.click("#pupils [data-namespace=ben] button");
+        let page = browser.value("document.body.textContent").to_string();
+        assert!(!page.contains("nmae") && !page.contains("need help"), "{page}");
+        browser.click("#pupil-close");
+    };
+    let show_results = || {
+        browser.click("#show-results");
+        wait_for_texts(browser, "#grid tr:has(.failing) th", &FAILING);
+    };
+    browser.wait_for_text("#task-list", "Say hello");
+    for selector in ["#pupils > :nth-child(30)", "#code", "#pause", "#export", ".give"] {
         assert!(browser.is_in_view(selector), "{selector}");
     }
-    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    assert_hidden();
 
-    browser.click("#pupils h3 button");
+    show_results();
+    assert!(browser.text("#grid .failing").contains("nmae"));
+    assert_eq!(browser.text("#need-help"), "May need help: Ben, Jörg, Rosa, Zoë");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    browser.click("#grid [data-namespace=ben] button");
     wait_for_texts(browser, "#pupil-work a", &["dice", "hello"]);
     assert!(browser.text("#pupil-work").contains("handler.py, line 2"));
-    browser.click("#pupil-close");
+    browser.reload();
+    assert_hidden();
+
+    show_results();
+    browser.click("#grid .failing a");
+    browser.wait_for_text(".cm-content", "nmae");
+    browser.value("history.back()");
+    assert_hidden();
 }
 
 fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str) {
@@ -127,19 +129,6 @@ fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str)
     );
 }
 
-fn tiles_are_not_reordered_while_hovered(visit: &Visit) {
-    let browser = &visit.browser;
-    visit.open("/ui/lessons");
-    wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
-    point_at(browser, "#pupils > li");
-    deploy(visit, "oops", "anna", "print(1 / 0)");
-    make_failing(visit, "oops", "anna");
-    wait_for_texts(browser, "#need-help", &["5 programs need attention"]);
-    assert_eq!(browser.text("#pupils h3"), "Ben");
-    point_at(browser, "h1");
-    wait_for_texts(browser, "#pupils > :first-child h3", &["Anna"]);
-}
-
 fn users_are_found_by_their_typed_names(visit: &Visit) {
     visit.open("/ui/people");
     visit.browser.fill("#search", "jörg");
@@ -159,7 +148,7 @@ fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit,
     browser.fill("input[name=name]", "Zoë");
     browser.click("#join button");
     browser.click("#yes");
-    browser.wait("the editor", "location.pathname.startsWith('/ui/functions/zoe/')");
+    browser.wait_for_text("#my-programs", "dice");
 
     let owners = "#rows td:nth-child(2)";
     visit.open("/ui/functions");
@@ -172,14 +161,14 @@ fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit,
     browser.click("#filters [value=mine]");
     wait_for_texts(browser, "#rows th", &["dice", "hello"]);
     browser.click("#filters [value=failing]");
-    wait_for_texts(browser, owners, &["Zoë", "Anna", "Ben", "Jörg", "Rosa"]);
+    wait_for_texts(browser, owners, &["Zoë", "Ben", "Jörg", "Rosa"]);
     assert!(browser.text("#rows tr").contains("nmae"));
 
     // Reverse the sort order with the keyboard. The order is stored in the URL. If a URL specifies no order, the page
     // uses the most recent order.
     browser.run("document.querySelector('[data-sort=owner]').focus()", vec![]);
     browser.press(" ");
-    let reversed = ["Rosa", "Jörg", "Ben", "Anna", "Zoë"];
+    let reversed = ["Rosa", "Jörg", "Ben", "Zoë"];
     wait_for_texts(browser, owners, &reversed);
     wait_for_texts(browser, "[aria-sort=descending]", &["Owner"]);
     assert!(browser.address().ends_with("?filter=failing&sort=-owner"));

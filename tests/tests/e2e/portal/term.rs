@@ -56,13 +56,17 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     visit.open("/ui/functions?view=table");
     teacher.wait_for_text("#class", "Class 7b");
     wait_for_count(teacher, "#rows > tr", 3);
-    wait_for_count(teacher, &format!("nav a[href$='/ui/show?class={code}']"), 1);
     teacher.click("#all-classes");
     teacher.wait_for_text("#rows", "Zoë, Class 8a");
 
     // Zoë returns on a new device while the join code is shown full screen.
     teacher.click("#class");
     teacher.wait_for_text("#pupils", "Rude");
+    wait_for_count(
+        teacher,
+        &format!("#to-projector[href$='/ui/show?class={code}']"),
+        1,
+    );
     teacher.click("#large");
     let shown = teacher.text("body");
     assert!(shown.contains("Class 7b") && !shown.contains("Rude"), "{shown}");
@@ -77,27 +81,28 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     pupil.wait_for_text("#symbol", " ");
     assert_eq!(teacher.text("#request-list .symbol"), pupil.text("#symbol"));
     teacher.click("#approve-all");
+    pupil.click("#my-programs [data-name=hello] a");
     pupil.wait_for_text(".cm-content", "first");
     pupil.wait_for_text("#class", "Class 7b");
     teacher.click("#small");
 
-    let tile = |namespace: &str| format!("#pupils [data-namespace={namespace}] h3 button");
-    teacher.click(&tile(&rude));
+    let name = |namespace: &str| format!("#pupils [data-namespace={namespace}] button");
+    teacher.click(&name(&rude));
     teacher.click("#pupil-remove summary");
     confirm(teacher, "#remove-pupil");
     wait_for_count(teacher, "#pupils > li", 2);
-    teacher.click(&tile(&zoe));
+    teacher.click(&name(&zoe));
     teacher.click("#pupil-merge summary");
     teacher.choose("#pupil-merge select", "Z");
     assert_eq!(teacher.accessibility_violations(), [""; 0]);
     confirm(teacher, "#merge");
     wait_for_count(teacher, "#pupils > li", 1);
-    teacher.click(&tile(&zoe));
+    teacher.click(&name(&zoe));
     teacher.click("#pupil-rename summary");
     teacher.fill("#pupil-rename input", "Zoë B.\u{e007}");
     teacher.wait_for_text("#pupils", "Zoë B.");
 
-    teacher.click(&tile(&zoe));
+    teacher.click(&name(&zoe));
     teacher.click("#pupil-devices summary");
     teacher.click("#forget-devices");
     pupil.wait_for_text("#news", "signed out");
@@ -106,21 +111,59 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     teacher.click("#request-list .approve");
     pupil.wait_for_text("#class", "Class 7b");
 
+    hand_out_and_check(&visit, &zoe);
+
     teacher.click("#close");
     pupil.wait_for_text("#news", "Class 7b is closed");
-    teacher.wait_for_text("#pupils", "hello");
+    teacher.wait_for_text("#lesson[data-state=closed]", "Zoë B.");
+    teacher.click("#show-results");
+    teacher.wait_for_text("#grid", "hello");
     teacher.click("#report");
     for program in ["print('first')", "print('second')"] {
         teacher.wait_for_text("#work", program);
     }
     wait_for_count(teacher, "#work > section", 1);
+    // The task `blink` and the program `dice` are untouched.
+    wait_for_count(teacher, "#work h3", 3);
+    teacher.click("#starters");
+    wait_for_count(teacher, "#work h3", 5);
 
     visit.open("/ui/lessons");
     teacher.click("#reopen");
     teacher.click("#ending summary");
-    teacher.wait_for_text("#what-goes", "Class 7b (1 pupil, 2 functions)");
+    teacher.wait_for_text("#what-goes", "Class 7b (1 pupil, 5 functions)");
     confirm(teacher, "#remove");
     teacher.wait_for_text("#class", "Class 8a");
     // The page may poll for results just after the class is deleted, and get a 404.
     visit.assert_no_errors("a term", &["404 (Not Found)"]);
+}
+
+/// Hands out a program and two tasks, and checks the one that `pupil` has started.
+fn hand_out_and_check(visit: &Visit, pupil: &str) {
+    let (teacher, client) = (&visit.browser, visit.demo.client());
+    change(
+        &client,
+        "POST",
+        "/system/functions",
+        &python("dice", "openfaas-fn", "print(4)"),
+    );
+    for name in ["dice", "greeting", "blink"] {
+        teacher.click(&format!("[data-task={name}] .give"));
+        teacher.wait_for_text(&format!("[data-task={name}] .outcome"), "1 pupil");
+    }
+    change(
+        &client,
+        "PUT",
+        "/system/functions",
+        &python("greeting", pupil, "print('Welcome!')"),
+    );
+    teacher.click("#show-results");
+    teacher.wait_for_text("td.selected[data-column=blink]", "Not run yet");
+    teacher.click("#check-everyone");
+    teacher.wait_for_text("#check-status", "Nobody has started");
+    teacher.click("th[data-column=greeting] button");
+    teacher.click("#check-everyone");
+    teacher.wait_for_text("td.selected", "1 of 3 checks");
+    assert_eq!(teacher.text("th.selected"), "Say hello");
+    assert_eq!(teacher.text("td[data-column=blink]"), "–");
 }
