@@ -7,7 +7,7 @@ import {
 } from "./vendor/codemirror.js";
 import { completion } from "./completion/extension.js";
 import { h, withCode } from "./dom.js";
-import { CURLY, curlyDelimiters } from "./quotes.js";
+import { CURLY, hasTypography, plainForms } from "./quotes.js";
 
 /** Language and indentation by the ending of a file's name. */
 const LANGUAGES = new Map(Object.entries({ py: python, js: javascript, json, sh: shell, html })
@@ -84,18 +84,22 @@ const straightened = StateField.define({
   },
 });
 
-/** Straightens curly quotes on the lines in which the user types or pastes. */
+/** Straightens curly quotes on the lines in which the user types or pastes, and replaces the dashes and spaces that they insert. */
 const straightQuotes = (language) => [straightened, EditorState.transactionFilter.of((edit) => {
   if (!edit.isUserEvent("input")) return edit;
   const { newDoc: doc } = edit;
-  const lines = [];
-  edit.changes.iterChangedRanges((_from, _to, from, to) => lines.push([doc.lineAt(from).from, doc.lineAt(to).to]));
-  if (!lines.some(([from, to]) => CURLY.test(doc.sliceString(from, to)))) return edit;
+  const inserted = [];
+  edit.changes.iterChangedRanges((_from, _to, from, to) => inserted.push([from, to]));
+  const lines = inserted.map(([from, to]) => [doc.lineAt(from).from, doc.lineAt(to).to]);
+  if (!lines.some(([from, to]) => hasTypography(doc.sliceString(from, to)))) return edit;
   const text = doc.toString();
   const cursor = edit.isUserEvent("input.type") ? edit.newSelection.main.head : -1;
-  const quotes = [...curlyDelimiters(text, language, edit.state.field(straightened), cursor)].filter(([at]) => lines.some(([from, to]) => from <= at && at < to));
-  if (!quotes.length) return edit;
-  const changes = quotes.map(([at, insert]) => ({ from: at, to: at + 1, insert }));
+  // While a quote is being typed, the strings after it look like code. Their dashes must stay.
+  const isEdited = ([at]) => (CURLY.test(text[at]) ? lines : inserted).some(([from, to]) => from <= at && at < to);
+  const found = [...plainForms(text, language, edit.state.field(straightened), cursor)].filter(isEdited);
+  if (!found.length) return edit;
+  const changes = found.map(([at, insert]) => ({ from: at, to: at + 1, insert }));
+  const quotes = found.filter(([at]) => CURLY.test(text[at]));
   return [edit, { changes, effects: addStraightened.of(quotes.map(([at]) => [at, text[at]])), sequential: true }];
 })];
 

@@ -1,6 +1,6 @@
-// Finds the curly quotes that stand for straight ones in code. Tablet keyboards and word processors produce them.
+// Finds the curly quotes, dashes and spaces that stand for plain ones in code. Tablet keyboards and word processors produce them.
 //
-// Curly quotes inside a string, a comment or a regular expression are text, and are left alone.
+// Inside a string, a comment or a regular expression they are text, and are left alone.
 
 /** @typedef {"python" | "javascript" | "shell"} Language */
 
@@ -8,6 +8,17 @@
 const FAMILIES = [{ curly: "“”„‟", straight: '"' }, { curly: "‘’‚‛", straight: "'" }, { curly: "«»", straight: '"' }];
 
 export const CURLY = /[“”„‟‘’‚‛«»]/;
+
+/** Dashes, the ellipsis, unusual spaces and invisible characters, with their plain forms. @type {[RegExp, string][]} */
+const LOOKALIKES = [
+  [/[\u2010-\u2015\u2212]/, "-"],
+  [/…/, "..."],
+  [/[\u00a0\u2000-\u200a\u202f\u205f\u3000]/, " "],
+  [/[\u00ad\u200b\u200e\u200f\u2060\ufeff]/, ""],
+];
+
+/** @param {string} text */
+export const hasTypography = (text) => CURLY.test(text) || LOOKALIKES.some(([pattern]) => pattern.test(text));
 
 const LETTER = /[\p{L}\p{N}]/u;
 
@@ -40,14 +51,32 @@ const familyOf = (character) => (CURLY.test(character) ? FAMILIES.find(({ curly 
 const straightOf = (character) => familyOf(character)?.straight ?? character;
 
 /**
- * Returns the positions of the curly quotes that delimit strings, each with its replacement.
+ * Returns the plain form of the character at `at`, which is outside strings and comments, if it needs one.
+ * @param {string} text
+ * @param {Language} language
+ * @param {number} at
+ */
+function plainLookalike(text, language, at) {
+  const plain = LOOKALIKES.find(([pattern]) => pattern.test(text.charAt(at)))?.[1];
+  if (!plain?.trim() || language === "python") return plain;
+  const [before, next] = [text.slice(text.lastIndexOf("\n", at) + 1, at), text.charAt(at + 1)];
+  // Keyboards turn two hyphens into an em dash, as in `i--` and `--help`.
+  const hyphens = text[at] === "—" ? "--" : plain;
+  if (language === "javascript") return /^[,;)\]\n]?$/.test(next) ? hyphens : plain;
+  // The shell's text needs no quotes, so only arithmetic and options count as code.
+  if (before.lastIndexOf("((") > before.lastIndexOf("))")) return plain;
+  return plain === "-" && /\s$/.test(before) && LETTER.test(next) ? hyphens : undefined;
+}
+
+/**
+ * Returns the positions of the curly quotes that delimit strings and of the lookalikes in code, each with its replacement.
  * @param {string} text
  * @param {Language} language
  * @param {Map<number, string>} [earlier] The original characters of quotes that were straightened before, by position.
  * @param {number} [cursor] The position of the cursor while the user is typing.
  * @returns {Map<number, string>}
  */
-export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1) {
+export function plainForms(text, language, earlier = new Map(), cursor = -1) {
   /** @type {Map<number, string>} */
   const found = new Map();
   const isShell = language === "shell";
@@ -127,6 +156,8 @@ export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1
   function scanCode(isField) {
     const skipped = SKIPPED[language];
     let depth = 0;
+    let brackets = 0;
+    let isFormat = false;
     while (at < text.length) {
       const character = text.charAt(at);
       if (isField && ((character === "}" && depth === 0) || (character === "\n" && language === "python"))) return;
@@ -138,7 +169,12 @@ export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1
       } else if (!isWord && (`"'`.includes(straightOf(character)) || (character === "`" && language === "javascript"))) {
         scanString();
       } else {
+        // The format of a field is text, as in `{title:–^20}`.
+        isFormat ||= isField && language === "python" && character === ":" && depth + brackets === 0;
+        const plain = isFormat ? undefined : plainLookalike(text, language, at);
+        if (plain !== undefined) found.set(at, plain);
         depth += Number(character === "{") - Number(character === "}");
+        brackets += Number("[(".includes(character)) - Number("])".includes(character));
         at += 1;
       }
     }

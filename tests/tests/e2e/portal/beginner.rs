@@ -169,7 +169,9 @@ fn editor_does_not_show_output_from_other_callers(visit: &Visit) {
 }
 
 /// Pairs of Python code: what the user types or pastes, and what the editor should store.
-const PYTHON: [(&str, &str); 12] = [
+const PYTHON: [(&str, &str); 14] = [
+    ("x\u{a0}=\u{200b} 5 – 2 − 1  # –", "x = 5 - 2 - 1  # –"),
+    ("f“–\u{a0}{a[1:–1]:–^9}”", "f\"–\u{a0}{a[1:-1]:–^9}\""),
     ("print(“Hello”)", r#"print("Hello")"#),
     ("print(„Hallo“, ‚du‘)", r#"print("Hallo", 'du')"#),
     ("print(»Hallo«)", r#"print("Hallo")"#),
@@ -184,13 +186,15 @@ const PYTHON: [(&str, &str); 12] = [
     ("x = 1  # “one”", "x = 1  # “one”"),
 ];
 
-const JAVASCRIPT: [(&str, &str); 3] = [
+const JAVASCRIPT: [(&str, &str); 4] = [
+    ("f(5 – i—, /–/)", "f(5 - i--, /–/)"),
     ("f(“a”); // “b”", r#"f("a"); // “b”"#),
     ("f(`“a” ${g(‘b’)}`, /[“”]/)", "f(`“a” ${g('b')}`, /[“”]/)"),
     ("/* “a” */ f(1 / 2, “b”)", r#"/* “a” */ f(1 / 2, "b")"#),
 ];
 
-const SHELL: [(&str, &str); 2] = [
+const SHELL: [(&str, &str); 3] = [
+    ("echo a – $((5 – 2))", "echo a – $((5 - 2))"),
     ("echo “$# a” # “b”", r#"echo "$# a" # “b”"#),
     (r#"echo "“a”" '‘b’'"#, r#"echo "“a”" '‘b’'"#),
 ];
@@ -208,6 +212,8 @@ fn curly_quotes_are_straightened_only_in_code(visit: &Visit) {
         }
     };
     check(&PYTHON);
+    paste(browser, "if x:\n\u{a0}\u{a0}\u{a0} y = '''\n\u{a0}–'''");
+    assert_eq!(code(browser), "if x:\n    y = '''\n\u{a0}–'''");
     browser.choose("#language", "JavaScript");
     check(&JAVASCRIPT);
     browser.choose("#language", "Shell");
