@@ -72,6 +72,22 @@ const wrong = StateField.define({
   provide: (marks) => EditorView.decorations.from(marks),
 });
 
+/** The columns by which the rest of a wrapped line is indented further than its start, and the most in all. */
+const [HANG, MAX_HANG] = [2, 22];
+
+/** Keeps a wrapped line inside its block. Lines with tabs are left alone, because the indent would move their tab stops. */
+const hangingIndent = EditorView.decorations.compute(["doc"], ({ doc }) => {
+  const marks = [];
+  let from = 0;
+  for (const line of doc.iterLines()) {
+    const columns = Math.min(line.search(/[^ ]|$/) + HANG, MAX_HANG);
+    const style = `border-left: ${columns}ch solid transparent; text-indent: -${columns}ch`;
+    if (line.trim() && !line.includes("\t")) marks.push(Decoration.line({ attributes: { style } }).range(from));
+    from += line.length + 1;
+  }
+  return Decoration.set(marks);
+});
+
 const addStraightened = StateEffect.define();
 
 /** The original characters of the quotes that were straightened, by position. They show which strings a curly quote can close. */
@@ -126,7 +142,7 @@ export function editor(place, { describedBy, locked, changed, run, save }) {
       const label = EditorView.contentAttributes.of({ "aria-label": name, "aria-describedby": describedBy, tabindex: "0" });
       const ending = name.split(".").pop();
       const language = CODE.get(ending);
-      const aids = language ? [straightQuotes(language), locked ? [] : completion(language)] : [];
+      const aids = language ? [straightQuotes(language), hangingIndent, locked ? [] : completion(language)] : [];
       return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(ending) ?? [], aids] });
     },
     show: (text) => view.setState(text),
