@@ -3,7 +3,7 @@
 /** @typedef {Record<string, string>} Files */
 
 /**
- * Updates the editor to `newest`, if that differs from `begun` only in data files or in what a run wrote.
+ * Updates the editor to `newest`, if that differs from `begun` only in new files, in data files or in what a run wrote.
  * Returns its files as the editor reads them, or null if the user has to choose between the versions.
  * @param {{ read(): Files, write(name: string, content?: string): void }} editor
  * @param {{ version: number, files: Files, draftOf?: number }} begun
@@ -19,7 +19,7 @@ export function merge(editor, begun, newest) {
   const data = Object.keys(newest.data ?? {});
 
   const changed = [...new Set([...base.keys(), ...theirs.keys()])].filter((name) => base.get(name) !== theirs.get(name));
-  if (!newest.versions[0].by_run && changed.some((name) => !data.includes(name))) return null;
+  if (!newest.versions[0].by_run && changed.some((name) => base.has(name) && !data.includes(name))) return null;
   if ([...changed, ...data].some((name) => mine.get(name) !== base.get(name) && mine.get(name) !== theirs.get(name))) return null;
   for (const name of changed) editor.write(name, theirs.get(name));
   return Object.fromEntries(theirs);

@@ -36,8 +36,9 @@ const MOST_NAMES = 100;
 const fn = { name: $("code").dataset.name, namespace: $("code").dataset.namespace || HOME };
 const source = () => `/api/v1/functions/${encodeURIComponent(fn.namespace)}/${encodeURIComponent(fn.name)}/source`;
 const locked = !may("change_functions");
+const isPupil = "pupil" in document.body.dataset;
 /** Whether a pupil is editing their own code, whose drafts are also kept on the bramble. */
-const isPupils = "pupil" in document.body.dataset && fn.namespace === HOME && !locked;
+const isPupils = isPupil && fn.namespace === HOME && !locked;
 const isNewTask = !fn.name && may("teach") && new URLSearchParams(location.search).has("task");
 
 /** The code that this person began with: the saved one, or an example. */
@@ -155,12 +156,7 @@ function resume() {
   const draft = own.others().find(({ version }) => version === begun.version);
   if (!draft) return;
   take(draft);
-  const showSaved = () => attempt(async () => {
-    const saved = await get(source());
-    setAside();
-    open(saved);
-    offer();
-  });
+  const showSaved = () => attempt(async () => replaceWith(await get(source())));
   resumed = h("div", { id: "resumed", class: "line" }, t("drafts.resumed", { when: ago(draft.at) }),
     Boolean(fn.name) && h("button", { type: "button", class: "quiet", onclick: showSaved }, t("drafts.show_saved")));
   offer();
@@ -263,9 +259,11 @@ async function store() {
     }
   } catch (error) {
     if (installs) settle();
-    if (error.status === 409 && fn.name && adopt(await get(source()))) return await store();
-    if (error.status === 409 && fn.name) await choose();
-    throw error;
+    const newest = error.status === 409 && fn.name && await get(source());
+    if (!newest || newest.version === begun.version) throw error;
+    if (adopt(newest)) return await store();
+    await choose(newest);
+    throw new Refusal(error.status, t("code.choose_first"));
   } finally {
     saving = false;
   }
@@ -342,22 +340,29 @@ function takeBack(version) {
 }
 
 /** Has this person choose between their text and what somebody else saved. */
-async function choose() {
-  const theirs = await get(source());
+async function choose(theirs) {
   await clash($("clash"), {
+    isPupil,
     source: source(),
     version: begun.version,
+    mine: text.read(),
     theirs,
     keepMine() {
       begun = { ...begun, version: theirs.version, files: theirs.files };
       panel.run();
     },
-    takeTheirs() {
-      setAside();
-      open(theirs);
-      offer();
-    },
+    takeTheirs: () => replaceWith(theirs),
   });
+}
+
+/** Opens other saved code. Unsaved text is offered as a draft, and messages about it are removed. */
+function replaceWith(saved) {
+  setAside();
+  open(saved);
+  offer();
+  $("clash").hidden = true;
+  say($("request-problem"), "");
+  $("code").dispatchEvent(new Event("replaced"));
 }
 
 /** Adopts a version that differs only in data files or in what a run wrote, and keeps what is being typed. Returns whether it could. */
@@ -379,7 +384,8 @@ async function look() {
   const typed = isTyped();
   if (!typed) open(newest);
   const [{ by }] = newest.versions;
-  notify(typed ? t("code.others_saved_typed", { by }) : t("code.others_saved", { by }));
+  if (isPupil) notify(typed ? t("pupil_editor.changed_typed") : t("pupil_editor.changed"));
+  else notify(typed ? t("code.others_saved_typed", { by }) : t("code.others_saved", { by }));
 }
 
 let heard;

@@ -128,6 +128,7 @@ export function checkButtons(page, pane) {
 
   part("#answer").before(section);
   part("#invoke").addEventListener("submit", () => show(false));
+  part("#code").addEventListener("replaced", () => show(false));
   part("#earlier").addEventListener("click", () => show(false));
 
   /** @type {(id: string, words: string, kind: "pupil" | "starter" | "answer") => HTMLElement} */

@@ -83,6 +83,10 @@ fn pupil_can_continue_a_draft_on_another_device() {
     browser.click("#offers p button");
     wait_for_code(browser, "tablet");
     browser.click("#save");
+    browser.wait_for_text("#clash h2", "You also changed this elsewhere");
+    browser.wait_for_text("#clash .both > :first-child", "print('tablet')");
+    browser.wait_for_text("#clash .both > :last-child", "print('last week')");
+    assert!(browser.is_in_view("#clash .line"));
     browser.click("#clash .line > :first-child");
     wait_for_drafts(0);
 
