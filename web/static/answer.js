@@ -126,7 +126,8 @@ function httpDetails({ answer, body, page }) {
     page && [t("answer.request"), `${page.method} ${location.origin}${page.open}`],
     [t("answer.status"), statusLine(answer)],
     [t("answer.size"), bytes(body.size)],
-    ...answer.headers.entries(),
+    // The timeline and the error already give a pupil these, without an operator's terms.
+    ...[...answer.headers].filter(([name]) => !("pupil" in document.body.dataset && /^server-timing$|-i18n$/.test(name))),
   ];
   return h("details", { class: "http" }, h("summary", null, t("answer.http")),
     h("table", null, h("tbody", null, rows.filter(Boolean).map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value))))));

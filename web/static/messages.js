@@ -21,6 +21,13 @@ const plurals = new Intl.PluralRules(lang);
 const translations = new Map();
 /** @type {Map<string, Promise<unknown>>} */
 const requested = new Map();
+/** @type {((text: string, message: Argument) => string) | undefined} */
+let reword;
+
+/** Passes every later message through `change`, after its translation. @param {typeof reword} change */
+export function rewordWith(change) {
+  reword = change;
+}
 
 /**
  * Loads the translations of a feature once. Never rejects.
@@ -74,11 +81,12 @@ function render(message) {
  * @returns {Promise<string>}
  */
 export async function translate(english, id) {
-  if (!id || !features.size) return english;
+  if (!id || !(features.size || reword)) return english;
   try {
     const message = typeof id === "string" ? JSON.parse(id) : id;
     await Promise.all(featuresOf(message).map(load));
-    return render(message);
+    const text = features.size ? render(message) : english;
+    return reword?.(text, message) ?? text;
   } catch {
     return english;
   }
@@ -116,7 +124,7 @@ export async function translateFields(data) {
       else visit(inner);
     }
   }
-  if (features.size) visit(data);
+  if (features.size || reword) visit(data);
   await Promise.all(pending);
   return data;
 }

@@ -55,6 +55,8 @@ const draftsOf = (name) => synced(kept(name ? `${fn.namespace}/${name}` : isNewT
 let own = draftsOf(fn.name);
 /** The notice about a draft that was opened automatically, until the code is saved. */
 let resumed;
+/** The module that simplifies the page for a pupil. */
+let pupilEditor;
 
 const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   describedBy: "keys",
@@ -82,6 +84,7 @@ const page = {
   text,
   save,
   prepare,
+  replace,
   stop: panel.stop,
   drafted: () => own.drafted?.() ?? [],
   /** Why the code cannot run at present, if it cannot. */
@@ -106,6 +109,7 @@ function changed() {
 function settle() {
   clearTimeout(pause);
   unsettledSince = undefined;
+  if (begun) pupilEditor?.showUsedTools(text.read(), panel.isOwn());
   if (!begun || locked) return true;
   mode.follow(text.read());
   const typed = isTyped();
@@ -195,6 +199,7 @@ function callHeaders() {
 async function runScript(place, page, signal) {
   const ended = replaced.watchRun();
   const { exit, failed } = await runInConsole(place, page, begun.version, signal);
+  if (failed) pupilEditor?.foldTraceback($("console"), await failed.body.text());
   await ended(exit);
   if (exit.version) await look();
   if (failed) await answered(failed.answer, failed.body);
@@ -231,10 +236,14 @@ $("answer").addEventListener("click", (event) => {
 
 /** One after the other: each begins with the version of the one before. */
 let saves = Promise.resolve();
-function save() {
-  const done = saves.then(store);
+function inTurn(change) {
+  const done = saves.then(change);
   saves = done.catch(() => {});
   return done;
+}
+
+function save() {
+  return inTurn(store);
 }
 
 async function store() {
@@ -293,7 +302,7 @@ async function create(written) {
       own = draftsOf(name);
       fn.name = name;
       history.replaceState(null, "", `${pageOf(fn)}/code`);
-      document.title = document.title.replace(t("functions.new"), t("code.title", { name }));
+      document.title = document.title.replace(isPupil ? t("pupil_editor.new") : t("functions.new"), t("code.title", { name }));
       return exists();
     } catch (error) {
       // A class begins with the same example: everybody gets a function of their own.
@@ -314,6 +323,7 @@ function exists() {
   panel.aim({ ...fn, hasSource: true });
   $("log").hidden = false;
   logView(fn).start();
+  if (isPupil) $("log-replica").remove();
   offer();
 }
 
@@ -363,6 +373,22 @@ function replaceWith(saved) {
   $("clash").hidden = true;
   say($("request-problem"), "");
   $("code").dispatchEvent(new Event("replaced"));
+}
+
+/** Saves the code as a version, or keeps it as a draft if that fails. Then opens the code that `change()` leaves on the bramble. */
+function replace(change) {
+  save();
+  return inTurn(async () => {
+    saving = true;
+    try {
+      await change();
+      replaceWith(await get(source()));
+    } finally {
+      saving = false;
+    }
+    replaced.refresh();
+    if ($("saved").open) await showVersions();
+  });
 }
 
 /** Adopts a version that differs only in data files or in what a run wrote, and keeps what is being typed. Returns whether it could. */
@@ -422,6 +448,7 @@ async function authorTools() {
 }
 
 try {
+  if (isPupil) pupilEditor = await import("../pupil-editor/index.js");
   const [saved, author] = await Promise.all([fn.name && get(source()), authorTools().catch(() => {}), isPupils && syncDrafts()]);
   if (fn.name) {
     open(saved);

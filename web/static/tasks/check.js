@@ -56,18 +56,20 @@ function resultView({ name, passed, input, expected, actual, error }, isOpen, li
     h("summary", null, badge, " ", name),
     error && h("p", { class: "check-error" }, link, link && " ", withCode(error)),
     h("dl", null,
-      input ? sample(t("task.input"), input) : null,
-      expected === undefined ? null : sample(t("task.expected"), expected, difference),
-      sample(t("task.actual"), actual, difference)),
-    difference && !error ? h("p", { class: "hint" }, t("task.difference", { line: difference.line + 1 })) : null));
+      input ? sample(t("task.input"), { text: input }) : null,
+      difference?.subject && sample(t("task.subject"), { text: difference.subject }),
+      wanted && sample(t("task.expected"), wanted),
+      wanted || actual ? sample(t("task.actual"), difference?.actual ?? { text: actual }) : null),
+    difference && !explanation ? h("p", { class: "hint" }, t("task.difference")) : null));
 }
 
 /**
  * Returns a function that creates a button for checking. The results replace the output until the next run.
  * @param {import("./page.js").Page} page
  * @param {{ view(name: string): void, refresh(): Promise<void> }} pane
+ * @param {HTMLElement} [next] Shown when every check has passed.
  */
-export function checkButtons(page, pane) {
+export function checkButtons(page, pane, next) {
   const summary = h("p", { id: "check-summary", role: "status" });
   const list = h("ol", { id: "check-list" });
   const section = h("section", { id: "checks", "aria-label": t("task.results"), hidden: true }, summary, list);
@@ -87,7 +89,7 @@ export function checkButtons(page, pane) {
       starter: isDone ? t("task.starter_passes") : t("task.starter_fails"),
       answer: isDone ? t("task.answer_passes") : t("task.answer_fails"),
     };
-    summary.replaceChildren(h("b", { class: `status ${isDone ? "good" : "busy"}` }, t("task.score", { passed, count: total })), " ", advice[kind]);
+    summary.replaceChildren(h("b", { class: `status ${isDone ? "good" : "busy"}` }, t("task.score", { passed, count: total })), " ", advice[kind], isDone && next ? next : "");
     /** @param {Result} result */
     function placeOf({ file, line }) {
       // The model answer runs under the handler's name.
@@ -102,7 +104,8 @@ export function checkButtons(page, pane) {
     }));
     const broken = checks.find(placeOf);
     const place = broken && placeOf(broken);
-    if (place) page.text.mark(place, broken.error);
+    if (place && !section.hidden) page.text.mark(place, broken.error);
+    list.querySelector("[open]")?.scrollIntoView({ block: "nearest" });
   }
 
   /** @type {(button: HTMLElement, kind: "pupil" | "starter" | "answer") => Promise<void>} */

@@ -1,30 +1,47 @@
 // Extends the editor for a function that belongs to a pupil.
 
 import { HOME, may } from "../api.js";
+import { h } from "../dom.js";
+import { pageOf } from "../format.js";
 import { on } from "../live.js";
+import { startAgain } from "../pupil-editor/start-again.js";
+import { showNamedTools, showTool } from "../pupil-editor/tools.js";
 import { t } from "../texts.js";
 import { checkButtons } from "./check.js";
+import { handouts } from "./handouts.js";
 import { part, shortName } from "./page.js";
 import { taskPane } from "./pane.js";
-import { ownPrograms } from "./programs.js";
 
 /** @typedef {import("../lessons/classes.js").Lesson} Lesson */
 
 /** @param {import("./page.js").Page} page */
 export function classroom(page) {
   const { fn } = page;
-  const isOwn = fn.namespace === HOME;
-  const pane = taskPane(fn, (task) => { check.hidden = task.checks === 0 || !may("change_functions"); });
-  const check = checkButtons(page, pane)("check", t("task.check"), "pupil");
+  const isOwn = fn.namespace === HOME && "pupil" in document.body.dataset;
+  const pane = taskPane(fn, (task) => {
+    check.hidden = task.checks === 0 || !may("change_functions");
+    showNamedTools(part("#instructions"));
+  });
+  const next = h("a", { id: "next-task", class: "button primary", hidden: true }, t("pupil_editor.next"));
+  const check = checkButtons(page, pane, next)("check", t("task.check"), "pupil");
   check.hidden = true;
-  part("#send").before(check);
-  const showPrograms = isOwn ? ownPrograms(page) : undefined;
+  part("#send").after(check);
+  const again = isOwn ? startAgain(page, () => pane.view("task")) : undefined;
+  const announce = isOwn ? handouts(page) : undefined;
   const helping = may("teach") ? import("./helping.js").then((module) => module.helping(page)) : undefined;
   /** @type {Lesson | undefined} */
   let lesson;
+  /** The names of the pupil's functions. @type {string[]} */
+  let names = [];
 
   function showTask() {
-    const isTask = lesson?.tasks?.map(shortName).includes(fn.name) ?? false;
+    const tasks = lesson?.tasks?.map(shortName) ?? [];
+    const isTask = tasks.includes(fn.name);
+    const following = tasks.slice(tasks.indexOf(fn.name) + 1).find((name) => names.includes(name));
+    next.hidden = !isOwn || !following;
+    if (following) next.href = `${pageOf({ ...fn, name: following })}/code`;
+    if (again) again.hidden = !isTask;
+    if (!isTask) showTool("#save");
     if (isTask !== pane.element.hidden) return;
     check.hidden = true;
     pane.show(isTask);
@@ -39,8 +56,12 @@ export function classroom(page) {
     // A page that was opened during a pause is read-only.
     if (isOwn && before?.paused && !current.paused && !may("change_functions")) location.reload();
     page.obstacle = current.closed ? t("classroom.closed", { title: current.title }) : "";
-    showPrograms?.(current.tasks?.map(shortName) ?? []);
+    announce?.(current.tasks?.map(shortName) ?? []);
     helping?.then((showOwner) => showOwner(current));
+  });
+  on("functions", (/** @type {import("./page.js").Fn[]} */ functions) => {
+    names = functions.filter(({ namespace }) => namespace === fn.namespace).map(({ name }) => name);
+    showTask();
   });
   part("#code").addEventListener("saved", showTask);
 }

@@ -10,6 +10,7 @@ import { useStyles } from "../dom.js";
  *   mark(place: { file: string, line: number }, words?: string, options?: { focus: boolean }): void }} text
  * @property {() => Promise<unknown>} save
  * @property {() => Promise<unknown>} prepare Saves the code, and waits until it can run.
+ * @property {(change: () => Promise<unknown>) => Promise<void>} replace Saves the code, and opens the result of `change`.
  * @property {() => Promise<unknown>} stop Ends the run in the console.
  * @property {() => string[]} drafted The names of the pupil's functions that have a draft.
  * @property {string} obstacle

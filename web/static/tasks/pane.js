@@ -8,6 +8,12 @@ import { apiOf, part } from "./page.js";
 
 /** @typedef {{ title: string, instructions: any, checks: number, has_answer?: boolean, problem?: string }} Task */
 
+/** Names the page after its task. @param {string} title */
+function showTitle(title) {
+  say(part("#title"), title);
+  document.title = title + document.title.slice(document.title.lastIndexOf(" · "));
+}
+
 /**
  * Creates the pane, which is hidden until `show` is called.
  * @param {import("./page.js").Fn} fn
@@ -34,13 +40,15 @@ export function taskPane(fn, loaded) {
     if (!task || JSON.stringify(task) === shown) return;
     shown = JSON.stringify(task);
     say(title, task.title);
+    showTitle(task.title);
     instructions.replaceChildren(...markdown(task.instructions));
     loaded(task);
   }
 
   desk.prepend(element);
   part(".output").before(views);
-  view("task");
+  // Run may have been selected before this module arrived.
+  view(document.querySelector("#answer:not([data-waiting]) #unanswered") ? "task" : "output");
   part("#invoke").addEventListener("submit", () => view("output"));
   // The teacher may have changed the instructions.
   addEventListener("focus", refresh);
@@ -54,6 +62,7 @@ export function taskPane(fn, loaded) {
       element.hidden = !isShown;
       views.hidden = !isShown;
       set(desk, "data-task", isShown);
+      if (!isShown) showTitle(fn.name);
       shown = "";
       return refresh();
     },

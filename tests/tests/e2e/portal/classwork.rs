@@ -155,7 +155,13 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
     pupil.wait_for_text("#handout", "New task: Double a number");
     pupil.click("#open-handout");
     pupil.wait_for_text("#instructions", "twice");
-    assert_eq!(pupil.text("#names"), "handler.py");
+    assert_eq!(pupil.text("#title"), "Double a number");
+    let controls = "[...document.querySelectorAll('#code :is(a, button, input, textarea, select, summary)')]
+        .filter((it) => it.checkVisibility()).map((it) => it.id || it.textContent).join(' ')";
+    assert_eq!(
+        pupil.value(controls),
+        "back start-again more handler.py send check view-task view-output"
+    );
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "1 of 3 checks");
     let marked =
@@ -167,6 +173,11 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
     pupil.click("#check");
     pupil.wait_for_text(".cm-line.wrong", "numbr");
     start(pupil, "print(numbr * 2)");
+    pupil.wait("the folded traceback", "!!document.querySelector('#traceback')");
+    assert_eq!(
+        pupil.value("document.body.innerText.match(/not defined/g).length"),
+        1
+    );
     visit.demo.wait("the run's outcome", || {
         let progress = visit.demo.client().get("/api/v1/functions/ada/double/progress");
         (progress.json()["last_run"]["line"] == 1).then_some(())
@@ -178,9 +189,41 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
     paste(pupil, "print(int(input()) * 2)");
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "3 of 3 checks");
+    starting_again_keeps_unsaved_code_as_a_version(pupil);
+    messages_avoid_an_operators_terms(pupil);
 
     let late = Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": "Ben"}));
     assert_eq!(late.json()["function"], "double");
     pupil.assert_no_errors("the pupil", &[]);
     visit.assert_no_errors("the teacher", &[]);
+}
+
+fn starting_again_keeps_unsaved_code_as_a_version(pupil: &Browser) {
+    paste(pupil, "print('never run')");
+    pupil.click("#start-again");
+    pupil.click("#start-again-yes");
+    wait_for_code(pupil, "Which number?");
+    pupil.click("#more");
+    pupil.click("#view-output");
+    pupil.click("#saved > summary");
+    pupil.click("#versions > li:nth-child(2) button");
+    wait_for_code(pupil, "never run");
+}
+
+fn messages_avoid_an_operators_terms(pupil: &Browser) {
+    let terms = "document.querySelector('main').outerHTML.replace('data-namespace', '')
+        .match(/replica|namespace|quota|deploy/gi)";
+    assert_eq!(pupil.value(terms), Value::Null);
+    let script =
+        "const address = new URL('../messages.js', document.querySelector('script[type=module]').src);
+        return import(address).then(({ translate }) => translate(arguments[0], arguments[1]));";
+    for (text, id, expected) in [
+        ("no replica became ready", "gateway.no-replica", "No Pi can start"),
+        ("Namespace ada has a quota", "any", "Workspace ada has a limit"),
+        ("deploy has no `replicas`", "any", "deploy has no `replicas`"),
+    ] {
+        let message = json!({"id": id, "args": {"name": "deploy"}});
+        let shown = pupil.run(script, vec![json!(text), message]);
+        assert!(shown.as_str().unwrap().starts_with(expected), "{shown}");
+    }
 }

@@ -1,26 +1,23 @@
-// Lists a pupil's tasks and other programs in the editor, and announces those that the teacher hands out.
+// Announces the tasks and programs that the teacher hands out while a pupil is in the editor.
 
 import { get } from "../api.js";
-import { h, set } from "../dom.js";
+import { h } from "../dom.js";
 import { pageOf } from "../format.js";
 import { on } from "../live.js";
 import { t } from "../texts.js";
 import { apiOf, part } from "./page.js";
 
 /**
- * Runs the menu and the announcement. Returns a function that takes the names of the class's tasks, oldest first.
+ * Runs the announcement. Returns a function that takes the names of the class's tasks, oldest first.
  * @param {import("./page.js").Page} page
  */
-export function ownPrograms({ fn, drafted }) {
+export function handouts({ fn, drafted }) {
   const { namespace } = fn;
-  const menu = /** @type {HTMLDetailsElement} */ (part("#programs"));
   const notice = h("p", { id: "handout", class: "line", hidden: true });
   /** @type {string[] | undefined} */
   let names;
   /** @type {string[] | undefined} */
   let tasks;
-  /** The tasks' titles, by name. @type {Map<string, Promise<string>>} */
-  const titles = new Map();
   let announced = "";
 
   const editorOf = (/** @type {string} */ name) => `${pageOf({ namespace, name })}/code`;
@@ -28,8 +25,7 @@ export function ownPrograms({ fn, drafted }) {
   /** @param {string} name */
   function titleOf(name) {
     if (!tasks?.includes(name)) return name;
-    if (!titles.has(name)) titles.set(name, get(`${apiOf({ namespace, name })}/task`).then(({ title }) => title, () => name));
-    return titles.get(name);
+    return get(`${apiOf({ namespace, name })}/task`).then(({ title }) => title, () => name);
   }
 
   /** @param {string} name */
@@ -53,42 +49,22 @@ export function ownPrograms({ fn, drafted }) {
     if (source?.versions.every(({ by }) => by !== namespace)) await announce(name);
   }
 
-  async function showMenu() {
-    const badge = (/** @type {string} */ name) => name !== fn.name && drafted().includes(name) && h("span", { class: "status busy" }, t("classroom.draft"));
-    /** @type {(heading: string, members: string[]) => Promise<HTMLElement[]>} */
-    async function group(heading, members) {
-      const links = members.map(async (name) => set(h("a", { href: editorOf(name) }, await titleOf(name), badge(name)), "aria-current", name === fn.name && "page"));
-      return members.length ? [h("h2", null, heading), ...await Promise.all(links)] : [];
-    }
-    const groups = await Promise.all([
-      group(t("classroom.tasks"), tasks?.filter((name) => names?.includes(name)).reverse() ?? []),
-      group(t("classroom.other_programs"), names?.filter((name) => !tasks?.includes(name)) ?? []),
-    ]);
-    part("#program-list").replaceChildren(...groups.flat(), h("a", { href: "/ui/new" }, t("classroom.new"), badge("")));
-  }
+  /** When the page opens, a pupil who has chosen a task is not sent to another one. */
+  const waiting = () => (tasks?.includes(fn.name) ? undefined : tasks?.at(-1));
 
   part("#class-notices").append(notice);
-  menu.addEventListener("toggle", () => menu.open && showMenu());
-  if (menu.open) showMenu();
-  for (const type of ["click", "focusin"]) addEventListener(type, ({ target }) => { menu.open &&= menu.contains(/** @type {Node} */ (target)); });
-  menu.addEventListener("keydown", ({ key }) => {
-    if (key !== "Escape") return;
-    menu.open = false;
-    part("#programs summary").focus();
-  });
   on("functions", (/** @type {{ name: string, namespace: string }[]} */ functions) => {
     const before = names;
     names = functions.filter((one) => one.namespace === namespace).map(({ name }) => name);
     if (!names.includes(announced)) notice.hidden = true;
-    if (menu.open && String(before) !== String(names)) showMenu();
-    for (const name of before ? names.filter((one) => !before.includes(one)) : [tasks?.at(-1)]) announceIfUntouched(name);
+    for (const name of before ? names.filter((one) => !before.includes(one)) : [waiting()]) announceIfUntouched(name);
   });
 
   return (/** @type {string[]} */ handedOut) => {
     const before = tasks;
     tasks = handedOut;
     const newest = tasks.at(-1);
-    if (!before) announceIfUntouched(newest);
+    if (!before) announceIfUntouched(waiting());
     else if (newest && !before.includes(newest)) announce(newest);
   };
 }
