@@ -5,42 +5,25 @@ import { h, set, withCode } from "../dom.js";
 import { t } from "../texts.js";
 import { apiOf, part } from "./page.js";
 
-/** @typedef {{ name: string, passed: boolean, input: string, expected?: string, actual: string, error?: string, file?: string, line?: number }} Result */
+/** @typedef {{ text: string, line?: number, column?: number }} Sample A text and where it differs, in code points from zero. */
+/** @typedef {{ expected: Sample, actual: Sample, subject?: string, hint?: boolean }} Difference */
+/**
+ * @typedef {{ name: string, passed: boolean, input: string, expected?: string, actual: string, difference?: Difference,
+ *   error?: string, file?: string, line?: number }} Result
+ */
 /** @typedef {{ passed: number, total: number, checks: Result[] }} Results */
-/** @typedef {{ line: number, column: number }} Position */
-
-/** @param {string} text */
-const linesOf = (text) => text.trimEnd().split("\n").map((line) => [...line.trimEnd()]);
 
 /**
- * Returns the position of the first difference, counted from zero. Like the checks, it ignores trailing spaces.
- * @param {string} expected
- * @param {string} actual
- * @returns {Position | undefined}
- */
-function firstDifference(expected, actual) {
-  const [wanted, got] = [linesOf(expected), linesOf(actual)];
-  for (let line = 0; line < Math.max(wanted.length, got.length); line += 1) {
-    const [one, other] = [wanted[line], got[line]];
-    if (!one || !other) return { line, column: 0 };
-    const column = [...one, "\n"].findIndex((character, at) => character !== (other[at] ?? "\n"));
-    if (column >= 0) return { line, column };
-  }
-  return undefined;
-}
-
-/**
- * Returns a labelled text, which is highlighted from `from` to the end of that line.
+ * Returns a labelled text, which is highlighted from its difference to the end of that line.
  * @param {string} label
- * @param {string} text
- * @param {Position} [from]
+ * @param {Sample} sample
  */
-function sample(label, text, from) {
-  const lines = linesOf(text);
-  if (from?.line === lines.length) lines.push([]);
-  const marked = lines.map((line, at) => (at === from?.line
-    ? [line.slice(0, from.column).join(""), h("mark", null, line.slice(from.column).join("") || " "), "\n"]
-    : `${line.join("")}\n`));
+function sample(label, { text, line = -1, column = 0 }) {
+  const lines = text.replace(/\n$/, "").split("\n").map((one) => [...one]);
+  while (lines.length <= line) lines.push([]);
+  const marked = lines.map((characters, at) => (at === line
+    ? [characters.slice(0, column).join(""), h("mark", null, characters.slice(column).join("") || " "), "\n"]
+    : `${characters.join("")}\n`));
   return [h("dt", null, label), h("dd", null, text.trim() ? h("pre", null, marked) : h("span", { class: "faint" }, t("task.nothing")))];
 }
 
@@ -49,12 +32,14 @@ function sample(label, text, from) {
  * @param {boolean} isOpen
  * @param {HTMLElement | undefined} link Leads to the line with the error.
  */
-function resultView({ name, passed, input, expected, actual, error }, isOpen, link) {
-  const difference = passed || expected === undefined ? undefined : firstDifference(expected, actual);
+function resultView({ name, passed, input, expected, actual, difference, error, line }, isOpen, link) {
   const badge = h("span", { class: `status ${passed ? "good" : "warn"}` }, passed ? t("task.passed") : t("task.not_yet"));
+  // Any other error only repeats the two texts.
+  const explanation = !difference || difference.hint || line ? error : undefined;
+  const wanted = difference?.expected ?? (expected === undefined ? undefined : { text: expected });
   return h("li", null, h("details", { open: isOpen },
     h("summary", null, badge, " ", name),
-    error && h("p", { class: "check-error" }, link, link && " ", withCode(error)),
+    explanation && h("p", { class: "check-error" }, link, link && " ", withCode(explanation)),
     h("dl", null,
       input ? sample(t("task.input"), { text: input }) : null,
       difference?.subject && sample(t("task.subject"), { text: difference.subject }),
@@ -98,6 +83,8 @@ export function checkButtons(page, pane, next) {
     const first = checks.find((result) => !result.passed);
     list.replaceChildren(...checks.map((result) => {
       const place = placeOf(result);
+      const isRepeated = place && checks.find(({ error, line }) => error === result.error && line === result.line) !== result;
+      if (isRepeated) return resultView({ ...result, error: t("task.same_error") }, false, undefined);
       const goTo = () => place && page.text.mark(place, result.error, { focus: true });
       const link = place && h("button", { type: "button", class: "quiet", onclick: goTo }, t("answer.place", { file: place.file, line: String(place.line) }));
       return resultView(result, result === first, link);
