@@ -35,6 +35,9 @@ pub struct Lesson {
     /// The tasks that were handed out, as `name.namespace`, oldest first.
     #[serde(default)]
     pub tasks: Vec<FunctionName>,
+    /// A number that changes whenever one of these tasks is saved.
+    #[serde(default)]
+    pub tasks_version: u64,
     /// The pupils, keyed by namespace.
     pub pupils: BTreeMap<String, Pupil>,
 }

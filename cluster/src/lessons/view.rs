@@ -23,6 +23,12 @@ pub fn all(state: &State) -> Vec<v1::Lesson> {
         private: lesson.is_private,
         joining_closed: lesson.is_joining_closed,
         tasks: lesson.tasks.clone(),
+        tasks_version: lesson
+            .tasks
+            .iter()
+            .filter_map(|name| state.task(name))
+            .map(|task| task.source.version)
+            .sum(),
         pupils: state
             .pupils(code)
             .map(|(namespace, stored)| (namespace.to_owned(), pupil(stored)))

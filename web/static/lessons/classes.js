@@ -7,7 +7,7 @@ import { CLASS_CHANGED, currentClass, setCurrentClass } from "./current.js";
 /** @typedef {{ name: string, colour: number }} Pupil */
 /**
  * @typedef {{ code: string, title: string, paused: boolean, closed?: boolean, private?: boolean, joining_closed?: boolean,
- *   tasks?: string[], pupils: Record<string, Pupil> }} Lesson
+ *   tasks?: string[], tasks_version?: number, pupils: Record<string, Pupil> }} Lesson
  */
 
 const RETRY_MS = 2000;

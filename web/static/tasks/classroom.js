@@ -53,6 +53,7 @@ export function classroom(page) {
     showTask();
     if (!lesson) return;
     const current = lesson;
+    if (before && before.tasks_version !== current.tasks_version) pane.refresh();
     // A page that was opened during a pause is read-only.
     if (isOwn && before?.paused && !current.paused && !may("change_functions")) location.reload();
     page.obstacle = current.closed ? t("classroom.closed", { title: current.title }) : "";

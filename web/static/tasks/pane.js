@@ -27,6 +27,7 @@ export function taskPane(fn, loaded) {
     .map(([name, words]) => h("button", { type: "button", id: `view-${name}`, onclick: () => view(name) }, words));
   const views = h("div", { id: "task-views", class: "file-tabs", hidden: true }, tabs);
   let shown = "";
+  let requests = 0;
 
   /** @param {string} name */
   function view(name) {
@@ -35,9 +36,11 @@ export function taskPane(fn, loaded) {
   }
 
   async function refresh() {
+    requests += 1;
+    const request = requests;
     /** @type {Task | undefined} */
     const task = fn.name && !element.hidden ? await get(`${apiOf(fn)}/task`).catch(() => undefined) : undefined;
-    if (!task || JSON.stringify(task) === shown) return;
+    if (!task || request !== requests || JSON.stringify(task) === shown) return;
     shown = JSON.stringify(task);
     say(title, task.title);
     showTitle(task.title);
@@ -50,7 +53,7 @@ export function taskPane(fn, loaded) {
   // Run may have been selected before this module arrived.
   view(document.querySelector("#answer:not([data-waiting]) #unanswered") ? "task" : "output");
   part("#invoke").addEventListener("submit", () => view("output"));
-  // The teacher may have changed the instructions.
+  // An earlier request may have failed.
   addEventListener("focus", refresh);
 
   return {

@@ -162,6 +162,11 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
         pupil.value(controls),
         "back start-again more handler.py send check view-task view-output"
     );
+    teacher.click("[data-file='README.md']");
+    paste(teacher, "# Twice as much\n\nLook at **Runs when**.");
+    teacher.click("#save");
+    pupil.wait_for_text("#title", "Twice as much");
+    assert!(pupil.is_in_view("#links [data-tab=triggers]"));
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "1 of 3 checks");
     let marked =
