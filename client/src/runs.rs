@@ -89,7 +89,7 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     let request = NewRun {
         terminal: has_terminal.then(terminal::size),
         args: args.args,
-        version: None,
+        ..NewRun::default()
     };
     let path = format!("/api/v1/functions/{}/{}/runs", name.namespace(), name.name());
     let response = api

@@ -12,7 +12,7 @@ const isHandler = (name) => /^handler\.\w+$/.test(name);
  * `names` gets a button for each file, `tools` those that change the list, `place` the editor. The other arguments are as for
  * `editor`. Answers `{ open(files), read(), write(name, content), mark(place, words, options), unmark() }`; files are texts by name.
  */
-export function files({ names, tools, place }, { locked, changed, ...keys }) {
+export function files({ names, tools, place }, { locked, changed, chosen, ...keys }) {
   const text = editor(place, { locked, changed, ...keys });
   const texts = new Map();
   let shown = null;
@@ -33,6 +33,7 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     text.show(texts.get(name));
     showNames();
     for (const button of [rename, remove]) button.hidden = isHandler(name);
+    chosen?.(name);
   }
 
   // One field for the names of new files and of those that get another one.

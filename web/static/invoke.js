@@ -213,7 +213,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   function busy(is) {
     set(send, "aria-busy", is && "true");
     set(place, "data-waiting", is);
-    say($("send-words"), is ? t("run.waiting") : t("run.run"));
+    say($("send-words"), is ? t("run.waiting") : script?.label() ?? t("run.run"));
     if (!is && document.activeElement === $("stop")) send.focus();
     $("stop").hidden = !is;
   }
@@ -280,6 +280,8 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
       example = given;
       if (!isOwn) fields.fill(requestOf(given));
     },
+    /** Shows the current `script.label()` on the Run button. */
+    relabel: () => running || busy(false),
     isOwn: () => isOwn,
     reset,
     run: () => form.requestSubmit(),

@@ -5,7 +5,7 @@
 //! | Sender | Frame | Meaning |
 //! | --- | --- | --- |
 //! | Node | `deleted NAME`, `file NAME`, `data BYTES` | Changes to a check's files, before `start` |
-//! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. |
+//! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. A run of a model answer leaves that line empty. |
 //! | Node | `resize ROWS COLUMNS`, `stop` | |
 //! | Watchdog | `read` | A chunk of input has been forwarded. |
 //! | Watchdog | `full` | Files have used up the memory. |
@@ -94,7 +94,11 @@ pub(super) async fn send(
     let size = size.unwrap_or_default();
     let mut lines = vec![format!("start {size}"), serde_json::to_string(&request.args)?];
     if let Some(check) = check {
-        lines.push(serde_json::to_string(&check.assertions)?);
+        lines.push(if request.answer {
+            String::new()
+        } else {
+            serde_json::to_string(&check.assertions)?
+        });
         lines.extend(
             check
                 .replacement
@@ -103,7 +107,7 @@ pub(super) async fn send(
         );
     }
     frames::write(&mut watchdog, Kind::Control, lines.join("\n").as_bytes()).await?;
-    if let Some(check) = check {
+    if let Some(check) = check.filter(|_| !request.answer) {
         frames::write(&mut watchdog, Kind::Input, check.input.as_bytes()).await?;
         frames::write(&mut watchdog, Kind::InputEnd, &[]).await?;
     }

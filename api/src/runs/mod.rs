@@ -69,6 +69,9 @@ pub struct NewRun {
     pub args: Vec<String>,
     /// The minimum source code version required. The run always uses the newest version.
     pub version: Option<u64>,
+    /// Whether to run a task's model answer in place of its starter. Such a run saves no files.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub answer: bool,
 }
 
 /// The settings for a run that performs one of a task's checks. Such a run shows no prompts, uses no real GPIO pins,
@@ -160,7 +163,8 @@ pub enum Operation {
         run: NewRun,
         /// The limits that an admin has set for console runs.
         limits: RunLimits,
-        /// The check's settings, if this run is one of a task's checks.
+        /// The check's settings, if this run is one of a task's checks. A run of the model answer uses only their
+        /// replacement, and release 0.8 treats it as a check without input.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         check: Option<Box<CheckRun>>,
     },

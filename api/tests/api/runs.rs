@@ -25,6 +25,7 @@ fn messages_for_console_runs_match_their_golden_files() {
         }),
         args: vec!["easy".to_owned()],
         version: Some(9),
+        answer: false,
     };
     let (replica, limits) = (ReplicaId(7), RunLimits::default());
     let start = |check| Operation::Start {

@@ -49,6 +49,45 @@ fn no_task() -> ApiError {
     ))
 }
 
+/// Returns the name of the starter's file, and the model answer that replaces it.
+fn model_answer(state: &cluster::State, name: &FunctionName) -> Result<(String, String), ApiError> {
+    let task = state.task_of(name).filter(|task| task.name == name);
+    let answer = task.and_then(|task| {
+        let source = &task.source.source;
+        Some((
+            source.runtime.handler().to_owned(),
+            tasks::answer(source)?.to_owned(),
+        ))
+    });
+    answer.ok_or_else(|| {
+        ApiError::bad_request(message!(
+            "checks.no-answer",
+            "this function has no model answer to check; only the teacher's own task can have one"
+        ))
+    })
+}
+
+/// Returns the settings that take the model answer to a console run, because replicas do not have it.
+pub(super) fn answer_run(
+    state: &cluster::State,
+    user: &str,
+    name: &FunctionName,
+) -> Result<CheckRun, ApiError> {
+    check_access(state, user, name).map_err(ApiError::forbidden)?;
+    let run = CheckRun {
+        replacement: Some(model_answer(state, name)?),
+        ..CheckRun::default()
+    };
+    if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
+        return Err(ApiError::conflict(message!(
+            "checks.answer-too-large",
+            "the model answer is larger than {limit} KiB; shorten it",
+            limit = MAX_REQUEST_BYTES >> 10
+        )));
+    }
+    Ok(run)
+}
+
 /// The checks to run for one request, with fingerprints of what is being tested.
 struct Plan {
     checks: Vec<(Check, CheckRun)>,
@@ -65,17 +104,10 @@ fn plan(
     check_access(state, user, name).map_err(ApiError::forbidden)?;
     let task = state.task_of(name).ok_or_else(no_task)?;
     let source = &task.source.source;
-    let model = tasks::answer(source).filter(|_| use_model_answer && task.name == name);
-    if use_model_answer && model.is_none() {
-        return Err(ApiError::bad_request(message!(
-            "checks.no-answer",
-            "this function has no model answer to check; only the teacher's own task can have one"
-        )));
-    }
+    let replacement = use_model_answer.then(|| model_answer(state, name)).transpose()?;
     let (mut checks, originals) = (Vec::new(), to_reset(state, name));
     for check in tasks::checks(source).map_err(ApiError::conflict)? {
-        let replacement = model.map(|text| (source.runtime.handler().to_owned(), text.to_owned()));
-        let mut run = prepare(&check, replacement, proof()?);
+        let mut run = prepare(&check, replacement.clone(), proof()?);
         if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
             return Err(ApiError::conflict(message!(
                 "checks.too-large",

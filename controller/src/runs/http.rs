@@ -19,7 +19,7 @@ use http::{HeaderMap, StatusCode};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Runs, node_of, not_found, start::no_script};
+use super::{Runs, checks::answer_run, node_of, not_found, start::no_script};
 use crate::http::{ApiError, Route, SignedIn, StreamClient, Tag, V1Error, delete, get, post, put, read_json};
 
 const RUN: &str = "/api/v1/functions/{namespace}/{name}/runs/{id}";
@@ -69,7 +69,12 @@ async fn start(
     body: Bytes,
 ) -> Result<(StatusCode, Json<StartedRun>), V1Error> {
     let function = FunctionName::new(&name, &namespace).map_err(|_| no_script(&name, &namespace))?;
-    let started = runs.start(&user, &function, read_json(&body)?, None).await?;
+    let run: NewRun = read_json(&body)?;
+    let answer = run
+        .answer
+        .then(|| answer_run(&runs.bramble.state(), &user, &function))
+        .transpose()?;
+    let started = runs.start(&user, &function, run, answer.as_ref()).await?;
     Ok((StatusCode::CREATED, Json(started)))
 }
 

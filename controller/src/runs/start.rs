@@ -148,7 +148,11 @@ impl Runs {
         self.active()
             .admit(&self.bramble.state(), &key, self.bramble.clock.now())
             .map_err(|refusal| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, refusal))?;
-        let limits = check.map_or_else(|| self.bramble.state().run_limits(), |_| observe::NODE_LIMITS);
+        let limits = if check.is_some() && !run.answer {
+            observe::NODE_LIMITS
+        } else {
+            self.bramble.state().run_limits()
+        };
         let check = check.cloned().map(Box::new);
         let started = self
             .relay(

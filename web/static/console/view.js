@@ -27,10 +27,15 @@ function sizeOf(screen) {
   return { rows: ROWS, columns: Math.max(20, Math.floor(columns) || 0) };
 }
 
-/** Returns a `failure` event as the response of a failed call, or nothing if it is invalid. @param {any} event */
-function responseOf({ headers, body }) {
+/** Returns a `failure` event as the response of a failed call, or nothing if it is invalid. @param {any} event @param {boolean} isAnswer */
+function responseOf({ headers, body }, isAnswer) {
+  // A model answer runs under the handler's name.
+  const located = (/** @type {string} */ text) => (isAnswer ? text.replace(/^handler\./, "teacher/answer.") : text);
   try {
-    return { answer: { status: 500, headers: new Headers(headers) }, body: new Blob([body]) };
+    const all = new Headers(headers);
+    const place = all.get("x-function-error");
+    if (place) all.set("x-function-error", located(place));
+    return { answer: { status: 500, headers: all }, body: new Blob([located(body)]) };
   } catch {
     return undefined;
   }
@@ -65,10 +70,10 @@ function focusKeeper(place, signal) {
  * Runs a version of a function, and shows it in `place` until it ends. Returns its exit, and its error if it failed.
  * @param {HTMLElement} place
  * @param {Page} page The function, and how to preview a page that it prints.
- * @param {number} version
+ * @param {{ version: number, answer: boolean }} code With `answer`, a task's model answer runs instead of its starter.
  * @param {AbortSignal} stop
  */
-export async function runInConsole(place, page, version, stop) {
+export async function runInConsole(place, page, code, stop) {
   const { fn } = page;
   const [status, where, content] = [h("span"), h("span", { class: "faint" }), h("div", { class: "content" })];
   const bar = h("div", { class: "console-bar" }, h("p", { class: "result", role: "status" }, status, where));
@@ -131,7 +136,7 @@ export async function runInConsole(place, page, version, stop) {
   }, { signal: ended.signal });
 
   showStatus(["busy", t("console.starting")]);
-  const exit = await run.follow(fn, { terminal: size, version }, {
+  const exit = await run.follow(fn, { terminal: size, ...code }, {
     started(node) {
       began = performance.now();
       where.append(...parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }));
@@ -152,7 +157,7 @@ export async function runInConsole(place, page, version, stop) {
       if (event?.type === "picture") showPicture(event);
       if (event?.type === "keyboard") setMode(event.mode);
       if (event?.type === "pins") showPins(event);
-      if (event?.type === "failure") failed = responseOf(event);
+      if (event?.type === "failure") failed = responseOf(event, code.answer);
     },
     skipped: () => output.write(`\n${t("console.skipped")}\n`),
     connected: (isConnected) => stop.aborted || showStatus(["busy", isConnected ? t("console.running") : t("console.reconnecting")]),

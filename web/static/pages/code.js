@@ -5,7 +5,7 @@ import { $, h, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, get, may, send } from "../api.js";
 import { clash } from "../clash.js";
-import { runMode } from "../console/mode.js";
+import { hasHandler, runMode } from "../console/mode.js";
 import { runInConsole } from "../console/view.js";
 import { dataFiles } from "../data-files.js";
 import { earlierFiles } from "../earlier-files/notice.js";
@@ -57,11 +57,15 @@ let own = draftsOf(fn.name);
 let resumed;
 /** The module that simplifies the page for a pupil. */
 let pupilEditor;
+let isAuthor = false;
+/** The name of a task's model answer while that file is shown. Run then runs it instead of the starter. */
+let shownAnswer;
 
 const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   describedBy: "keys",
   locked,
   changed,
+  chosen,
   run: () => panel.run(),
   save: () => attempt(save),
 });
@@ -72,7 +76,8 @@ const mode = runMode();
 let opened;
 /** Who presses Run before the code is there waits for it. */
 const loaded = new Promise((resolve) => { opened = resolve; });
-const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered: called, script: { isChosen: mode.isConsole, run: runScript } });
+const script = { isChosen: () => Boolean(shownAnswer) || mode.isConsole(), label: () => shownAnswer && t("code.run_answer"), run: runScript };
+const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered: called, script });
 const showVersions = versions($("versions"), { source, locked, takeBack });
 $("earlier").open = false;
 $("save").addEventListener("click", () => attempt(save));
@@ -196,9 +201,23 @@ function callHeaders() {
   return begun.version ? [["x-function-version", String(begun.version)]] : [];
 }
 
+function chosen(name) {
+  shownAnswer = isAuthor && /^teacher\/answer\.(py|js|sh)$/.test(name) ? name : undefined;
+  panel.relabel();
+}
+
+// A model answer has no address, which pupils could call too. If it is a handler, the checks call it.
+$("code").addEventListener("submit", (event) => {
+  if (event.target.id !== "invoke" || !shownAnswer) return;
+  if (!hasHandler({ [shownAnswer.replace("teacher/answer", "handler")]: text.read()[shownAnswer] })) return;
+  event.preventDefault();
+  event.stopPropagation();
+  $("check-answer").click();
+}, true);
+
 async function runScript(place, page, signal) {
   const ended = replaced.watchRun();
-  const { exit, failed } = await runInConsole(place, page, begun.version, signal);
+  const { exit, failed } = await runInConsole(place, page, { version: begun.version, answer: Boolean(shownAnswer) }, signal);
   if (failed) pupilEditor?.foldTraceback($("console"), await failed.body.text());
   await ended(exit);
   if (exit.version) await look();
@@ -450,6 +469,7 @@ async function authorTools() {
 try {
   if (isPupil) pupilEditor = await import("../pupil-editor/index.js");
   const [saved, author] = await Promise.all([fn.name && get(source()), authorTools().catch(() => {}), isPupils && syncDrafts()]);
+  isAuthor = Boolean(author);
   if (fn.name) {
     open(saved);
     exists();

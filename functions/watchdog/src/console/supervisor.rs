@@ -94,7 +94,8 @@ impl Supervisor {
             .arg(&folder.path)
             .env("BRAMBLE_CONSOLE", format!("/proc/{}/cwd/{SOCKET}", process::id()))
             .env("BRAMBLE_CONSOLE_ARGS", arguments);
-        if let Some(assertions) = check {
+        let assertions = check.filter(|line| !line.is_empty());
+        if let Some(assertions) = assertions {
             // Pass the assertions in a file, which the runtime deletes before the program starts. The program would be
             // able to read an environment variable.
             fs::write(home.join(CHECK_FILE), assertions)?;
@@ -109,7 +110,7 @@ impl Supervisor {
         };
         set_child_subreaper(Some(getpid()))?;
         let kills = usage::out_of_memory_kills();
-        let check_start = check.is_some().then(Sample::take);
+        let check_start = assertions.is_some().then(Sample::take);
         let pid = Pid::from_child(&command.spawn()?);
         // Dropping the command closes the supervisor's duplicates of the program's stdin, stdout and stderr.
         drop(command);

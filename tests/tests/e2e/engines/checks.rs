@@ -78,8 +78,10 @@ fn task_checks_record_a_pupils_progress() {
         (&json!(0), &expected)
     );
     for (function, status) in [(TASK, 403), (COPY, 400)] {
-        let response = ada.post_json(&format!("{function}/check"), &json!({"answer": true}));
-        assert_eq!(response.status, status);
+        for route in ["check", "runs"] {
+            let response = ada.post_json(&format!("{function}/{route}"), &json!({"answer": true}));
+            assert_eq!(response.status, status, "{route}");
+        }
     }
 
     for (ending, passed, expected_error) in [

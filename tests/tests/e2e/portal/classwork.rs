@@ -9,7 +9,7 @@ use tests::{
 use super::{
     beginner::paste,
     code::wait_for_code,
-    console::{STARTER, greet, start},
+    console::{STARTER, greet, reply_to_prompt, start, wait_for_exit},
     visit::Visit,
 };
 
@@ -139,6 +139,12 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
     }
     teacher.click("#check-form button");
     teacher.wait_for_text("#task-title", "Double a number");
+    teacher.click("[data-file='teacher/answer.py']");
+    teacher.wait_for_text("#send", "Run the answer");
+    teacher.click("#send");
+    reply_to_prompt(teacher, "Which number?", "21");
+    wait_for_exit(teacher, "Done");
+    teacher.wait_for_text("#console", "42");
     teacher.click("#check-answer");
     teacher.wait_for_text("#check-summary", "3 of 3 checks");
     assert_eq!(teacher.accessibility_violations(), [""; 0]);
