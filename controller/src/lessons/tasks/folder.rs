@@ -27,6 +27,7 @@ use api::{
     tasks, text,
 };
 use cluster::tasks::Task;
+use icu_normalizer::ComposingNormalizerBorrowed;
 use zip::ZipArchive;
 
 use crate::lessons::{
@@ -148,6 +149,8 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
             Ok(path) => path.replace('\\', "/"),
             Err(_) => entry.name().map_err(unreadable)?.replace('\\', "/"),
         };
+        // macOS stores an accent apart from its letter, whereas keyboards type them as one character.
+        let path = ComposingNormalizerBorrowed::new_nfc().normalize(&path);
         let path = path.trim_start_matches("./");
         let is_clutter = |part: &str| {
             (part.starts_with('.') && part != "..") || CLUTTER.contains(&part.to_lowercase().as_str())
@@ -170,6 +173,13 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
             .read_to_end(&mut contents)
             .map_err(unreadable)?;
         remaining = remaining.checked_sub(contents.len()).ok_or_else(too_large)?;
+        if files.get(path).is_some_and(|other| *other != contents) {
+            return Err(message!(
+                "tasks.import-duplicate",
+                "the archive has two different files named {path}; remove or rename one",
+                path
+            ));
+        }
         files.insert(path.to_owned(), contents);
     }
     Ok(files)

@@ -20,10 +20,12 @@ pub(super) struct Instructions {
 }
 
 /// Parses Markdown. Raw HTML is treated as text, images are replaced with their alt text, and only links to web pages
-/// are kept.
+/// are kept. Line breaks are kept too, because teachers paste text that was not written as Markdown.
 pub(super) fn read(markdown: &str) -> Instructions {
     let mut tree = Tree::default();
-    for event in Parser::new_ext(markdown, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH) {
+    for (event, place) in
+        Parser::new_ext(markdown, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH).into_offset_iter()
+    {
         match event {
             Event::Start(tag) => {
                 let element = tree.element(&tag);
@@ -36,8 +38,8 @@ pub(super) fn read(markdown: &str) -> Instructions {
                 tree.close();
             }
             Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => tree.add_text(&text),
-            Event::SoftBreak => tree.add_text(" "),
-            Event::HardBreak => tree.children().push(Markup::Element(new_element("br"))),
+            Event::SoftBreak if is_wrapped(markdown, place.start) => tree.add_text(" "),
+            Event::SoftBreak | Event::HardBreak => tree.children().push(Markup::Element(new_element("br"))),
             Event::Rule => tree.children().push(Markup::Element(new_element("hr"))),
             _ => {}
         }
@@ -57,6 +59,17 @@ pub(super) fn read(markdown: &str) -> Instructions {
         title: title.filter(|title: &String| !title.is_empty()),
         body,
     }
+}
+
+/// Whether the line break at `offset` only wraps a sentence at about 120 columns, as in the course of release 0.8.
+fn is_wrapped(markdown: &str, offset: usize) -> bool {
+    let (before, after) = markdown.split_at(offset);
+    let line = before.rsplit('\n').next().unwrap_or_default().trim_end();
+    (105..=125).contains(&line.chars().count())
+        && !line.ends_with(['.', '!', '?', ':'])
+        && after
+            .trim_start()
+            .starts_with(|first: char| first.is_alphabetic() || "`*".contains(first))
 }
 
 #[derive(Default)]
@@ -155,6 +168,7 @@ fn is_web_page(address: &str) -> bool {
 fn text_of(part: &Markup) -> String {
     match part {
         Markup::Text(text) => text.clone(),
+        Markup::Element(element) if element.tag == "br" => " ".to_owned(),
         Markup::Element(element) => element.children.iter().map(text_of).collect(),
     }
 }
@@ -187,6 +201,14 @@ mod tests {
             {"tag": "a", "href": "/ui/help", "children": ["c"]},
         ]);
         assert_eq!(json!(body), json!([{"tag": "p", "children": children}]));
+    }
+
+    #[test]
+    fn pasted_lines_stay_separate() {
+        let children = json!(["• Ask", {"tag": "br", "children": []}, "• Print"]);
+        assert_eq!(json!(read("• Ask\r\n• Print").body)[0]["children"], children);
+        let wrapped = read(&format!("{}and\non", "word ".repeat(22))).body;
+        assert!(!json!(wrapped).to_string().contains("br"));
     }
 
     #[test]

@@ -80,3 +80,23 @@ fn invalid_archives_are_rejected_with_an_explanation() {
             .contains("cannot be read as a ZIP")
     );
 }
+
+#[test]
+fn accents_in_names_are_composed() {
+    let files: [(&str, &[u8]); 3] = [
+        ("handler.py", b""),
+        ("wo\u{308}rter.txt", b"\0"),
+        ("w\u{f6}rter.txt", b"other"),
+    ];
+    assert!(
+        unpack(&zipped(&files[..2]))
+            .unwrap()
+            .data
+            .contains_key(files[2].0)
+    );
+    assert!(
+        unpack(&zipped(&files))
+            .unwrap_err()
+            .contains("two different files")
+    );
+}
