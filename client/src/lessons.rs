@@ -267,7 +267,7 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
         return Ok(());
     }
     Err(Failure::failed(
-        "some pupils have no copy yet; if their quota is used up, add --raise-quota",
+        "some pupils did not get the whole task; fix the problems above, then hand it out again",
     ))
 }
 
@@ -289,6 +289,9 @@ async fn import(file: &Path, name: Option<String>, target: &Target, out: &Out) -
         .map_err(|error| Failure::failed(format!("unexpected response: {error}")))?;
     if let Some(problem) = task.problem {
         out.note(plain(&format!("Fix this before you hand it out: {problem}")));
+    }
+    for warning in &task.warnings {
+        out.note(plain(warning));
     }
     out.line(format!(
         "Imported the task {}.",

@@ -337,7 +337,10 @@ impl Demo {
     pub fn deploy(&self, deployment: Value) {
         let response = self.client().post_json("/system/functions", &deployment);
         assert_eq!(response.status, 202, "{}", response.text());
-        self.wait_for_ready(deployment["service"].as_str().expect("deployments have names"), 1);
+        // A task has no replicas until it runs.
+        if deployment["annotations"]["bramble.task"] != "true" {
+            self.wait_for_ready(deployment["service"].as_str().expect("deployments have names"), 1);
+        }
     }
 
     /// Sets the number of replicas.

@@ -52,9 +52,15 @@ pub fn instructions(source: &Source) -> &str {
 /// Returns the files that pupils start with. The instructions are not copied, so that the teacher can still edit them
 /// in the original task.
 pub fn starter(source: &Source) -> Source {
-    let mut starter = source.clone();
-    starter
-        .files
-        .retain(|path, _| !is_for_teacher(path) && !path.eq_ignore_ascii_case(INSTRUCTIONS_FILE));
-    starter
+    let files = starter_files(source).map(|(path, text)| (path.clone(), text.clone()));
+    Source {
+        runtime: source.runtime,
+        files: files.collect(),
+    }
+}
+
+/// Returns the paths and texts of the [`starter`], without copying them.
+pub fn starter_files(source: &Source) -> impl Iterator<Item = (&String, &String)> {
+    let files = source.files.iter();
+    files.filter(|(path, _)| !is_for_teacher(path) && !path.eq_ignore_ascii_case(INSTRUCTIONS_FILE))
 }

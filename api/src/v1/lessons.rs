@@ -91,8 +91,8 @@ pub struct CopyFunction {
 pub struct Copied {
     /// The number of pupils who now have the function.
     pub copied: usize,
-    /// The pupils whose function was left unchanged, because they edited an earlier copy or created one with the same
-    /// name.
+    /// The pupils whose work was kept, because they edited an earlier copy or created one with the same name. A task
+    /// only adds the files that they lack.
     pub kept: Vec<String>,
     /// The pupils who did not get a task because they already have an unrelated function with the same name. They get
     /// the task once that function is deleted. They are not listed in `kept`.

@@ -175,6 +175,8 @@ pub enum EarlierFilesCause {
     Image,
     /// A teacher's files replaced them.
     Handout,
+    /// The pupil started the task again.
+    Reset,
     /// Restoring another set replaced them.
     Restore,
 }

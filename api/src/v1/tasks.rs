@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, i18n, ids::FunctionName};
+use crate::{Message, i18n, ids::FunctionName, lessons::progress::Progress};
 
 /// One task in GET `/api/v1/tasks`. Also returned when a task is imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -20,6 +20,39 @@ pub struct Task {
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub problem: Option<Message>,
+    /// One message for each check that cannot fail. These are hidden from pupils too.
+    #[serde(flatten, with = "i18n::warnings::or_empty")]
+    #[schemars(!flatten, with = "Vec<Message>", default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Message>,
+}
+
+/// One of a pupil's tasks, in GET `/api/v1/namespaces/{name}/tasks`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PupilTask {
+    /// The name of the pupil's copy, without the namespace.
+    pub name: String,
+    /// The task's title.
+    pub title: String,
+    /// The number of checks.
+    pub checks: usize,
+    /// The state of the pupil's copy.
+    pub copy: TaskCopy,
+    /// The pupil's latest results.
+    pub progress: Progress,
+}
+
+/// The state of a pupil's copy of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskCopy {
+    /// The copy has been deleted, or has not arrived yet.
+    Missing,
+    /// The copy holds only the starter.
+    Untouched,
+    /// The copy has other code, a draft or the pupil's own data.
+    Started,
+    /// The pupil has another program with the task's name.
+    Unrelated,
 }
 
 /// Response to GET `/api/v1/functions/{namespace}/{name}/task`.

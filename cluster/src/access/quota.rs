@@ -30,16 +30,6 @@ fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
     }
 }
 
-fn function_usage(spec: &FunctionSpec, replicas: u32) -> Usage {
-    let (memory, cpu) = (
-        spec.memory_request().max(MIN_CHARGE.0),
-        spec.cpu_request().max(MIN_CHARGE.1),
-    );
-    let replicas = u64::from(replicas);
-    let memory = replicas.saturating_mul(memory.bytes());
-    [1, replicas, memory, replicas * u64::from(cpu.millis())]
-}
-
 fn add_usage(sum: Usage, more: Usage) -> Usage {
     std::array::from_fn(|kind| sum[kind].saturating_add(more[kind]))
 }
@@ -80,12 +70,23 @@ fn describe(kind: usize, amount: u64) -> Message {
 }
 
 impl State {
+    fn function_usage(&self, spec: &FunctionSpec, replicas: u32) -> Usage {
+        let (memory, cpu) = (
+            spec.memory_request().max(MIN_CHARGE.0),
+            spec.cpu_request().max(MIN_CHARGE.1),
+        );
+        let replicas = u64::from(replicas);
+        let memory = replicas.saturating_mul(memory.bytes());
+        let functions = u64::from(self.is_counted(&spec.name));
+        [functions, replicas, memory, replicas * u64::from(cpu.millis())]
+    }
+
     fn namespace_usage(&self, namespace: &str, scaled: &[Scaled<'_>]) -> Usage {
         self.functions_in(namespace)
             .fold([0; 4], |sum, (name, function)| {
                 let change = scaled.iter().find(|(other, _)| *other == name);
                 let replicas = change.map_or(function.wanted, |(_, replicas)| *replicas);
-                add_usage(sum, function_usage(&function.spec, replicas))
+                add_usage(sum, self.function_usage(&function.spec, replicas))
             })
     }
 
@@ -139,16 +140,26 @@ impl State {
             return None;
         }
         let before = self.function(&spec.name);
-        let before = before.map_or([0; 4], |function| function_usage(&function.spec, function.wanted));
-        let after = function_usage(spec, replicas);
+        let before = before.map_or([0; 4], |function| {
+            self.function_usage(&function.spec, function.wanted)
+        });
+        let after = self.function_usage(spec, replicas);
         let all = self.namespace_usage(name, scaled);
         let mut limits = limits_of(&namespace.quota).into_iter().enumerate();
         let exceeded = limits.find_map(|(kind, limit)| {
             let sum = all[kind].saturating_sub(before[kind]).saturating_add(after[kind]);
             let limit = limit.filter(|limit| after[kind] > before[kind] && sum > *limit)?;
-            Some((describe(kind, limit), describe(kind, sum)))
+            Some((kind, limit, sum))
         });
-        let (limit, total) = exceeded?;
+        let (kind, limit, total) = exceeded?;
+        if kind == 0 && self.exempts_handouts && namespace.pupil.is_some() {
+            return Some(message!(
+                "quota.too-many-programs",
+                "there is no room for another program (the limit is {limit}): delete one that you no longer need, or ask your teacher",
+                limit
+            ));
+        }
+        let (limit, total) = (describe(kind, limit), describe(kind, total));
         Some(match namespace.pupil {
             Some(_) => message!(
                 "quota.exceeded-pupil",
@@ -168,21 +179,23 @@ impl State {
     }
 
     /// Returns the maximum number of replicas that the namespace's quota allows for this function. In a pupil's
-    /// namespace, enough quota is held back to wake the sleeping functions.
+    /// namespace, enough quota is held back to wake the pupil's own sleeping functions, and one handout.
     pub(crate) fn max_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
         let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);
         let Some(quota) = quota.filter(|quota| *quota != Quota::default()) else {
             return u32::MAX;
         };
-        let (own, per_replica) = (function_usage(spec, wanted), function_usage(spec, 1));
+        let (own, per_replica) = (self.function_usage(spec, wanted), self.function_usage(spec, 1));
+        let mut handouts = 0..1;
         let asleep = self
             .functions_in(name)
-            .filter(|(_, function)| function.wanted == 0 && self.is_in_lesson(name));
+            .filter(|(_, function)| function.wanted == 0 && self.is_in_lesson(name))
+            .filter(|(other, _)| !self.is_handout(other) || handouts.next().is_some());
         let all = asleep.fold(self.namespace_usage(name, &[]), |sum, (_, function)| {
             add_usage(
                 sum,
-                function_usage(&function.spec, function.replicas_when_woken()),
+                self.function_usage(&function.spec, function.replicas_when_woken()),
             )
         });
         let max = limits_of(&quota).into_iter().enumerate().skip(1);

@@ -63,6 +63,17 @@ pub const fn pool(resource: Resource) -> u64 {
 /// Returns how much of `resource` the `namespace` may use. `u64::MAX` means unlimited, which is the default only for
 /// the logs of `openfaas-fn`.
 pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
+    let basic = basic_share(state, namespace, resource);
+    let stored = state.namespaces.get(namespace);
+    if resource != Resource::Source || stored.is_some_and(|stored| stored.shares.contains_key(&resource)) {
+        return basic;
+    }
+    // Starter code can at most double a pupil's share, because every controller holds all copies in memory.
+    basic + state.starter_bytes(namespace).min(basic)
+}
+
+/// Returns the part of the [`share`] that comes from the pool.
+fn basic_share(state: &State, namespace: &str, resource: Resource) -> u64 {
     let stored = state.namespaces.get(namespace);
     let custom = stored.and_then(|stored| stored.shares.get(&resource).copied());
     custom.unwrap_or_else(|| match (Tier::of(state, namespace), resource) {

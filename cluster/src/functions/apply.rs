@@ -237,8 +237,13 @@ impl Change<'_> {
 impl State {
     /// Returns the number of replicas that a function has right after `spec` is deployed.
     pub(crate) fn replicas_when_deployed(&self, spec: &FunctionSpec) -> u32 {
-        let before = self.function(&spec.name).map_or(1, |function| function.wanted);
-        clamp(spec, spec.scale_min().unwrap_or(before))
+        let before = self.function(&spec.name).map(|function| function.wanted);
+        let is_sleeping_task = self.is_task(spec) && before.unwrap_or(0) == 0;
+        let is_new_handout = before.is_none() && self.is_handout(&spec.name);
+        if self.exempts_handouts && (is_sleeping_task || is_new_handout) {
+            return 0;
+        }
+        clamp(spec, spec.scale_min().or(before).unwrap_or(1))
     }
 }
 

@@ -7,6 +7,7 @@ pub mod earlier;
 pub mod origins;
 pub mod plan;
 mod runs;
+mod starter;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +19,7 @@ use std::{
 use api::{
     FunctionName, Message, ToMessage,
     functions::source::{
-        DataFile, Source, SourceError, check_data_name, check_data_size, database_files, folders,
+        DataFile, DataFiles, Source, SourceError, check_data_name, check_data_size, database_files, folders,
     },
     ids::DEFAULT_NAMESPACE,
     message,
@@ -39,6 +40,9 @@ pub const POOL: u64 = 128 << 20;
 /// The storage charged for each file in addition to its contents. This limits the number of files, and so the size of
 /// the replicated state.
 pub const ENTRY_BYTES: u64 = 16 << 10;
+
+/// The storage charged for a pupil's unchanged copy of a task's file, whose contents the teacher is charged for.
+const PROVIDED_BYTES: u64 = 2 << 10;
 
 /// A data file of a function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +67,10 @@ pub struct FileChanges {
     /// Whether a console run made the changes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_run: bool,
+    /// Whether a task starts again. The new data files are then not the user's own work, and the replaced code is the
+    /// last version to be dropped for lack of room.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_reset: bool,
     /// The previous contents, if they become earlier files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced: Option<FileSet>,
@@ -83,7 +91,7 @@ impl FileChanges {
     /// Returns the first release that can apply the changes.
     pub(crate) fn release(&self) -> Release {
         let is_new = self.replaced.is_some() || self.restored.is_some() || !self.origins.is_empty();
-        Release::V0_9.when(is_new).max(Release::V0_8)
+        Release::V0_9.when(is_new || self.is_reset).max(Release::V0_8)
     }
 
     /// Stores `file` at `path`, or deletes `path` if `file` is `None`. In both cases, any text file at that path is
@@ -211,16 +219,32 @@ pub fn admit(
         check_nodes(state, name)?;
     }
 
+    let provided = state.provided_files();
     let exceeds = |limit: u64, counts: &dyn Fn(&str) -> bool| {
-        let others = state
-            .functions()
-            .iter()
-            .filter(|(other, _)| *other != name && counts(other.namespace()));
-        let others = others.filter_map(|(_, function)| function.source.as_ref());
-        let others = others
-            .flat_map(|source| source.data.values())
-            .map(|stored| &stored.file);
-        storage(others.clone().chain(after.values())) > limit.max(storage(others.chain(before.values())))
+        let charge = |own: &DataFiles| {
+            let mut files = Vec::from_iter(own.iter().map(|(path, file)| (name, path, file)));
+            for (other, function) in state.functions() {
+                if let Some(source) = &function.source
+                    && other != name
+                    && counts(other.namespace())
+                {
+                    files.extend(
+                        source
+                            .data
+                            .iter()
+                            .map(|(path, stored)| (other, path, &stored.file)),
+                    );
+                }
+            }
+            let all = files.len();
+            files.retain(|(owner, path, file)| {
+                !(provided.contains(&(owner.name(), path.as_str(), file.sha256.as_str()))
+                    && state.is_in_lesson(owner.namespace()))
+            });
+            (all - files.len()) as u64 * PROVIDED_BYTES + storage(files.iter().map(|(.., file)| *file))
+        };
+        let needed = charge(&after);
+        needed > limit && needed > charge(&before)
     };
     let namespace = name.namespace();
     let share = match Tier::of(state, namespace) {

@@ -97,7 +97,7 @@ pub struct Pupil {
     /// The pupil's latest run and check results, keyed by function name without the namespace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub progress: BTreeMap<String, Arc<Progress>>,
-    /// The names of the tasks that the pupil has received, without their namespace. This stops a task from being
+    /// The names of the handouts that the pupil has received, without their namespace. This stops a task from being
     /// delivered again after the pupil has deleted it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub tasks: BTreeSet<String>,

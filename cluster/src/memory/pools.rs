@@ -28,7 +28,9 @@ struct Demand<'a> {
     namespaces: BTreeSet<&'a str>,
     /// The number of functions that may sleep.
     functions: usize,
-    /// The number of those that import each module.
+    /// The number of those that are handouts without replicas. A pupil works on one at a time.
+    unopened: usize,
+    /// The number of functions that may sleep and import each module.
     modules: BTreeMap<&'static str, usize>,
     has_jobs: bool,
 }
@@ -43,6 +45,7 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
     for (name, function) in state.functions() {
         if let Some(kind) = SandboxKind::of(&function.spec, state.egress(&function.spec))
             && !state.is_in_closed_class(name.namespace())
+            && (function.wanted > 0 || !state.is_task(&function.spec))
         {
             let demand = demands.entry(kind).or_default();
             demand.users.insert(name.namespace());
@@ -56,6 +59,7 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
             if state.idle_limit(&function.spec).is_some() {
                 demand.namespaces.insert(name.namespace());
                 demand.functions += 1;
+                demand.unopened += usize::from(function.wanted == 0 && state.is_handout(name));
                 for module in imports.names() {
                     *demand.modules.entry(module).or_default() += 1;
                 }
@@ -88,7 +92,8 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
             // The first pool also serves a class that has yet to join, and new functions that must stay up.
             let (least, spares) = if rank == 0 { (3, 2) } else { (0, 1) };
             let pupils = if rank == 0 { class * nodes.min(3) / 3 } else { 0 };
-            let expected = share(namespaces.max(pupils).max(functions / FUNCTIONS_PER_SANDBOX));
+            let in_use = functions - demand.unopened;
+            let expected = share(namespaces.max(pupils).max(in_use / FUNCTIONS_PER_SANDBOX));
             let common = functions.max(namespaces).div_ceil(COMMON_IMPORT);
             demand.modules.retain(|_, uses| *uses >= common);
             let jobs = demand.has_jobs.then_some(Imports::JOBS);

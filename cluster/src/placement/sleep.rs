@@ -53,6 +53,12 @@ impl State {
             .map(|seconds| Duration::from_secs(seconds.into()));
         spec.idle_limit(setting.or(sleeps_by_default.then_some(IDLE_LIMIT)))
     }
+
+    /// Whether a function gives up its quota when another needs it. Even handouts that never sleep do, because a pupil
+    /// can have more of them than the quota lets run.
+    fn may_make_way(&self, spec: &FunctionSpec) -> bool {
+        self.idle_limit(spec).is_some() || self.is_handout(&spec.name)
+    }
 }
 
 impl IdleTracker {
@@ -66,9 +72,9 @@ impl IdleTracker {
         let previous = std::mem::take(&mut self.0);
         let mut actions = Vec::new();
         for (name, function) in state.functions() {
-            let Some(limit) = state.idle_limit(&function.spec).filter(|_| function.wanted > 0) else {
+            if function.wanted == 0 || !state.may_make_way(&function.spec) {
                 continue;
-            };
+            }
             let calls = calls.get(name).copied().unwrap_or_default();
             // A starting replica is not idle, because its image may take a long time to arrive.
             let mut replicas = state.replicas_of(name);
@@ -82,7 +88,10 @@ impl IdleTracker {
             };
             self.0.insert(name.clone(), IdleRecord { since, uses, wanted });
             let idle = now.since(since);
-            if idle >= limit {
+            if state
+                .idle_limit(&function.spec)
+                .is_some_and(|limit| idle >= limit)
+            {
                 let seconds = idle.as_secs();
                 let reason = message!("scaling.idle", "it has not been called for {seconds} s", seconds);
                 actions.push(PlacementAction::scale(name.clone(), 0, reason).into());

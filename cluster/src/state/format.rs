@@ -37,7 +37,7 @@ impl State {
             Release::newest(pupils.map(Pupil::release)),
             Release::newest(self.lessons.values().map(|lesson| lesson.release())),
             Release::newest(self.tokens.values().map(|token| token.release())),
-            Release::V0_9.when(!self.retained.is_empty()),
+            Release::V0_9.when(!self.retained.is_empty() || self.exempts_handouts),
             self.apps.release(),
             self.settings.release(),
             Release::V0_7.when(self.mqtt.is_some()),

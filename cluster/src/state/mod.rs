@@ -84,6 +84,9 @@ pub struct State {
     /// The pupil's function that may run although its lesson is paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) exempt_from_pause: Option<FunctionName>,
+    /// Whether [`crate::TaskAction::ExemptHandouts`] has been applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) exempts_handouts: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) secrets: BTreeMap<SecretName, Arc<Secret>>,
     #[serde(default, skip_serializing_if = "Keyring::is_empty")]

@@ -46,6 +46,18 @@ pub enum TaskAction {
         /// The teacher's function.
         task: FunctionName,
     },
+    /// From now on, leave handouts out of the quota of functions, and create them and tasks without replicas.
+    ExemptHandouts {},
+    /// Treat the copies of an ordinary function as handouts. They are deployed afterwards.
+    MarkHandouts {
+        /// The names of the copies.
+        copies: Vec<FunctionName>,
+    },
+    /// Give pupils a task again after they have deleted their copies.
+    RedeliverTask {
+        /// The task and its recipients.
+        delivery: Delivery,
+    },
 }
 
 impl FeatureAction for TaskAction {
@@ -63,6 +75,20 @@ impl FeatureAction for TaskAction {
                 Ok(())
             }
             Self::WithdrawTask { code, task } => change.withdraw_task(&code, &task),
+            Self::ExemptHandouts {} => {
+                change.state.exempts_handouts = true;
+                Ok(())
+            }
+            Self::MarkHandouts { copies } => {
+                for copy in &copies {
+                    change.mark_handout(copy.namespace(), copy.name());
+                }
+                Ok(())
+            }
+            Self::RedeliverTask { delivery } => {
+                change.deliver_task(&delivery, true);
+                Ok(())
+            }
         }
     }
 
@@ -71,7 +97,10 @@ impl FeatureAction for TaskAction {
     }
 
     fn release(&self) -> Release {
-        Release::V0_8
+        match self {
+            Self::HandOutTask { .. } | Self::DeliverTasks { .. } | Self::WithdrawTask { .. } => Release::V0_8,
+            Self::ExemptHandouts {} | Self::MarkHandouts { .. } | Self::RedeliverTask { .. } => Release::V0_9,
+        }
     }
 
     fn takes_space(&self) -> bool {
@@ -85,6 +114,9 @@ impl fmt::Display for TaskAction {
             Self::HandOutTask { delivery, .. } => write!(f, "hand out the task {}", delivery.task),
             Self::DeliverTasks { deliveries } => write!(f, "deliver {} tasks", deliveries.len()),
             Self::WithdrawTask { task, .. } => write!(f, "withdraw the task {task}"),
+            Self::ExemptHandouts {} => f.write_str("exempt handouts from quotas"),
+            Self::MarkHandouts { copies } => write!(f, "mark {} handouts", copies.len()),
+            Self::RedeliverTask { delivery } => write!(f, "deliver the task {} again", delivery.task),
         }
     }
 }

@@ -108,9 +108,15 @@ impl Change<'_> {
                 CopyState::Starter => self.update_copy(spec, &starter),
                 CopyState::Edited | CopyState::Unrelated => continue,
             };
-            if let (Ok(()), Some(pupil)) = (copied, self.recipient_mut(pupil)) {
-                pupil.tasks.insert(name.to_owned());
+            if copied.is_ok() {
+                self.mark_handout(pupil, name);
             }
+        }
+    }
+
+    pub(super) fn mark_handout(&mut self, pupil: &str, name: &str) {
+        if let Some(pupil) = self.recipient_mut(pupil) {
+            pupil.tasks.insert(name.to_owned());
         }
     }
 
@@ -124,7 +130,9 @@ impl Change<'_> {
     fn create_copy(&mut self, mut spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         self.state.retained.pass_on(&mut spec);
         self.check_egress(&spec)?;
-        if let Some(reason) = self.state.quota_violation(&spec, 0) {
+        if !self.state.exempts_handouts
+            && let Some(reason) = self.state.quota_violation(&spec, 0)
+        {
             return Err(Refusal::Quota(reason));
         }
         let mut source = SourceVersion::new(
@@ -167,7 +175,15 @@ impl Change<'_> {
 
     fn update_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         let name = spec.name.clone();
+        let was_asleep = self.state.function(&name).is_some_and(|copy| copy.wanted == 0);
         self.deploy_source(spec, Arc::clone(&starter.source), Expect::Present)?;
+        // A minimum number of replicas would otherwise wake every copy.
+        if was_asleep
+            && self.state.exempts_handouts
+            && let Some(copy) = self.state.functions.get_mut(&name)
+        {
+            Arc::make_mut(copy).wanted = 0;
+        }
         let copy = self.state.current_source(&name)?;
         let changes = FileChanges::for_copy(starter, copy, name.namespace(), self.keeps_files);
         if changes.is_empty() {
@@ -193,8 +209,14 @@ impl Change<'_> {
     }
 
     /// Withdraws a deleted function from all classes, so that a later function with its name is not mistaken for the
-    /// task.
+    /// task. The name of a pupil's copy loses its exemption, unless the task is still handed out.
     pub(crate) fn forget_task(&mut self, name: &FunctionName) {
+        if !self.state.is_counted(name)
+            && self.state.task_of(name).is_none()
+            && let Some(pupil) = self.recipient_mut(name.namespace())
+        {
+            pupil.tasks.remove(name.name());
+        }
         let lessons = self.state.lessons.values_mut();
         for lesson in lessons.filter(|lesson| lesson.tasks.contains(name)) {
             Arc::make_mut(lesson).tasks.retain(|task| task != name);

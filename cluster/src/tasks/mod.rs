@@ -7,17 +7,19 @@ mod action;
 mod apply;
 pub mod check_files;
 pub mod customised;
+pub mod handouts;
 pub mod plan;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, Message, functions::spec::TASK, message, tasks};
+use api::{FunctionName, FunctionSpec, Message, functions::spec::TASK, message, tasks, v1::TaskCopy};
 
 pub use action::{Delivery, TaskAction};
 
 use crate::{
+    Actor,
     functions::{Function, source::SourceVersion},
     state::State,
 };
@@ -62,12 +64,13 @@ impl Task<'_> {
         }
     }
 
-    fn copy_name(&self, pupil: &str) -> FunctionName {
+    /// Returns the name of a pupil's copy.
+    pub fn copy_name(&self, pupil: &str) -> FunctionName {
         FunctionName::new(self.name.name(), pupil).expect("both names are in use")
     }
 
     /// Returns the files that a pupil's new copy of the task starts with.
-    fn starter(&self) -> SourceVersion {
+    pub fn starter(&self) -> SourceVersion {
         let mut starter = self.source.clone();
         starter.source = Arc::new(tasks::starter(&starter.source));
         starter.data.retain(|path, _| !tasks::is_for_teacher(path));
@@ -107,11 +110,37 @@ impl State {
     }
 
     /// Returns the spec for a pupil's copy of `task`.
-    fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
+    pub fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
         let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
         spec.annotations.remove(TASK);
         spec.secrets.clear();
         self.with_memory_bounds(Arc::new(spec))
+    }
+
+    /// Returns how far a pupil has got with their copy of `task`.
+    pub fn task_copy(&self, task: Task<'_>, pupil: &str) -> TaskCopy {
+        let owner = Actor::User(pupil.to_owned());
+        let has_own_data = || {
+            let copy = self.current_source(&task.copy_name(pupil));
+            copy.is_ok_and(|copy| copy.data.values().any(|stored| stored.by == owner))
+        };
+        // The starter may have left the task's own history.
+        let is_as_delivered = || {
+            let mut drafts = self.pupil(pupil).into_iter().flat_map(|record| &record.drafts);
+            self.function(&task.copy_name(pupil)).is_some_and(|copy| {
+                copy.earlier_sources.is_empty()
+                    && copy
+                        .sources()
+                        .all(|only| only.at == copy.created && only.by != owner)
+            }) && drafts.all(|draft| draft.function != task.name.name())
+        };
+        match self.copy_state(task, pupil) {
+            CopyState::Missing => TaskCopy::Missing,
+            CopyState::Starter if !has_own_data() => TaskCopy::Untouched,
+            CopyState::Edited if is_as_delivered() && !has_own_data() => TaskCopy::Untouched,
+            CopyState::Starter | CopyState::Edited => TaskCopy::Started,
+            CopyState::Unrelated => TaskCopy::Unrelated,
+        }
     }
 
     /// Returns the state of a pupil's copy of `task`. `apply` uses this and must give the same result in every release,
@@ -123,7 +152,10 @@ impl State {
         };
         let is_starter = copy.source.as_ref().is_some_and(|copy| {
             let mut versions = task.function.sources().rev();
-            versions.any(|version| tasks::starter(&version.source) == *copy.source)
+            versions.any(|version| {
+                version.source.runtime == copy.source.runtime
+                    && tasks::starter_files(&version.source).eq(&copy.source.files)
+            })
         });
         if is_starter && pupil.drafts.iter().all(|draft| draft.function != name) {
             CopyState::Starter

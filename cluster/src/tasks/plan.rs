@@ -19,6 +19,9 @@ use crate::{
 /// How many functions the `raise_quota` option adds to a class's quota.
 const QUOTA_STEP: u32 = 5;
 
+/// The number of copies after which further tasks wait for the next command, so that planning does not stall a slow Pi.
+const COPIES_PER_COMMAND: usize = 200;
+
 /// Returns the action that hands out `task` to the class `code`, and the report for the teacher.
 ///
 /// # Errors
@@ -62,7 +65,7 @@ pub fn hand_out(
 /// Returns the action that gives pupils the tasks that they have not received yet, if any such pupil has room. Closed
 /// classes are skipped until they reopen.
 pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
-    let (mut trial, mut deliveries) = (None, Vec::new());
+    let (mut trial, mut deliveries, mut copies) = (None, Vec::new(), 0);
     for (code, lesson) in state.lessons() {
         if lesson.is_closed || lesson.tasks.is_empty() {
             continue;
@@ -70,6 +73,9 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
         let class: Vec<_> = state.pupils(code).collect();
         let mut full = BTreeSet::new();
         for task in lesson.tasks.iter().filter_map(|name| state.task(name)) {
+            if copies >= COPIES_PER_COMMAND {
+                break;
+            }
             let mut pupils = Vec::new();
             for &(namespace, pupil) in &class {
                 if pupil.tasks.contains(task.name.name())
@@ -90,6 +96,7 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
                 }
             }
             if !pupils.is_empty() {
+                copies += pupils.len();
                 let task = task.name.clone();
                 deliveries.push(Delivery { task, pupils });
             }
@@ -98,15 +105,28 @@ pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
     (!deliveries.is_empty()).then_some(TaskAction::DeliverTasks { deliveries })
 }
 
+/// Returns the action that brings back a pupil's deleted copy of `task`.
+///
+/// # Errors
+/// If the pupil has no room for it.
+pub fn redeliver(state: &State, task: Task<'_>, pupil: &str) -> Result<TaskAction, Message> {
+    try_copy(&mut state.clone(), task, pupil)?;
+    let delivery = Delivery {
+        task: task.name.clone(),
+        pupils: vec![pupil.to_owned()],
+    };
+    Ok(TaskAction::RedeliverTask { delivery })
+}
+
 fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
     let command = Command::by_bramble(Timestamp::default(), action);
     trial.apply(command).into_result().map(drop)
 }
 
-/// Returns the pupil's function quota if the pupil has reached it.
+/// Returns the pupil's function quota if the pupil has reached it, and handouts still count.
 fn reached_quota(state: &State, pupil: &str) -> Option<u32> {
     let quota = state.namespace(pupil)?.quota.functions;
-    quota.filter(|_| state.used(pupil).functions >= quota)
+    quota.filter(|_| !state.exempts_handouts && state.used(pupil).functions >= quota)
 }
 
 /// Checks that `pupil` has room for a copy of `task`, and adds the copy to `trial`.

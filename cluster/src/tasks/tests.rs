@@ -7,6 +7,7 @@ use super::*;
 use crate::{
     FunctionAction, LessonAction,
     functions::data::FileChanges,
+    leader::admission::admit,
     lessons::{Lesson, Pupil},
     state::{command::Expect, outcome::Refusal},
     testing::{World, bramble, name, spec},
@@ -205,4 +206,83 @@ fn handing_out_again_keeps_a_copy_with_its_own_settings() {
         assert_eq!(hand_out(&mut world, "greet", false).unwrap().kept, ["ben"]);
         assert_eq!(code_of(&world, "greet.ada"), code);
     }
+}
+
+#[test]
+fn only_delivered_copies_are_exempt_from_the_quota() {
+    let mut world = class(&["ada"]);
+    hand_out(&mut world, "greet", false).unwrap();
+    assert!(!handouts::is_awaited(&world.state));
+    let mut world = world.does(program("a.ada", ""));
+    assert!(world.apply(program("b.ada", "")).into_result().is_err());
+    assert!(handouts::is_awaited(&world.state));
+
+    let withdraw = TaskAction::WithdrawTask {
+        code: CODE.to_owned(),
+        task: name("greet"),
+    };
+    let world = world.does(TaskAction::ExemptHandouts {}).does(withdraw);
+    let mut world = world.does(program("b.ada", "")).does(remove("greet.ada"));
+    for action in [task("c.ada", ""), program("greet.ada", "")] {
+        let refusal = world.apply(action).into_result().unwrap_err();
+        assert!(refusal.to_string().contains("another program"), "{refusal}");
+    }
+}
+
+#[test]
+fn forty_large_tasks_leave_room_for_a_pupils_own_work() {
+    let mut world = class(&["ada"])
+        .does(remove("greet"))
+        .does(TaskAction::ExemptHandouts {});
+    for number in 0..40_u8 {
+        let function = format!("task-{number}");
+        world = world.does(task(&function, &"#".repeat(16 << 10)));
+        let file = DataFile {
+            bytes: 1 << 20,
+            ..DataFile::of(&[number])
+        };
+        let based_on = world.state.current_source(&name(&function)).unwrap().version;
+        let changes = FileChanges {
+            data: [("map.png".to_owned(), Some(file))].into(),
+            ..FileChanges::default()
+        };
+        world = world.does(FunctionAction::ChangeFiles {
+            name: name(&function),
+            based_on,
+            changes,
+        });
+        assert_eq!(hand_out(&mut world, &function, false).unwrap().copied, 1);
+    }
+    let world = catch_up(world.does(join("ben")));
+    assert_eq!(world.state.functions_in("ben").count(), 40);
+    assert!(
+        world
+            .state
+            .functions()
+            .values()
+            .all(|function| function.wanted == 0)
+    );
+
+    let own = program("own.ada", &"#".repeat(200 << 10));
+    let admission = admit(&world.state, &[], own.into()).unwrap();
+    let mut world = world.does(admission.action);
+    let oversized = program("task-0.ada", &"#".repeat(250 << 10));
+    assert!(admit(&world.state, &[], oversized.into()).is_err());
+    Arc::make_mut(world.state.namespaces.get_mut("ada").unwrap())
+        .quota
+        .replicas = Some(10);
+    assert_eq!(world.state.max_replicas(&spec("own.ada"), 1), 9);
+}
+
+#[test]
+fn a_copy_stays_untouched_however_often_the_teacher_saves() {
+    let mut world = class(&["ada", "ben"]);
+    hand_out(&mut world, "greet", false).unwrap();
+    let world = world.does(program("greet.ben", "his"));
+    let world = (0..21).fold(world, |world, number| {
+        world.does(task("greet", &format!("# {number}")))
+    });
+    let task = world.state.task(&name("greet")).unwrap();
+    assert_eq!(world.state.task_copy(task, "ada"), TaskCopy::Untouched);
+    assert_eq!(world.state.task_copy(task, "ben"), TaskCopy::Started);
 }

@@ -14,6 +14,7 @@ use cluster::{
     access::permissions,
     leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_before, controllers_without},
+    tasks::handouts,
     updates,
 };
 use http::StatusCode;
@@ -43,6 +44,9 @@ impl Bramble {
                 .map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
             state.adjust_for_quota(action)
         };
+        if handouts::affects(&self.state(), &action) {
+            self.exempt_handouts().await;
+        }
         if let Action::Function(
             FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
         ) = &action
@@ -50,6 +54,14 @@ impl Bramble {
             self.make_way_for(spec).await;
         }
         self.propose_as(user, action).await
+    }
+
+    /// Starts the exemption of handouts from quotas, if all controllers support it.
+    pub(crate) async fn exempt_handouts(&self) {
+        let action = handouts::exemption(&self.state());
+        if let Some(action) = action.filter(|_| self.all_controllers_have(Release::V0_9)) {
+            self.propose_and_log(action.into()).await;
+        }
     }
 
     /// Scales idle functions to zero if `spec` needs their quota. Waits briefly for those that are starting or running.

@@ -9,10 +9,13 @@ use axum::{
     extract::{self, Path},
 };
 use cluster::{
-    FunctionAction, State,
+    FunctionAction, State, TaskAction,
     access::permissions::Permission::Teach,
     functions::{Function, source::SourceVersion},
-    state::command::{Actor, Expect},
+    state::{
+        command::{Actor, Expect},
+        versions::Release,
+    },
     tasks::customised::has_own_settings,
 };
 use futures_util::future::join_all;
@@ -54,7 +57,9 @@ async fn copy(
     }
     if state.task(&name).is_some() {
         drop(state);
-        return Ok(Json(hand_out(&bramble, &user, &code, &name, raise_quota).await?));
+        return Ok(Json(
+            hand_out(&bramble, &packages, &user, &code, &name, raise_quota).await?,
+        ));
     }
     if raise_quota {
         return Err(ApiError::bad_request(message!(
@@ -98,6 +103,14 @@ async fn copy(
     let copies = copies(&state, &code, &function.spec, source);
     let original = Arc::clone(source);
     drop(state);
+    if bramble.all_controllers_have(Release::V0_9) {
+        let copies = Vec::from_iter(copies.iter().filter_map(|(_, plan)| match plan {
+            CopyPlan::Deploy { spec, .. } => Some(spec.name.clone()),
+            CopyPlan::Keep => None,
+        }));
+        bramble.exempt_handouts().await;
+        bramble.change(&user, TaskAction::MarkHandouts { copies }).await?;
+    }
     let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
     let deployments = copies.into_iter().map(|(pupil, plan)| async move {
         let CopyPlan::Deploy { spec, expect } = plan else {

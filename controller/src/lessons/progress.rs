@@ -61,18 +61,24 @@ async fn class_progress(
     Ok(Json(unsaved.of_class(&state, &code)))
 }
 
-/// Returns the function's name if `user` may see its results. Pupils can never see each other's results.
+/// Checks that `user` may see the results in `namespace`. Pupils can never see each other's results.
+pub(super) fn check_reader(state: &cluster::State, user: &str, namespace: &str) -> Result<(), ApiError> {
+    if manages_namespace(state, user, namespace) {
+        return Ok(());
+    }
+    Err(ApiError::forbidden(message!(
+        "checks.results-private",
+        "only the pupil and the teacher can see these results"
+    )))
+}
+
+/// Returns the function's name if `user` may see its results.
 fn own_function(
     state: &cluster::State,
     user: &str,
     (namespace, name): &(String, String),
 ) -> Result<FunctionName, ApiError> {
-    if !manages_namespace(state, user, namespace) {
-        return Err(ApiError::forbidden(message!(
-            "checks.results-private",
-            "only the pupil and the teacher can see these results"
-        )));
-    }
+    check_reader(state, user, namespace)?;
     let function = FunctionName::new(name, namespace).ok();
     let function = function.filter(|function| state.function(function).is_some());
     function.ok_or_else(|| crate::runs::no_script(name, namespace))

@@ -253,16 +253,18 @@ fn thirty_pupils_join_a_lesson_and_work_in_separate_namespaces() {
         (running(nodes) == CLASS_SIZE).then_some(())
     });
 
-    // The first pupil has reached the function quota, so the teacher's function cannot be copied to that pupil.
+    // The first pupil has reached the function quota, which does not apply to handouts.
     nodes.change(0, "POST", "/system/functions", &hello("openfaas-fn", "dice"));
     let copy = json!({"function": "dice.openfaas-fn"});
     let copied = nodes.request(0, "POST", &format!("{lesson}/copy"), &copy).json();
     assert_eq!(
         (&copied["copied"], &copied["kept"]),
-        (&json!(CLASS_SIZE - 1), &json!([])),
+        (&json!(CLASS_SIZE), &json!([])),
         "{copied}"
     );
-    assert!(copied["refused"]["Ada 0"].is_string(), "{copied}");
+    let handout = nodes.request(0, "GET", "/api/v1/functions/ada-0/dice", &Value::Null);
+    assert_eq!(handout.status, 200);
+    assert!(handout.json()["replicas"].is_null(), "zero is omitted");
 
     let files = nodes.request(1, "GET", &format!("{lesson}/export"), &Value::Null);
     let mut archive = tar::Archive::new(&*files.body);

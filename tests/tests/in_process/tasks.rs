@@ -141,6 +141,8 @@ fn all_pupils_get_the_task_without_the_model_answer() {
     );
     assert_eq!(nodes.list(0, "/ui/course.json")[0]["name"], "greeting");
 
+    assert_eq!(nodes.replicas(0), 0, "the original is asleep");
+    nodes.request(0, "GET", "/function/greet", NONE);
     let id = node_id(&mut nodes);
     let home = agent::files::sources::home(id).join("greet.openfaas-fn");
     let folder = nodes.wait("the task to reach its node", |_| {
@@ -184,6 +186,74 @@ fn all_pupils_get_the_task_without_the_model_answer() {
         200
     );
     node::traces::forget_secrets(id);
+}
+
+#[test]
+fn a_pupil_gets_missing_files_and_can_start_again() {
+    let mut nodes = fresh_bramble();
+    write_task(&mut nodes, CHECKS);
+    let (code, class) = create_class(&mut nodes);
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    let (ben, _) = join(&mut nodes, &code, "Ben");
+    hand_out(&mut nodes, &class);
+    let ask = |nodes: &mut Nodes, method: &str, path: &str, body: &Value| {
+        let response = nodes.request_as(&ada, method, &format!("{copy}/{path}"), body);
+        assert!(response.status.is_success(), "{path}: {}", response.text());
+        response
+    };
+    let list = "/api/v1/namespaces/ada/tasks";
+    let state = |nodes: &mut Nodes| nodes.request_as(&ada, "GET", list, NONE).json()[0]["copy"].clone();
+    ask(
+        &mut nodes,
+        "PUT",
+        "source",
+        &json!({"files": {"handler.py": "mine", "notes.txt": "hers"}}),
+    );
+    ask(&mut nodes, "PUT", "files/cat.png", &json!(42));
+    assert_eq!(state(&mut nodes), "started");
+
+    let mut extended = files(&format!(
+        "{CHECKS}[[check]]\nname = 'Idle'\npython = 'assert True'"
+    ));
+    extended["words.txt"] = json!("new");
+    nodes.change(0, "PUT", &format!("{GREET}/source"), &json!({"files": extended}));
+    nodes.change(0, "PUT", &format!("{GREET}/files/dog.png"), &json!(7));
+    assert!(nodes.list(0, "/api/v1/tasks")[0]["warnings"][0].is_string());
+    assert!(!ask(&mut nodes, "GET", "task", NONE).text().contains("Idle"));
+    assert_eq!(hand_out(&mut nodes, &class).json()["kept"], json!(["Ada"]));
+    let work = ask(&mut nodes, "GET", "source", NONE).json();
+    assert_eq!(
+        work["files"],
+        json!({"handler.py": "mine", "notes.txt": "hers", "words.txt": "new"})
+    );
+    assert_eq!(ask(&mut nodes, "GET", "files/dog.png", NONE).text(), "7");
+
+    for (method, path) in [("POST", format!("{copy}/task/reset").as_str()), ("GET", list)] {
+        assert_eq!(nodes.request_as(&ben, method, path, NONE).status, 403);
+    }
+    for _ in 0..2 {
+        ask(&mut nodes, "POST", "task/reset", NONE);
+    }
+    assert_eq!(state(&mut nodes), "untouched");
+    assert_eq!(&ask(&mut nodes, "GET", "files/cat.png", NONE).body[..], PICTURE);
+    let earlier = ask(&mut nodes, "GET", &format!("source/{}", work["version"]), NONE);
+    assert_eq!(earlier.json()["files"], work["files"]);
+    let set = ask(&mut nodes, "GET", "earlier-files", NONE).json()["sets"][0]["id"].clone();
+    ask(&mut nodes, "POST", &format!("earlier-files/{set}/restore"), NONE);
+    for (path, contents) in [("files/cat.png", "42"), ("files/notes.txt", "hers")] {
+        assert_eq!(ask(&mut nodes, "GET", path, NONE).text(), contents);
+    }
+
+    let removal = json!({"functionName": "greet", "namespace": "ada"});
+    nodes.change(0, "DELETE", "/system/functions", &removal);
+    assert_eq!(state(&mut nodes), "missing");
+    ask(&mut nodes, "POST", "task/reset", NONE);
+    let grid = nodes.request(0, "GET", &format!("{class}/tasks"), NONE).json();
+    assert_eq!(
+        grid["ada"],
+        json!([{"name": "greet", "title": "Say hello", "checks": 2, "copy": "untouched", "progress": {}}])
+    );
+    node::traces::forget_secrets(node_id(&mut nodes));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{FunctionSpec, ids::DEFAULT_NAMESPACE};
 
-use super::{Exhausted, Resource, pool, share, shares_pool};
+use super::{Exhausted, Resource, basic_share, pool, share, shares_pool};
 use crate::{sealed::Sealed, state::State};
 
 /// Each namespace may use the pool size divided by this number, even when the pool is full. With 512 namespaces, these
@@ -102,10 +102,10 @@ impl<'a> Usage<'a> {
         let is_queue = matches!(self.resource, Resource::QueuedCalls | Resource::QueuedBytes);
         let counts =
             |other: &str| shares_pool(self.state, namespace, other) || is_queue && other != DEFAULT_NAMESPACE;
-        // Count each namespace only up to its share. Any excess was stored before the share applied, and must not
+        // Count each namespace only up to its share. Any excess is starter code or predates the share, and must not
         // reduce the pool for other namespaces.
         let others = self.used.iter().filter(|(name, _)| counts(name));
-        let taken = others.map(|(name, used)| share(self.state, name, self.resource).min(*used));
+        let taken = others.map(|(name, used)| basic_share(self.state, name, self.resource).min(*used));
         let pool = pool(self.resource);
         let reserve = (pool / RESERVE_DIVISOR).saturating_sub(self.used(namespace));
         own.min(pool.saturating_sub(taken.sum()).max(reserve))

@@ -100,6 +100,7 @@ impl FileSet {
                 "An image replaced the source code and its files."
             ),
             Cause::Handout => message!("files.cause-handout", "A teacher's copy replaced files."),
+            Cause::Reset => message!("files.cause-reset", "Starting the task again replaced files."),
             Cause::Restore => message!(
                 "files.cause-restore",
                 "Restoring earlier files replaced the current ones."
@@ -179,7 +180,7 @@ impl EarlierFiles {
         let unexpected = sets.rfind(|set| {
             !matches!(
                 set.cause,
-                Cause::Upload | Cause::Code | Cause::Handout | Cause::Restore
+                Cause::Upload | Cause::Code | Cause::Handout | Cause::Reset | Cause::Restore
             )
         });
         unexpected.map(|set| set.notice(name))

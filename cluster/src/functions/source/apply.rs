@@ -16,7 +16,7 @@ use crate::{
     state::{
         activity::Event,
         apply::{Change, Limits},
-        command::Expect,
+        command::{Actor, Expect},
         outcome::Refusal,
     },
 };
@@ -49,7 +49,7 @@ impl Change<'_> {
         let earlier = self.make_room(&name, &source)?;
         let data = self.remaining_data_files(&name, &source)?;
         self.put_function(spec, expect)?;
-        self.set_source(&name, source, data, earlier);
+        self.set_source(&name, source, data, earlier, None);
         Ok(())
     }
 
@@ -74,7 +74,7 @@ impl Change<'_> {
         }
         let earlier = self.make_room(name, &source)?;
         let data = self.remaining_data_files(name, &source)?;
-        self.set_source(name, source, data, earlier);
+        self.set_source(name, source, data, earlier, None);
         self.update_replicas(name);
         self.record_change(name);
         Ok(())
@@ -93,8 +93,13 @@ impl Change<'_> {
             return Err(outdated_by(&current));
         }
         let mut data = current.data.clone();
+        let author = if changes.is_reset {
+            &Actor::Bramble
+        } else {
+            self.actor
+        };
         for (path, file) in changes.data {
-            let (version, by) = (self.revision, self.actor.clone());
+            let (version, by) = (self.revision, author.clone());
             match file {
                 Some(file) => data.insert(path, StoredFile { file, version, by }),
                 None => data.remove(&path),
@@ -103,7 +108,8 @@ impl Change<'_> {
         let next = match changes.source {
             Some(source) => {
                 let earlier = self.make_room(name, &source)?;
-                self.set_source(name, Arc::clone(&source), BTreeMap::new(), earlier);
+                let spared = changes.is_reset.then_some(current.version);
+                self.set_source(name, Arc::clone(&source), BTreeMap::new(), earlier, spared);
                 if !changes.by_run {
                     self.emit(EventKind::FunctionDeployed, Some(name), None, &code_changed(name));
                 }
@@ -193,6 +199,7 @@ impl Change<'_> {
         source: Arc<Source>,
         data: BTreeMap<String, StoredFile>,
         earlier: Vec<Arc<SourceVersion>>,
+        spared: Option<u64>,
     ) {
         self.remove_drafts(name, |draft| draft.source == source);
         let function = self
@@ -217,12 +224,12 @@ impl Change<'_> {
             source_bytes: Some(budget),
         } = self.limits
         {
-            self.drop_oldest_versions(name.namespace(), budget);
+            self.drop_oldest_versions(name.namespace(), budget, spared);
         }
     }
 
-    /// Drops earlier versions in `namespace`, the oldest first, until its source code fits `budget`.
-    fn drop_oldest_versions(&mut self, namespace: &str, budget: u64) {
+    /// Drops earlier versions in `namespace`, the oldest first and `spared` last, until its source code fits `budget`.
+    fn drop_oldest_versions(&mut self, namespace: &str, budget: u64, spared: Option<u64>) {
         let functions = self.state.functions.iter_mut();
         let mut functions: Vec<_> = functions
             .filter_map(|(name, function)| (name.namespace() == namespace).then_some(function))
@@ -233,7 +240,11 @@ impl Change<'_> {
                 .iter_mut()
                 .filter(|function| !function.earlier_sources.is_empty());
             let histories = with_history.map(|function| (function.earlier_sources.versions(), function));
-            let oldest = histories.min_by_key(|(versions, _)| versions.first().map(|first| first.version));
+            let oldest = histories.min_by_key(|(versions, _)| {
+                versions
+                    .first()
+                    .map(|first| (Some(first.version) == spared, first.version))
+            });
             let Some((versions, function)) = oldest else {
                 return;
             };

@@ -12,8 +12,8 @@ use api::{
 use super::{Draft, DraftAction, DraftChanges, overlay, stored};
 use crate::state::State;
 
-/// The maximum number of drafts per pupil: two for each function in the default quota.
-pub(super) const MAX_DRAFTS: usize = 20;
+/// The maximum number of drafts per pupil: two each for forty tasks and ten programs.
+pub(super) const MAX_DRAFTS: usize = 100;
 
 /// The maximum total size of one pupil's drafts, in bytes.
 pub(super) const MAX_PUPIL_BYTES: usize = 64 << 10;

@@ -36,6 +36,20 @@ fn the_least_recently_used_function_makes_way_within_a_quota() {
 }
 
 #[test]
+fn a_handout_that_never_sleeps_makes_way_within_a_quota() {
+    let copies = vec!["a.zoe".parse().unwrap()];
+    let world = nodes(1).lesson(&["zoe"]).deployed("c.zoe").scaled("c.zoe", 0);
+    let mut world = world.does(crate::TaskAction::MarkHandouts { copies });
+    Arc::make_mut(world.state.namespaces.get_mut("zoe").unwrap())
+        .quota
+        .replicas = Some(1);
+    let awake = r#"a.zoe,"labels":{"com.openfaas.scale.zero":"false"}"#;
+    let mut leader = Leader::new(world).deploy(awake).run(3);
+    leader.called.push("c.zoe");
+    assert_eq!(leader.pass().pass().placed(), ["c"]);
+}
+
+#[test]
 fn running_work_keeps_its_quota_and_the_caller_learns_why() {
     let mut leader = full_quota();
     leader.occupy("a.zoe");

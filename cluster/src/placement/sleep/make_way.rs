@@ -29,13 +29,13 @@ pub(crate) fn can_make_room(state: &State, node: NodeId, spec: &FunctionSpec) ->
 }
 
 impl State {
-    /// Returns the other functions that hold quota in the namespace of `spec`, but may sleep.
+    /// Returns the other functions that hold quota in the namespace of `spec`, but may give it up.
     pub(crate) fn could_make_way<'a>(
         &'a self,
         spec: &'a FunctionSpec,
     ) -> impl Iterator<Item = &'a FunctionName> {
         self.functions_in(spec.name.namespace())
-            .filter(|(_, other)| other.wanted > 0 && self.idle_limit(&other.spec).is_some())
+            .filter(|(_, other)| other.wanted > 0 && self.may_make_way(&other.spec))
             .filter_map(|(name, _)| (*name != spec.name).then_some(name))
     }
 
@@ -106,7 +106,14 @@ impl<'a> MakeWay<'a> {
     /// Makes way for `replicas` of `spec` in their namespace's quota. Returns whether they will fit.
     pub(crate) fn in_quota(&mut self, spec: &'a FunctionSpec, replicas: u32) -> bool {
         let (state, mut scaled) = (self.state, self.scaled.clone());
-        let mut others = self.idle_for(SETTLE, &spec.name).into_iter();
+        let mut others = self.idle_for(SETTLE, &spec.name);
+        // Handouts that never sleep go last.
+        others.sort_by_cached_key(|name| {
+            state
+                .function(name)
+                .is_some_and(|other| state.idle_limit(&other.spec).is_none())
+        });
+        let mut others = others.into_iter();
         while state.quota_violation_after(&scaled, spec, replicas).is_some() {
             match others.find(|other| other.namespace() == spec.name.namespace()) {
                 Some(other) => scaled.push((other, 0)),
@@ -135,7 +142,12 @@ impl<'a> MakeWay<'a> {
         let mut others = others
             .flat_map(|name| state.replicas_of(name))
             .filter(|(_, replica)| stays(replica))
-            .map(|(_, replica)| capacity::footprint(state, replica));
+            .map(|(_, replica)| capacity::footprint(state, replica))
+            .filter(|old| {
+                state
+                    .function(old.name)
+                    .is_some_and(|other| state.idle_limit(&other.spec).is_some())
+            });
         let mut chosen = Vec::new();
         while !room.fits(new) {
             let Some(old) = others.find(|old| room.caches(old) || old.request != Default::default()) else {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api::{Timestamp, encoding::versioned::Versioned as _, functions::spec::TASK};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State, TaskAction,
+    functions::data::FileChanges,
     lessons::{Lesson, Pupil},
     state::command::Expect,
     tasks::Delivery,
@@ -77,4 +78,34 @@ fn tasks_match_their_golden_files() {
         task: name(),
     };
     matches_golden("command-task-withdraw", &Command::by_user("admin", AT, withdraw));
+
+    let changes = FileChanges {
+        is_reset: true,
+        ..FileChanges::default()
+    };
+    let reset = FunctionAction::ChangeFiles {
+        name: name(),
+        based_on: 1,
+        changes,
+    };
+    for (kind, action) in [
+        ("reset", Action::from(reset)),
+        ("mark", TaskAction::MarkHandouts { copies: vec![name()] }.into()),
+        (
+            "redeliver",
+            TaskAction::RedeliverTask {
+                delivery: delivery("ada"),
+            }
+            .into(),
+        ),
+    ] {
+        matches_golden(
+            &format!("command-task-{kind}"),
+            &Command::by_user("admin", AT, action),
+        );
+    }
+    let exempt = Command::by_user("admin", AT, TaskAction::ExemptHandouts {});
+    matches_golden("command-task-exempt", &exempt);
+    state.apply(exempt).into_result().unwrap();
+    matches_golden("state-tasks-exempt", &state);
 }

@@ -11,7 +11,7 @@ use axum::{
 };
 use cluster::{
     Action, FunctionAction,
-    access::permissions::Permission::{Teach, ViewFunctions},
+    access::permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
     state::command::Expect,
     tasks::{Task, TaskAction, plan},
 };
@@ -22,7 +22,7 @@ use tokio::task::spawn_blocking;
 
 use super::{
     folder::{self, Files, MAX_UNPACKED_BYTES, Unpacked},
-    markup,
+    markup, pupils,
 };
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
@@ -45,6 +45,22 @@ pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
             Tag::Lessons,
             "Get the instructions for a task or a pupil's copy of it",
         ),
+        post(
+            "/api/v1/functions/{namespace}/{name}/task/reset",
+            ChangeFunctions,
+            pupils::start_again,
+        )
+        .doc(Tag::Lessons, "Start a pupil's copy of a task again"),
+        get(
+            "/api/v1/namespaces/{name}/tasks",
+            ViewFunctions,
+            pupils::pupil_tasks,
+        )
+        .doc(Tag::Lessons, "List a pupil's tasks with their results"),
+        get("/api/v1/lessons/{code}/tasks", Teach, pupils::class_tasks).doc(
+            Tag::Lessons,
+            "List the tasks and results of every pupil in a class",
+        ),
         delete("/api/v1/lessons/{code}/tasks/{name}", Teach, withdraw).doc(
             Tag::Lessons,
             "Withdraw a task from a class; the pupils keep their copies",
@@ -52,15 +68,15 @@ pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
     ]
 }
 
-fn no_such_task(name: &str) -> ApiError {
+pub(super) fn no_such_task(name: &str) -> ApiError {
     ApiError::not_found(message!("tasks.not-found", "there is no task for {name}", name))
 }
 
-fn function_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
+pub(super) fn function_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
     FunctionName::new(name, namespace).map_err(|_| no_such_task(name))
 }
 
-fn view(task: Task<'_>) -> v1::FunctionTask {
+pub(super) fn view(task: Task<'_>) -> v1::FunctionTask {
     let source = &task.source.source;
     let instructions = markup::read(tasks::instructions(source));
     v1::FunctionTask {
@@ -70,6 +86,7 @@ fn view(task: Task<'_>) -> v1::FunctionTask {
             checks: tasks::checks(source).map_or(0, |checks| checks.len()),
             has_answer: tasks::answer(source).is_some(),
             problem: task.problem(),
+            warnings: tasks::warnings(source),
         },
         instructions: instructions.body,
     }
@@ -90,18 +107,21 @@ async fn show(
     let mut shown = view(task.ok_or_else(|| no_such_task(&name))?);
     if shown.task.function != function {
         shown.task.problem = None;
+        shown.task.warnings.clear();
     }
     Ok(Json(shown))
 }
 
-/// Hands out the task `name` with one command, and reports the outcome for each pupil.
+/// Hands out the task `name`, and reports the outcome for each pupil.
 pub(in crate::lessons) async fn hand_out(
     bramble: &Bramble,
+    packages: &Packages,
     user: &str,
     code: &str,
     name: &FunctionName,
     raise_quota: bool,
 ) -> Result<v1::Copied, ApiError> {
+    bramble.exempt_handouts().await;
     let state = bramble.state();
     let task = state.task(name).ok_or_else(|| no_such_task(name.name()))?;
     if let Some(problem) = task.problem() {
@@ -112,9 +132,28 @@ pub(in crate::lessons) async fn hand_out(
             problem
         )));
     }
-    let (action, report) = plan::hand_out(&state, code, task, raise_quota)?;
-    drop(state);
+    let (action, mut report) = plan::hand_out(&state, code, task, raise_quota)?;
     bramble.change(user, action).await?;
+    let starter = task.starter();
+    let kept: Vec<_> = state
+        .pupils(code)
+        .filter(|(_, pupil)| report.kept.contains(&pupil.name))
+        .collect();
+    for (namespace, pupil) in kept {
+        let copy = task.copy_name(namespace);
+        if state.current_source(&copy).is_err() {
+            continue;
+        }
+        let added = packages.change_files(user, &copy, Vec::new(), |planner| planner.add_missing(&starter));
+        if let Err(error) = added.await {
+            let reason = message!(
+                "tasks.files-not-added",
+                "the task's new files could not be added: {reason}",
+                reason = error.into_parts().1
+            );
+            report.refused.insert(pupil.name.clone(), reason);
+        }
+    }
     Ok(report)
 }
 

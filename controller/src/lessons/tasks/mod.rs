@@ -1,11 +1,12 @@
 //! Tasks (docs/teaching/tasks.md). `cluster::tasks` decides who gets a copy.
 //!
-//! - [`http`]: the routes; [`Latecomers`]: the loop that gives pupils the tasks that they have missed
+//! - [`http`], [`pupils`]: the routes; [`Latecomers`]: the loop that gives pupils the tasks that they have missed
 //! - [`markup`], [`folder`]: pure logic for instructions, and for exporting and importing a task
 
 mod folder;
 pub(super) mod http;
 mod markup;
+mod pupils;
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use api::Revision;
 use cluster::{
     leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_without},
-    tasks::plan,
+    tasks::{handouts, plan},
 };
 
 use crate::leader::{Bramble, LeaderTask};
@@ -55,6 +56,9 @@ impl LeaderTask for Latecomers {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn pass(&mut self) -> Option<Duration> {
+        if handouts::is_awaited(&self.bramble.state()) {
+            self.bramble.exempt_handouts().await;
+        }
         let state = self.bramble.state();
         if self.settled == Some(state.revision()) {
             return None;

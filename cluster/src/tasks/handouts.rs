@@ -1,0 +1,94 @@
+//! Keeps a teacher's handouts from using up the pupils' own quotas and storage.
+//!
+//! Only a delivery makes a function a handout, so a pupil cannot claim the exemption. A handout's replicas still count,
+//! and so does everything that the pupil adds to it.
+
+use std::collections::BTreeSet;
+
+use api::{FunctionName, tasks};
+
+use super::TaskAction;
+use crate::{Action, FunctionAction, state::State};
+
+impl State {
+    /// Whether `name` is a function that a pupil received from the teacher.
+    pub(crate) fn is_handout(&self, name: &FunctionName) -> bool {
+        self.pupil(name.namespace())
+            .is_some_and(|pupil| pupil.tasks.contains(name.name()))
+    }
+
+    /// Whether `name` counts towards its namespace's quota of functions.
+    pub(crate) fn is_counted(&self, name: &FunctionName) -> bool {
+        !(self.exempts_handouts && self.is_handout(name))
+    }
+
+    /// Returns the size of the starter code of all tasks in the class that `namespace` belongs to.
+    pub(crate) fn starter_bytes(&self, namespace: &str) -> u64 {
+        let names = self
+            .lesson_of(namespace)
+            .into_iter()
+            .flat_map(|class| &class.tasks);
+        names
+            .filter_map(|name| self.task(name))
+            .flat_map(|task| tasks::starter_files(&task.source.source))
+            .map(|(path, text)| (path.len() + text.len()) as u64)
+            .sum()
+    }
+
+    /// Returns the data files that tasks provide, each as the task's short name, the path and the hash.
+    pub(crate) fn provided_files(&self) -> BTreeSet<(&str, &str, &str)> {
+        let mut files = BTreeSet::new();
+        for (name, function) in self.functions() {
+            if let Some(source) = function.source.as_ref().filter(|_| self.is_task(&function.spec)) {
+                let data = source
+                    .data
+                    .iter()
+                    .filter(|(path, _)| !tasks::is_for_teacher(path));
+                files.extend(
+                    data.map(|(path, stored)| (name.name(), path.as_str(), stored.file.sha256.as_str())),
+                );
+            }
+        }
+        files
+    }
+}
+
+/// Returns the action that starts the exemption, unless it is in force. Release 0.8 cannot read the state afterwards,
+/// so the leader waits until a change needs it.
+pub fn exemption(state: &State) -> Option<TaskAction> {
+    (!state.exempts_handouts).then_some(TaskAction::ExemptHandouts {})
+}
+
+/// Whether the exemption affects `action`.
+pub fn affects(state: &State, action: &Action) -> bool {
+    match action {
+        Action::Function(
+            FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
+        ) => state.is_task(spec) || is_held_back(state, spec.name.namespace()),
+        _ => false,
+    }
+}
+
+/// Whether a pupil of an open class needs the exemption, or will once all tasks have arrived.
+pub fn is_awaited(state: &State) -> bool {
+    state.namespaces.keys().any(|name| is_held_back(state, name))
+}
+
+fn is_held_back(state: &State, namespace: &str) -> bool {
+    let Some((class, pupil)) = state.lesson_of(namespace).zip(state.pupil(namespace)) else {
+        return false;
+    };
+    if state.exempts_handouts || class.is_closed || class.tasks.len() + pupil.tasks.len() == 0 {
+        return false;
+    }
+    let owed = class
+        .tasks
+        .iter()
+        .filter(|task| !pupil.tasks.contains(task.name()));
+    let needed = state.functions_in(namespace).count() + owed.count();
+    let quota = state
+        .namespaces
+        .get(namespace)
+        .and_then(|stored| stored.quota.functions);
+    quota.is_some_and(|quota| needed >= quota as usize)
+}
