@@ -128,6 +128,32 @@ fn the_next_pupil_closes_the_editor_and_its_text_is_kept(visit: &Visit, code: &s
     wait_for_code(browser, "delivered");
 }
 
+fn edit_and_remove_a_check(visit: &Visit) {
+    let teacher = &visit.browser;
+    teacher.click("#add-check summary");
+    for (field, text) in [("name", "Stops"), ("python", "assert True")] {
+        teacher.fill(&format!("#check-form [name={field}]"), text);
+    }
+    teacher.value("document.querySelector('#check-form [name=input]').value = '1\\n'");
+    teacher.click("#check-form button");
+    teacher.wait_for_text("#task-warnings", "Stops");
+    teacher.click("#task-checks li:last-child .edit");
+    teacher.fill("#check-form [name=name]", "Ends");
+    teacher.click("#check-form button");
+    teacher.wait_for_text("#task-warnings", "Ends");
+    let source = visit
+        .demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/double/source")
+        .json();
+    let file = source["files"]["teacher/checks.toml"].as_str().unwrap();
+    assert!(file.contains("\n1\n\n\""), "{file}");
+    for _ in 0..2 {
+        teacher.click("#task-checks li:last-child .remove");
+    }
+    teacher.wait_for_text("#task-state", "3 checks");
+}
+
 #[test]
 fn pupil_can_solve_a_task_written_by_the_teacher() {
     let visit = Visit::signed_in();
@@ -145,6 +171,7 @@ fn pupil_can_solve_a_task_written_by_the_teacher() {
     reply_to_prompt(teacher, "Which number?", "21");
     wait_for_exit(teacher, "Done");
     teacher.wait_for_text("#console", "42");
+    edit_and_remove_a_check(&visit);
     teacher.click("#check-answer");
     teacher.wait_for_text("#check-summary", "3 of 3 checks");
     assert_eq!(teacher.accessibility_violations(), [""; 0]);
