@@ -67,6 +67,14 @@ impl Frame {
         help::guide_for(self.module)
     }
 
+    /// Whether the page starts with links to the other pages that share its menu entry.
+    pub(crate) fn shows_related_pages(&self) -> bool {
+        matches!(
+            self.module,
+            "overview" | "problems" | "activity" | "functions" | "images" | "secrets" | "docs"
+        )
+    }
+
     /// Returns the text for `key`.
     pub(crate) fn t(&self, key: &'static str) -> &'static str {
         self.language.text(key)
@@ -278,19 +286,19 @@ page!(
 );
 page!(
     /// All images, and the nodes that hold them.
-    images, ImagesPage, "images.html", "images"
+    images, ImagesPage, "images.html", "functions"
 );
 page!(
     /// The secrets of every namespace.
-    secrets, SecretsPage, "secrets.html", "secrets"
+    secrets, SecretsPage, "secrets.html", "functions"
 );
 page!(
     /// The problems that need attention.
-    problems, ProblemsPage, "problems.html", "problems"
+    problems, ProblemsPage, "problems.html", "overview"
 );
 page!(
     /// The activity list.
-    activity, ActivityPage, "activity.html", "activity"
+    activity, ActivityPage, "activity.html", "overview"
 );
 page!(
     /// The user's account, all users, and namespaces.
@@ -302,7 +310,7 @@ page!(
 );
 page!(
     /// The interactive reference for the management API.
-    docs, DocsPage, "docs.html", "docs"
+    docs, DocsPage, "docs.html", "functions"
 );
 
 page!(

@@ -1,4 +1,4 @@
-// What every page has: the menu, and the buttons for the colours and for signing out.
+// What every page has: the buttons for the colours and for signing out.
 
 import "./pupil.js";
 import { $, notify } from "./dom.js";
@@ -41,15 +41,6 @@ document.querySelector("header form").addEventListener("submit", (event) => {
   }
   event.preventDefault();
   told = notify(t("frame.unsaved", { names: names.join(", ") }), "bad");
-});
-
-const menu = $("menu");
-addEventListener("click", ({ target }) => { menu.open &&= menu.contains(target); });
-addEventListener("focusin", ({ target }) => { menu.open &&= menu.contains(target); });
-menu.addEventListener("keydown", ({ key }) => {
-  if (key !== "Escape") return;
-  menu.open = false;
-  menu.firstElementChild.focus();
 });
 
 // Style sheets leave room for the bars at the top and bottom of the screen.

@@ -46,8 +46,8 @@ fn each_role_sees_its_first_steps_and_can_open_help() {
     browser.click("#dismiss");
     browser.reload();
     assert_eq!(browser.value("document.querySelector('#newcomer').hidden"), true);
-    browser.click("#menu summary");
-    browser.click("#menu a[href='/ui/help']");
+    browser.click("#guide");
+    browser.click("main a[href='/ui/help']");
     assert_first_steps(browser, for_admins);
 
     // A term's definition opens with the keyboard, and Escape returns the focus to the term.

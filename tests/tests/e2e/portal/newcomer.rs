@@ -115,8 +115,7 @@ fn new_user_can_call_a_function_using_only_the_keyboard() {
     go_to("#newcomer a[href$=store]");
     go_to("#cards > li:first-child button.primary");
     browser.wait("the response", "!!document.querySelector('#answer .node')");
-    go_to("#menu summary");
-    go_to("#menu a[href$=settings]");
+    go_to("nav.main a[href$=settings]");
     browser.wait("the settings", "location.pathname === '/ui/settings'");
 }
 
