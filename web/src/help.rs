@@ -58,6 +58,7 @@ fn guides() -> impl Iterator<Item = &'static Guide> {
 /// Returns the URL of the guide for a portal page. `module` is the name of that page's script.
 pub(crate) fn guide_for(module: &str) -> &'static str {
     match module {
+        "home" => FOR_PUPILS,
         "overview" => "/ui/help/getting-started/portal",
         "add_pi" => "/ui/help/operating/nodes#add-a-pi",
         "functions" | "function" => "/ui/help/getting-started/portal#run-a-function",

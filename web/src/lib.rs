@@ -39,7 +39,8 @@ use controller::Controller;
 /// Returns the portal's routes: everything below `/ui/`, and the API reference.
 pub fn router(controller: Controller) -> Router {
     Router::new()
-        .route("/ui/", get(pages::overview))
+        .route("/ui/", get(pages::start))
+        .route("/ui/overview", get(pages::overview))
         .route("/ui/add-pi", get(pages::add_pi))
         .route("/ui/functions", get(pages::functions))
         .route("/ui/functions/{namespace}/{name}", get(pages::function))

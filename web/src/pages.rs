@@ -61,17 +61,18 @@ impl Frame {
 
     /// Returns the URL of the guide for this page. Pupils always get the pupils' guide instead.
     pub(crate) fn guide(&self) -> &'static str {
-        if !self.user.is_empty() && !self.rights.has_password {
+        if self.rights.is_pupil() {
             return help::FOR_PUPILS;
         }
         help::guide_for(self.module)
     }
 
-    /// Whether the page starts with links to the other pages that share its menu entry.
+    /// Whether the page starts with links to the other pages that share its menu entry. The overview has buttons
+    /// instead, so that four Pis fit on a laptop screen.
     pub(crate) fn shows_related_pages(&self) -> bool {
         matches!(
             self.module,
-            "overview" | "problems" | "activity" | "functions" | "images" | "secrets" | "docs"
+            "problems" | "activity" | "functions" | "images" | "secrets" | "docs"
         )
     }
 
@@ -190,6 +191,12 @@ impl Visit {
         }
     }
 
+    /// Whether the request has a pupil's session.
+    pub(crate) async fn is_from_pupil(&self) -> bool {
+        // Pupils have no password, so this avoids hashing one a second time.
+        !self.headers.contains_key(header::AUTHORIZATION) && self.public_frame().await.rights.is_pupil()
+    }
+
     /// Sets the namespace that the page belongs to.
     fn about(self, namespace: &str) -> Self {
         let namespace = (!namespace.is_empty()).then(|| namespace.to_owned());
@@ -264,6 +271,19 @@ macro_rules! page {
     };
 }
 
+/// The start page: the home page for pupils, and the overview for everyone else.
+pub(crate) async fn start(visit: Visit) -> Response {
+    if visit.is_from_pupil().await {
+        home(visit).await
+    } else {
+        overview(visit).await
+    }
+}
+
+page!(
+    /// A pupil's tasks and programs, and the nodes that run them.
+    home, HomePage, "home.html", "home"
+);
 page!(
     /// The overview page, which shows each node and its replicas.
     overview, OverviewPage, "overview.html", "overview"

@@ -34,7 +34,9 @@ impl Rights {
         let Some(user) = state.users().get(name) else {
             return Self::default();
         };
-        let home = home(user);
+        let own = state.namespace(name);
+        let own = own.filter(|namespace| namespace.pupil.is_some());
+        let home = if own.is_some() { name } else { home(user) };
         let namespace = namespace.unwrap_or(home);
         let has = |permission: &Permission| match permission {
             // These three permissions depend only on the role, not on the namespace.
@@ -52,12 +54,13 @@ impl Rights {
             may: may.join(" "),
             home: home.to_owned(),
             has_password: !user.password_hash.is_empty(),
-            joined: state
-                .namespaces()
-                .get(name)
-                .filter(|namespace| namespace.pupil.is_some())
-                .map(|namespace| namespace.created.millis()),
+            joined: own.map(|namespace| namespace.created.millis()),
         }
+    }
+
+    /// Whether the user gets the pupils' pages. A pupil who has been given a password gets the full portal.
+    pub(crate) fn is_pupil(&self) -> bool {
+        self.joined.is_some() && !self.has_password
     }
 }
 

@@ -48,6 +48,9 @@ pub(crate) struct SignInForm {
 #[derive(Deserialize)]
 pub(crate) struct SignOutForm {
     session_key: String,
+    /// Whether the form is on a pupil's page. A session that has already ended cannot tell.
+    #[serde(default)]
+    pupil: bool,
 }
 
 /// The query string of the sign-in page.
@@ -115,16 +118,19 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
     render(status, &page)
 }
 
-/// Ends the session.
+/// Ends the session. Pupils go on to the join page, and everyone else to the sign-in page.
 pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, FormRejection>) -> Response {
     if is_cross_origin(&visit.headers) {
         return refuse_cross_origin();
     }
+    let mut is_pupil = visit.is_from_pupil().await;
     if let Ok(Form(form)) = form {
+        is_pupil |= form.pupil;
         add_session_key(&mut visit.headers, &form.session_key);
     }
     let expired = format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0");
     match visit.controller.auth().sign_out(&visit.headers).await {
+        Ok(()) | Err(AuthError::NoSessionKey) if is_pupil => with_cookie(&expired, Redirect::to("/ui/join")),
         Ok(()) => with_cookie(&expired, Redirect::to(START)),
         // A browser that has lost its session key must still be able to discard its session cookie.
         Err(AuthError::NoSessionKey) => with_cookie(

@@ -123,7 +123,9 @@ function checkUser(event) {
     closePage();
   } else if (isOut) {
     // A reload would interrupt this page's own request to sign out.
-    if (!isSigningOut || event.type === "pageshow") location.reload();
+    if (isSigningOut && event.type !== "pageshow") return;
+    if ("pupil" in document.body.dataset) location.replace("/ui/join");
+    else location.reload();
   } else if (wasReplaced) {
     reopenPage();
   }

@@ -34,7 +34,7 @@ show();
 // Signing out deletes what is not saved, so people are told before.
 let told;
 document.querySelector("header form").addEventListener("submit", (event) => {
-  const names = unsaved().map((about) => about.split("/").pop() || t("frame.new_function"));
+  const names = unsaved().map((about) => about.split("/").pop() || ("pupil" in document.body.dataset ? t("frame.new_program") : t("frame.new_function")));
   if (!names.length || told?.isConnected) {
     setJoinedClass(null);
     return signOut();

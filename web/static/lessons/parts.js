@@ -1,4 +1,4 @@
-// Small helpers that the modules of the Classes page and the report share.
+// Small helpers that the modules of the Classes page, the report and the pupils' home page share.
 
 import { get, send } from "../api.js";
 import { $, h } from "../dom.js";

@@ -239,7 +239,7 @@ $("remove").addEventListener("submit", async (event) => {
   try {
     await send("DELETE", `/system/functions?namespace=${encodeURIComponent(namespace)}`, { functionName: name, namespace });
     panel.forget();
-    location.assign("/ui/functions");
+    location.assign(document.querySelector("a.back").href);
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     say($("remove-problem"), error.message);

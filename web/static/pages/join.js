@@ -1,9 +1,8 @@
-// A pupil joins a class: a code, a first name, and the editor opens.
+// A pupil joins a class: a code, a first name, and their home page opens.
 
 import "./door.js";
 import { $, h, say, set } from "../dom.js";
 import { Refusal } from "../api.js";
-import { pageOf } from "../format.js";
 import { joinedClass, setJoinedClass } from "../lessons/joined.js";
 import { askToJoin, findClass, pause } from "../lessons/joining.js";
 import { t } from "../texts.js";
@@ -100,13 +99,13 @@ async function join(body) {
   // A second press would find the name taken.
   busy(true);
   const own = turn;
-  const { namespace, function: last, taken, similar, waiting, symbol } = await askToJoin({ code: code.value, ...body });
+  const { namespace, taken, similar, waiting, symbol } = await askToJoin({ code: code.value, ...body });
   const comeBack = (known) => () => join({ name: known, again: true });
   const asNew = () => join({ name: body.name });
   if (namespace) {
     window.announceUser(namespace);
     setJoinedClass(code.value);
-    location.assign(last ? `${pageOf({ namespace, name: last })}/code` : "/ui/new");
+    location.assign("/ui/");
   } else if (waiting) {
     say($("symbol"), symbol);
     if (own === turn) await awaitApproval(body);

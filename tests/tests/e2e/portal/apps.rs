@@ -367,8 +367,8 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     browser.fill("#join [name=name]", "Ada");
     browser.click("#join [name=send]");
     browser.wait(
-        "the editor",
-        "location.pathname === '/ui/new' && !!window.sessionKey",
+        "the home page",
+        "location.pathname === '/ui/' && !!window.sessionKey",
     );
     let pupil = cookie_of(visit);
     assert_eq!(pupil.get("/api/v1/session").status, 401);

@@ -88,7 +88,7 @@ fn each_role_sees_its_first_steps_and_can_open_help() {
     visit.open("/ui/help/teaching/pupils");
     assert!(browser.text("article[lang=de] h1").starts_with("Hilfe für"));
     visit.open("/ui/help");
-    assert_first_steps(browser, ["/ui/new", "/ui/functions", "/ui/help/functions/python"]);
+    assert_first_steps(browser, ["/ui/", "/ui/new", "/ui/help/functions/python"]);
 
     browser.screen(Screen::phone(true));
     visit.open("/ui/images");

@@ -29,8 +29,8 @@ fn joining_a_class_during_a_leader_election_shows_no_error() {
     browser.type_into("[name=name]", "Ada\n");
     let shown = browser
         .wait(
-            "the editor",
-            "location.pathname === '/ui/new' && sessionStorage.shown",
+            "the home page",
+            "location.pathname === '/ui/' && sessionStorage.shown",
         )
         .to_string();
     assert!(shown.contains("Joining…") && !shown.contains("leader"), "{shown}");
