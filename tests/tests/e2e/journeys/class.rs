@@ -9,6 +9,9 @@ use tests::browser::{Browser, Screen};
 
 use super::target::Target;
 
+/// The column of results for programs that belong to no task.
+pub(super) const PROGRAMS: &str = "_other";
+
 /// The teacher's laptop, and one device that the pupils share.
 pub(super) struct Classroom {
     pub(super) teacher: Browser,
@@ -69,9 +72,14 @@ impl Classroom {
         enter_name(device, name);
     }
 
-    /// Waits until a pupil's tile on the teacher's page shows `text`. The pupil is identified by `namespace`.
-    pub(super) fn wait_for_tile(&self, namespace: &str, text: &str) {
-        self.teacher.wait_for_text(&tile(namespace), text);
+    /// Shows the results on the teacher's page, selects `column`, and waits until a pupil's cell shows `text`.
+    pub(super) fn wait_for_result(&self, namespace: &str, column: &str, text: &str) {
+        let teacher = &self.teacher;
+        if teacher.text("#show-results") == "Show results" {
+            teacher.click("#show-results");
+        }
+        teacher.click(&format!("#grid-headings [data-column={column}] button"));
+        teacher.wait_for_text(&format!("{} .selected", row(namespace)), text);
     }
 
     /// Closes the selected class, which signs its pupils out.
@@ -92,17 +100,14 @@ impl Classroom {
     }
 }
 
-pub(super) fn tile(namespace: &str) -> String {
-    format!("#pupils [data-namespace={namespace}]")
+/// Returns the selector of a pupil's row in the grid of results.
+pub(super) fn row(namespace: &str) -> String {
+    format!("#grid [data-namespace={namespace}]")
 }
 
 pub(super) fn enter_name(device: &Browser, name: &str) {
     device.fill("input[name=name]", name);
     device.click("#join [name=send]");
-}
-
-pub(super) fn wait_for_editor(device: &Browser) {
-    device.wait("the editor", "!!document.querySelector('.cm-line span')");
 }
 
 /// Presses a button that asks for confirmation.

@@ -4,15 +4,12 @@
 use serde_json::json;
 use tests::browser::{Browser, Screen};
 
-use super::{
-    class::{Classroom, wait_for_editor},
-    homelab::wait_for_all_nodes,
-    target::Target,
-};
+use super::{class::Classroom, homelab::wait_for_all_nodes, target::Target};
 use crate::portal::{
     code::wait_for_code,
     console::{reply_to_prompt, start, wait_for_exit, wait_for_output},
     data_files::{drop_file, restore_earlier_files, view_earlier_file},
+    home::open_from_home,
 };
 
 const FUNCTION: &str = "functions/zoe-b/hello";
@@ -42,8 +39,7 @@ fn take_tablet(target: &Target, room: &Classroom, code: &str) -> Browser {
         Some(target.get(&requests).get(0)?["id"].clone())
     });
     target.send("POST", &format!("{requests}/approve"), &json!({"ids": [id]}));
-    wait_for_editor(&tablet);
-    target.open(&tablet, &format!("/ui/{FUNCTION}/code"));
+    open_from_home(&tablet, "hello");
     tablet
 }
 

@@ -3,7 +3,7 @@
 use tests::browser::Screen;
 
 use super::{
-    class::{Classroom, confirm, tile, wait_for_editor},
+    class::{Classroom, PROGRAMS, confirm, row},
     target::Target,
     teacher::{ANSWER, Codes, DRAFT},
 };
@@ -11,6 +11,7 @@ use crate::portal::{
     beginner::paste,
     code::wait_for_code,
     console::{reply_to_prompt, start, wait_for_exit},
+    home::{open_from_home, wait_for_editor},
 };
 
 /// Teaches a short lesson to Class 8a. That class's Zoë uses the same device as before, so the teacher does not need to
@@ -21,6 +22,7 @@ pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
     room.teacher.wait_for_text("#code", &codes.class_8a);
     room.scan(&room.pupil, &codes.class_8a, "Zoë");
     room.pupil.click("#yes");
+    open_from_home(&room.pupil, "hello");
     wait_for_code(&room.pupil, "from 8a");
     room.pupil.wait_for_text("#class", "Class 8a");
     room.screenshot(&room.pupil, "pupil-returns-to-8a");
@@ -30,9 +32,9 @@ pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
 pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     let Classroom { teacher, pupil, .. } = room;
     room.select("Class 7b");
-    room.wait_for_tile("zoe", "3 of 3 checks");
-    room.wait_for_tile("zoe-b", "1 of 3 checks");
-    room.wait_for_tile("zoe-b", "line 2");
+    room.wait_for_result("zoe", "greeting", "3 of 3 checks");
+    room.wait_for_result("zoe-b", "greeting", "1 of 3 checks");
+    room.wait_for_result("zoe-b", "greeting", "line 2");
     room.screenshot(teacher, "teacher-closed-class-after-power-cut");
     teacher.click("#reopen");
     teacher.wait_for_text("#code", code);
@@ -48,6 +50,8 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     room.screenshot(&tablet, "pupil-waits-for-approval");
     room.screenshot(teacher, "teacher-approves");
     teacher.click("#approve-all");
+    tablet.wait_for_text("#my-tasks .next", "1 of 3 checks");
+    open_from_home(&tablet, "greeting");
     wait_for_code(&tablet, DRAFT);
     tablet.wait_for_text("#instructions", "greets you");
     room.screenshot(&tablet, "pupil-finds-draft");
@@ -57,31 +61,29 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     reply_to_prompt(&tablet, "Who are you? ", "Zoë");
     wait_for_exit(&tablet, "Done");
     tablet.click("#check");
-    room.wait_for_tile("zoe-b", "3 of 3 checks");
+    room.wait_for_result("zoe-b", "greeting", "3 of 3 checks");
     drop(tablet);
 
-    // A pupil joins late as "Li" and receives the task. This turns out to be the pupil who joined as "李" last week.
+    // A pupil joins late as "Li" and receives the tasks. This turns out to be the pupil who joined as "李" last week.
     room.scan(pupil, code, "Li");
-    room.wait_for_tile("li", "Not checked yet");
-    wait_for_editor(pupil);
-    target.open(pupil, "/ui/functions/li/greeting/code");
+    room.wait_for_result("li", "greeting", "Not run yet");
+    open_from_home(pupil, "greeting");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')");
     pupil.click("#check");
-    room.wait_for_tile("li", "1 of 3 checks");
-    room.wait_for_tile("li", "greeting has been checked");
+    room.wait_for_result("li", "greeting", "1 of 3 checks");
     room.screenshot(pupil, "pupil-arrives-late");
-    teacher.click(&format!("{} h3 button", tile("li")));
+    teacher.click(&format!("{} th button", row("li")));
     teacher.click("#pupil-merge summary");
     teacher.choose("#pupil-merge select", "李");
     room.screenshot(teacher, "teacher-merges");
     confirm(teacher, "#merge");
     teacher.wait(
-        "three tiles",
-        "document.querySelectorAll('#pupils > li').length === 3",
+        "three pupils",
+        "document.querySelectorAll('#grid-rows > tr').length === 3",
     );
     target.expect("dice.li", "", "");
-    room.wait_for_tile("li", "1 of 3 checks");
+    room.wait_for_result("li", "greeting", "1 of 3 checks");
 
     teacher.click("#report");
     teacher.wait_for_text("#work", "print('Welcome!')");
@@ -90,7 +92,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
 
     room.scan(pupil, code, "zoë b.");
     pupil.click("#yes");
-    wait_for_editor(pupil);
+    pupil.wait_for_text("#tasks-done", "1 of 3 done");
 }
 
 /// Deletes Class 7b, and checks that the Zoë in Class 8a is unaffected.
@@ -102,7 +104,8 @@ pub(super) fn end_the_term(target: &Target, room: &Classroom) {
     teacher.click("#ending summary");
     room.screenshot(teacher, "teacher-deletes-class");
     confirm(teacher, "#remove");
-    room.wait_for_tile("zoe-2", "hello");
+    teacher.wait_for_text("#title", "Class 8a");
+    room.wait_for_result("zoe-2", PROGRAMS, "hello");
     pupil.wait("the way back to a class", "location.pathname === '/ui/join'");
     // Allow 404 errors, because the page may poll for results while the class is being deleted.
     teacher.assert_no_errors("deleting the class", &["404 (Not Found)"]);

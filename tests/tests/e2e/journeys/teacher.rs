@@ -1,11 +1,11 @@
 //! A teacher teaches two classes for two weeks, with a power cut between the weeks. Each class has a pupil named Zoë.
-//! The pupils write code, solve a task, add a package, start a job and play a game.
+//! The pupils write code, solve three tasks, add a package, start a job and play a game.
 
 use serde_json::json;
 use tests::browser::Screen;
 
 use super::{
-    class::{Classroom, enter_name, is_visible, tile, wait_for_editor},
+    class::{Classroom, PROGRAMS, enter_name, is_visible, row},
     game,
     homelab::cut_the_power,
     network::assert_access,
@@ -18,6 +18,7 @@ use crate::{
         beginner::paste,
         code::write,
         console::{greet, start, wait_for_output},
+        home::{hand_out_first_tasks, open_from_home, open_new_program, solve_first_tasks},
         visit::invoke,
     },
 };
@@ -62,7 +63,7 @@ pub(super) fn journey(target: &mut Target) -> Classroom {
     write_first_programs(target, &room, &class_7b);
     use_libraries(target);
     assert_access(target, "zoe", &[(None, "blocked"), (Some("none"), "blocked")]);
-    solve_a_task(target, &room, &class_7b);
+    solve_tasks(target, &room, &class_7b);
     let class_8a = teach_8a(target, &room, &class_7b);
     room.leave(&EXPECTED_ERRORS);
 
@@ -108,11 +109,11 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     let Classroom { teacher, pupil, .. } = room;
     pupil.screen(Screen::phone(false));
     room.scan(pupil, code, "Zoë");
-    wait_for_editor(pupil);
+    open_new_program(pupil);
     assert_eq!(pupil.text("header .user"), "Zoë");
     greet(pupil);
     room.screenshot(pupil, "pupil-first-program");
-    room.wait_for_tile("zoe", "ran without errors");
+    room.wait_for_result("zoe", PROGRAMS, "Ran without errors");
 
     // The second pupil types the join code by hand, and has the same name as the first pupil.
     pupil.screen(Screen::projector(true));
@@ -125,7 +126,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     enter_name(pupil, "zoë");
     pupil.click("#no");
     enter_name(pupil, "Zoë B.");
-    wait_for_editor(pupil);
+    open_new_program(pupil);
     greet(pupil);
     assert!(pupil.address().ends_with("/ui/functions/zoe-b/hello/code"));
 
@@ -133,7 +134,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     write(pupil, "def handle(event, context):\nreturn nmae");
     invoke(pupil);
     pupil.wait_for_text("#answer", "nmae");
-    room.wait_for_tile("zoe-b", "line 2");
+    room.wait_for_result("zoe-b", PROGRAMS, "line 2");
     let response = target.visitor().get("/function/hello.zoe-b");
     assert!(
         response.status == 500 && !response.text().contains("nmae"),
@@ -146,17 +147,24 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     pupil.wait_for_text("main", "private");
     room.screenshot(pupil, "pupil-opens-classmates-code");
     assert_eq!(is_visible(pupil, ".cm-line span"), false);
-    assert_eq!(is_visible(pupil, "nav.main a[href='/ui/lessons']"), false);
+    assert_eq!(is_visible(pupil, "nav.main"), false);
 
     pupil.screen(Screen::phone(true));
     room.scan(pupil, code, "李");
-    wait_for_editor(pupil);
-    room.wait_for_tile("pupil", "No functions yet");
+    pupil.wait_for_text("h1", "李");
+    room.wait_for_result("pupil", PROGRAMS, "No programs yet");
 
-    // The teacher can hand out a function to the whole class, or pause the whole class, with one click.
-    teacher.choose("#function", "Roll dice (Python)");
-    teacher.click("#copy button");
-    room.wait_for_tile("pupil", "dice");
+    // The teacher can hand out a program to the whole class, or pause the whole class, with one click.
+    target.deploy(&python(
+        "dice",
+        "openfaas-fn",
+        "import random\nprint(random.randint(1, 6))",
+    ));
+    teacher.click("[data-task=dice] .give");
+    teacher.wait_for_text("[data-task=dice] .outcome", "3");
+    pupil.wait_for_text("#my-programs", "dice");
+    room.wait_for_result("pupil", PROGRAMS, "dice");
+    target.remove("dice", "openfaas-fn");
     for (label, is_paused) in [("Resume", true), ("Pause all", false)] {
         teacher.click("#pause");
         teacher.wait_for_text("#pause", label);
@@ -168,29 +176,25 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     }
 }
 
-fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
+fn solve_tasks(target: &Target, room: &Classroom, code: &str) {
     let Classroom { teacher, pupil, .. } = room;
+    hand_out_first_tasks(teacher);
+    pupil.wait_for_text("#my-tasks", "Blink an LED");
+    room.screenshot(teacher, "teacher-hands-out-tasks");
+    room.screenshot(pupil, "pupil-is-offered-tasks");
+
     let continue_as = |name: &str| {
         room.scan(pupil, code, name);
         pupil.click("#yes");
-        wait_for_editor(pupil);
     };
     pupil.screen(Screen::TABLET);
-    continue_as("Zoë");
-    teacher.click("[data-task=greeting] .give");
-    pupil.wait_for_text("#handout", "Say hello");
-    room.screenshot(teacher, "teacher-hands-out-task");
-    room.screenshot(pupil, "pupil-is-offered-task");
-    pupil.click("#open-handout");
-    pupil.wait_for_text("#instructions", "greets you");
-    paste(pupil, ANSWER);
-    pupil.click("#check");
-    pupil.wait_for_text("#check-summary", "3 of 3 checks");
-    room.screenshot(pupil, "pupil-passes-checks");
+    solve_first_tasks(pupil, "zoe", || continue_as("Zoë"));
+    room.screenshot(pupil, "pupil-finishes-tasks");
+    room.wait_for_result("zoe", "blink", "3 of 3 checks");
 
     pupil.screen(Screen::projector(false));
     continue_as("Zoë B.");
-    target.open(pupil, "/ui/functions/zoe-b/greeting/code");
+    open_from_home(pupil, "greeting");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')\nprint('Hello, name!')");
     pupil.click("#check");
@@ -198,11 +202,11 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     room.screenshot(pupil, "pupil-sees-what-differs");
     start(pupil, "print('Welcome!')\nprint(nmae)");
     wait_for_output(pupil, "Welcome!");
-    room.wait_for_tile("zoe-b", "greeting has an error in line 2");
+    room.wait_for_result("zoe-b", "greeting", "Error in line 2");
     teacher.value("scrollTo(0, 0)");
     room.screenshot(teacher, "teacher-sees-progress");
 
-    teacher.click(&format!("{} p a", tile("zoe-b")));
+    teacher.click(&format!("{} .selected a", row("zoe-b")));
     teacher.wait_for_text("#owner", "Zoë B.");
     teacher.wait_for_text(".cm-line.wrong", "nmae");
     room.screenshot(teacher, "teacher-helps-pupil");
@@ -234,9 +238,9 @@ fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
     teacher.click("#new-class");
     let code = room.create("Class 8a");
     room.scan(pupil, &code, "Zoë");
-    wait_for_editor(pupil);
+    open_new_program(pupil);
     start(pupil, "print('from 8a')");
-    room.wait_for_tile("zoe-2", "ran without errors");
+    room.wait_for_result("zoe-2", PROGRAMS, "Ran without errors");
 
     target.open(teacher, "/ui/show");
     teacher.wait_for_text("#class-title", "Class 8a");

@@ -21,6 +21,7 @@ mod first_minute;
 mod german;
 mod graphs;
 mod help;
+pub(crate) mod home;
 mod images;
 mod joining;
 mod lights;

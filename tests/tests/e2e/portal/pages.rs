@@ -38,7 +38,7 @@ const DARK_LAPTOP: Screen = Screen {
 };
 
 /// Returns the page's problems that the axe accessibility checker does not detect.
-fn faults(browser: &Browser) -> Vec<Value> {
+pub(super) fn faults(browser: &Browser) -> Vec<Value> {
     let mut faults = browser
         .run(UNLABELLED_CONTROLS, Vec::new())
         .as_array()
