@@ -1,8 +1,10 @@
 //! Tasks: functions that a teacher hands out with instructions and checks (docs/teaching/tasks.md).
 
 mod checks;
+mod warnings;
 
 pub use checks::{Check, checks};
+pub use warnings::warnings;
 
 use crate::{
     FunctionSpec,
