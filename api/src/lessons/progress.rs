@@ -45,6 +45,35 @@ pub struct CheckResult {
     /// The program's error, or the assertion that failed. Omitted if the only problem is incorrect output.
     #[serde(flatten)]
     pub error: Option<RunError>,
+    /// The first difference, if the output was wrong or an assertion found the wrong text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub difference: Option<Difference>,
+}
+
+/// Two texts that should have matched.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "CheckDifference")]
+pub struct Difference {
+    /// The text that the check expects.
+    pub expected: MarkedText,
+    /// The program's text.
+    pub actual: MarkedText,
+    /// The code whose value was compared. Omitted for the program's output.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// Whether the result's error says more than the two texts do.
+    pub hint: bool,
+}
+
+/// A text, and the place where it starts to differ from another. That place may be just past its end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MarkedText {
+    /// The text.
+    pub text: String,
+    /// The line, counting from 0.
+    pub line: usize,
+    /// The position in that line, in Unicode code points, counting from 0.
+    pub column: usize,
 }
 
 /// The latest results of a pupil's function.

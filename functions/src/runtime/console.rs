@@ -11,6 +11,7 @@ use serde_json::{Map, json};
 const MAX_BODY_CHARS: usize = 8000;
 
 /// The console that this process runs in.
+#[derive(Clone)]
 pub(super) struct Console {
     socket: OsString,
     pub(super) arguments: Vec<String>,
@@ -42,7 +43,11 @@ impl Console {
             .take(MAX_BODY_CHARS)
             .collect();
         let event = json!({"type": "failure", "headers": headers, "body": body});
-        // Ignore socket failures. The error itself has been printed, so at worst the user misses its explanation.
+        self.send(&event.to_string());
+    }
+
+    /// Sends an event. A failure is ignored, because events only add detail to what has been printed.
+    pub(super) fn send(&self, event: &str) {
         if let Ok(mut socket) = UnixStream::connect(&self.socket) {
             _ = socket.write_all(format!("{event}\n").as_bytes());
         }

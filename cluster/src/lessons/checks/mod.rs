@@ -4,22 +4,31 @@
 //! they count as passed only if the runtime returns a random token, the *proof*, that was sent with them.
 
 mod compare;
+pub mod files;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
+
 use api::{
-    lessons::progress::CheckResult,
+    Message,
+    lessons::progress::{CheckResult, Difference},
     message,
     runs::{Assertions, CheckRun, FailureEvent, RunError},
     tasks::Check,
 };
 use serde::Deserialize;
 
+use compare::{difference, plain, shared};
+
 /// The size limit for a program's output.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
 
 /// How much output is shown if a program has exceeded `MAX_OUTPUT_BYTES`.
 const EXCERPT_BYTES: usize = 1 << 10;
+
+/// The length limit for the texts of a failed assertion, because searching them takes quadratic time.
+const MAX_COMPARED_CHARS: usize = 4000;
 
 /// The exit code of a Python program that has used up its processor time.
 const TIMEOUT_EXIT_CODE: u16 = 124;
@@ -57,6 +66,68 @@ pub struct Observation {
     pub is_overdue: bool,
     /// Set if the program was kept waiting until it was stopped.
     pub delay: Option<Delay>,
+    /// Where the program asked for input.
+    pub dialogue: Dialogue,
+    /// The texts of a failed assertion.
+    pub compared: Option<Compared>,
+}
+
+/// The places at which a program asked for input, in bytes of its output.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Dialogue {
+    /// The start and end of each unfinished line after which the program read input.
+    prompts: Vec<(usize, usize)>,
+    /// Where the program asked a question that the check does not answer.
+    end: Option<usize>,
+}
+
+impl Dialogue {
+    /// Returns the ways to read `output`, the likeliest first. An unfinished line may be a result instead of a prompt,
+    /// and a program may print its result after the input has run out.
+    fn readings(&self, output: &[u8]) -> Vec<String> {
+        let cut = self.end.and_then(|end| output.get(..end));
+        let texts = cut
+            .into_iter()
+            .chain([output])
+            .flat_map(|text| [self.without_prompts(text), text.to_vec()]);
+        texts
+            .map(|text| normalise(&String::from_utf8_lossy(&text)))
+            .collect()
+    }
+
+    fn without_prompts(&self, output: &[u8]) -> Vec<u8> {
+        let (mut kept, mut next) = (Vec::new(), 0);
+        for &(start, end) in &self.prompts {
+            if [next, start, end, output.len()].is_sorted() {
+                kept.extend_from_slice(&output[next..start]);
+                next = end;
+            }
+        }
+        kept.extend_from_slice(&output[next..]);
+        kept
+    }
+}
+
+/// The two texts of a failed assertion.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Compared {
+    subject: Option<String>,
+    expected: String,
+    actual: String,
+    /// Whether `actual` only had to contain `expected`.
+    is_part: bool,
+}
+
+impl Compared {
+    fn difference(&self) -> Option<Difference> {
+        if self.expected.chars().count().max(self.actual.chars().count()) > MAX_COMPARED_CHARS {
+            return None;
+        }
+        Some(Difference {
+            subject: self.subject.clone(),
+            ..difference(&self.expected, &self.actual, self.is_part)?
+        })
+    }
 }
 
 /// The reason why a program was kept waiting, as measured by its watchdog.
@@ -75,6 +146,8 @@ enum Event {
     Failure(FailureEvent),
     Checked { proof: String },
     Delayed { cause: Delay },
+    Dialogue(Dialogue),
+    Compared(Compared),
 }
 
 impl Observation {
@@ -84,12 +157,14 @@ impl Observation {
         self.output.extend(bytes.iter().take(room));
     }
 
-    /// Records a failure, proof or delay event. Other console events, such as pictures, are ignored.
+    /// Records an event that concerns the check. Other console events, such as pictures, are ignored.
     pub fn add_event(&mut self, json: &[u8]) {
         match serde_json::from_slice(json) {
             Ok(Event::Failure(failure)) => self.failure = Some(failure),
             Ok(Event::Checked { proof }) => self.proof = Some(proof),
             Ok(Event::Delayed { cause }) => self.delay = Some(cause),
+            Ok(Event::Dialogue(dialogue)) => self.dialogue = dialogue,
+            Ok(Event::Compared(compared)) => self.compared = Some(compared),
             Err(_) => {}
         }
     }
@@ -145,14 +220,19 @@ fn normalise(output: &str) -> String {
     lines.join("\n")
 }
 
-fn result(check: &Check, actual: String, error: Option<RunError>) -> CheckResult {
-    let expected = check.output.as_deref().map(normalise);
+fn result(
+    check: &Check,
+    actual: String,
+    error: Option<RunError>,
+    difference: Option<Difference>,
+) -> CheckResult {
     CheckResult {
         name: check.name.clone(),
-        passed: error.is_none() && expected.as_ref().is_none_or(|expected| *expected == actual),
+        passed: error.is_none() && difference.is_none(),
         input: check.input.clone(),
-        expected,
+        expected: check.output.as_deref().map(normalise),
         actual,
+        difference,
         error: error.map(RunError::sentence),
     }
 }
@@ -163,8 +243,53 @@ pub fn evaluate(check: &Check, run: &CheckRun, observation: &Observation) -> Che
     if observation.has_too_much_output() {
         output = &output[..EXCERPT_BYTES];
     }
-    let actual = normalise(&String::from_utf8_lossy(output));
-    result(check, actual, observation.error(run))
+    let expected = check.output.as_deref().map(normalise);
+    let wanted = expected.as_deref().map(plain);
+    let readings = observation.dialogue.readings(output).into_iter();
+    let actual = readings.min_by_key(|text| {
+        let found = plain(text);
+        wanted
+            .as_ref()
+            .map(|wanted| (*wanted != found, Reverse(shared(wanted, &found))))
+    });
+    let (actual, mut error) = (actual.unwrap_or_default(), observation.error(run));
+    let in_output = expected.and_then(|expected| difference(&expected, &actual, false));
+    let mut found = match in_output {
+        Some(found) => Some(Difference {
+            hint: error.is_some(),
+            ..found
+        }),
+        None => error
+            .as_ref()
+            .and(observation.compared.as_ref())
+            .and_then(Compared::difference),
+    };
+    if let Some(found) = found
+        .as_mut()
+        .filter(|found| !found.hint && found.subject.is_none())
+        && let Some(hint) = input_hint(check, &observation.dialogue, found)
+    {
+        (error, found.hint) = (Some(hint.into()), true);
+    }
+    result(check, actual, error, found)
+}
+
+/// Explains a difference that the program's questions may have caused.
+fn input_hint(check: &Check, dialogue: &Dialogue, found: &Difference) -> Option<Message> {
+    let Some(line) = found.actual.text.lines().nth(found.actual.line) else {
+        return dialogue.end.map(|_| {
+            message!(
+                "checks.out-of-input",
+                "the program asks for more input than this check gives it; print this text before you ask another question"
+            )
+        });
+    };
+    (check.output.is_some() && !check.input.is_empty() && line.contains('?') && !found.expected.text.contains('?')).then(|| {
+        message!(
+            "checks.printed-question",
+            "a question that the program prints counts as output; give the question to the command that reads the answer"
+        )
+    })
 }
 
 /// Returns the result of a check that was not run, because [`MAX_TIMEOUTS`] earlier ones ran out of time.
@@ -173,5 +298,5 @@ pub fn skip(check: &Check) -> CheckResult {
         "checks.skipped",
         "this check was skipped because the program took too long in earlier checks"
     );
-    result(check, String::new(), Some(reason.into()))
+    result(check, String::new(), Some(reason.into()), None)
 }

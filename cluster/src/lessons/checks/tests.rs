@@ -18,7 +18,7 @@ fn result_of(check: &Check, observation: &Observation) -> CheckResult {
 }
 
 #[test]
-fn output_check_ignores_only_line_endings_and_trailing_white_space() {
+fn output_check_ignores_line_endings_and_trailing_white_space() {
     let check = expecting("Hello, Ada! \r\n\r\n  Bye\n");
     for (output, passes) in [
         ("Hello, Ada!\n\n  Bye", true),
@@ -101,5 +101,74 @@ fn overdue_program_that_was_kept_waiting_is_not_blamed_for_a_loop() {
         observation.add_event(event.as_bytes());
         let error = result_of(&expecting("42"), &observation).error.unwrap().error;
         assert!(error.contains(expected), "{event}");
+    }
+}
+
+#[test]
+fn typography_is_ignored_but_letters_and_digits_are_not() {
+    for (one, other, passes) in [
+        ("That’s\u{a0}5", "That's 5", true),
+        ("„a“ – «b» — −1", "\"a\" - \"b\" - -1", true),
+        ("Zoe\u{308}", "Zoë", true),
+        ("Zoe", "Zoë", false),
+        ("5²", "52", false),
+        ("\u{410}da", "Ada", false),
+        ("‘a’", "\"a\"", false),
+    ] {
+        assert_eq!(
+            result_of(&expecting(one), &printing(other)).passed,
+            passes,
+            "{one}"
+        );
+        assert_eq!(
+            result_of(&expecting(other), &printing(one)).passed,
+            passes,
+            "{one}"
+        );
+    }
+}
+
+#[test]
+fn prompts_and_output_after_the_last_input_are_optional() {
+    let mut observation = printing("Name? Hi\nAgain\n");
+    observation.add_event(br#"{"type": "dialogue", "prompts": [[0, 6], [3, 1], [7, 99]], "end": 9}"#);
+    for expected in ["Hi", "Name? Hi", "Hi\nAgain"] {
+        assert!(result_of(&expecting(expected), &observation).passed, "{expected}");
+    }
+    let typo = result_of(&expecting("Ho"), &observation);
+    assert_eq!(
+        (typo.passed, typo.actual.as_str(), typo.error),
+        (false, "Hi", None)
+    );
+    let unfinished = result_of(&expecting("Hi\nBye"), &observation);
+    assert!(unfinished.difference.unwrap().hint && unfinished.error.unwrap().error.contains("more input"));
+}
+
+#[test]
+fn first_real_difference_is_marked_in_both_texts() {
+    for (expected, actual, is_part, places) in [
+        ("Zoë's 5", "Zoe\u{308}’s 6", false, [(0, 6), (0, 6)]),
+        ("a\nb", "a", false, [(1, 0), (1, 0)]),
+        (
+            "Hello, Ada!",
+            "Welcome!\nOh, Hello, Ada !",
+            true,
+            [(0, 10), (1, 14)],
+        ),
+        ("Hello, Ada!", "Hi\nhello, ada!", true, [(0, 0), (1, 0)]),
+        ("Hello, Ada!", "Welcome!", true, [(0, 0), (1, 0)]),
+    ] {
+        let event = serde_json::json!({"type": "compared", "expected": expected, "actual": actual, "is_part": is_part});
+        let mut observation = Observation {
+            code: 1,
+            ..printing(actual)
+        };
+        observation.add_event(event.to_string().as_bytes());
+        let found = result_of(&Check::default(), &observation).difference.unwrap();
+        assert_eq!(
+            [found.expected, found.actual].map(|text| (text.line, text.column)),
+            places,
+            "{actual}"
+        );
     }
 }

@@ -151,8 +151,7 @@ fn automatic_check_of_a_javascript_solution_hides_prompts() {
     });
     run.child.stdin.take().unwrap().write_all(b"x\ny\n").unwrap();
     let (code, output) = run.finish();
-    assert!(code == 1 && output.starts_with("y\nx,2,a b,0\n"), "{output}");
-    assert!(output.contains("more input than this check gives"), "{output}");
+    assert_eq!((code, output.as_str()), (0, "y\nx,2,a b,0\n"));
 }
 
 #[test]

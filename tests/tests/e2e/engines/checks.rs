@@ -45,6 +45,7 @@ fn set_up_class(demo: &Demo) -> (String, Client) {
     task["annotations"] = json!({"bramble.task": "true"});
     let files = &mut task["source"]["files"];
     files["README.md"] = "# Greet".into();
+    files["guests.txt"] = "Ada Ben".into();
     files["teacher/checks.toml"] = CHECKS.into();
     files["teacher/answer.py"] = format!("{GREETING}{DOUBLE}").into();
     change(&demo.client(), "POST", "/system/functions", &task);
@@ -63,6 +64,31 @@ fn set_up_class(demo: &Demo) -> (String, Client) {
     (class, ada)
 }
 
+fn checks_start_from_the_teachers_files(teacher: &Client, ada: &Client) {
+    let append = "open('guests.txt', 'a').write(' Cy')";
+    let program = format!(
+        "import os\nfrom own import double\n{append}\nos.mkdir('new')\nopen('new/log', 'x').write('1')\n\
+         open('own.txt', 'a').write('2')\n\
+         assert open('guests.txt').read() + open('own.txt').read() == 'Ada Ben Cy12'\n{GREETING}"
+    );
+    save(teacher, TASK, "handler.py", &format!("{append}\n{GREETING}"));
+    for (file, text) in [("own.py", DOUBLE), ("own.txt", "1"), ("handler.py", &program)] {
+        save(ada, COPY, file, text);
+    }
+    for (client, function) in [(teacher, "openfaas-fn/greet"), (ada, "ada/greet")] {
+        let mut console = Console::start(client, function);
+        console.expect("Name?");
+        console.type_in("Ada\n");
+        console.finish();
+    }
+    let results = check(ada, COPY, &json!({}));
+    assert_eq!(results["passed"], 2, "{results}");
+    assert_eq!(
+        ada.get(&format!("{COPY}/source")).json()["files"]["guests.txt"],
+        "Ada Ben Cy"
+    );
+}
+
 #[test]
 fn task_checks_record_a_pupils_progress() {
     let data = tempfile::tempdir().unwrap();
@@ -72,7 +98,11 @@ fn task_checks_record_a_pupils_progress() {
 
     assert_eq!(check(&teacher, TASK, &json!({"answer": true}))["passed"], 2);
     let starter = check(&teacher, TASK, &json!({}));
-    let expected = json!({"name": "Greets Ada", "passed": false, "input": "Ada", "expected": "Hello, Ada!", "actual": "Hello"});
+    let marked = |text: &str| json!({"text": text, "line": 0, "column": 5});
+    let expected = json!({
+        "name": "Greets Ada", "passed": false, "input": "Ada", "expected": "Hello, Ada!", "actual": "Hello",
+        "difference": {"expected": marked("Hello, Ada!"), "actual": marked("Hello"), "hint": false},
+    });
     assert_eq!(
         (&starter["passed"], &starter["checks"][0]),
         (&json!(0), &expected)
@@ -84,12 +114,14 @@ fn task_checks_record_a_pupils_progress() {
         }
     }
 
+    checks_start_from_the_teachers_files(&teacher, &ada);
+
     for (ending, passed, expected_error) in [
         ("import os; os._exit(0)", 1, "ended before the check"),
         ("exit()", 1, "needs `double`"),
         ("double = abs", 1, "`double(2)` should be `4`, but it is `2`."),
         (&format!("{DOUBLE}1 / 0"), 0, "divided by zero"),
-        ("input(); input()", 0, "more input"),
+        ("input(); input()", 1, "more input"),
         ("while True: print('x' * 999)", 0, "printed too much"),
         (
             &format!("{DOUBLE}open('note.txt', 'x').write('once')\nexit()"),

@@ -10,6 +10,7 @@ const { keyboard } = require("./keyboard.js");
 const { attach } = require("./streams.js");
 
 const { terminal } = host;
+const check = terminal.isCheck ? require("./check.js") : undefined;
 const HANDLER_HINT = "handler.js defines a handler, which only runs when the function is called. Send it a request to try it.\n";
 
 /** The rejected promises that have no handler yet. @type {Map<unknown, unknown>} */
@@ -25,11 +26,13 @@ function exit(code) {
     isExiting = true;
     process.emit("exit", code);
   }
+  check?.report();
   return terminal.exit(process.exitCode & 255);
 }
 
 /** @param {unknown} reason */
 function fail(reason) {
+  check?.excuse(reason);
   const { headers, content } = require("../calls/failures.js").explained(500, reason);
   const traceback = reason instanceof Error ? `${reason}${require("../node/inspect.js").framesOf(reason)}\n` : content;
   host.write(traceback, true);
@@ -79,7 +82,8 @@ hooks.input = () => keyboard.rest();
 hooks.callNumber = () => 1;
 input.standard = keyboard;
 input.addGlobals((question = "") => {
-  if (!terminal.isCheck) host.write(String(question), false);
+  if (check) return check.ask(question);
+  host.write(String(question), false);
   return keyboard.line();
 });
 process.argv.push(...terminal.args);

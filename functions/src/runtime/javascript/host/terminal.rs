@@ -25,6 +25,8 @@ pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> R
     terminal.set("setRawMode", Func::from(|is_raw| set_raw_mode(is_raw).is_ok()))?;
     terminal.set("size", Func::from(size))?;
     terminal.set("exit", Func::from(exit))?;
+    let sender = console.clone();
+    terminal.set("sendEvent", Func::from(move |json: String| sender.send(&json)))?;
     let report = move |head: String, body: Content| console.report_failure(&head, &body.0);
     terminal.set("reportFailure", Func::from(report))?;
     let shared = tasks.clone();

@@ -76,6 +76,7 @@ export const terminal: {
   setRawMode(isRaw: boolean): boolean;
   size(): [columns: number, rows: number];
   reportFailure(headers: string, body: Content): void;
+  sendEvent(json: string): void;
   exit(code: number): never;
 };
 

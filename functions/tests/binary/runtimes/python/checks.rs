@@ -1,23 +1,40 @@
 //! Tests running a task's checks against Python programs.
 
 use std::fs;
-use std::io::Read;
 use std::os::unix::net::UnixListener;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use super::{KIT, functions};
 
-/// Runs a check and returns the verdict (`passes`, `no proof` or an explanation) and the program's output.
-fn check(program: &str, assertions: Option<&str>) -> (String, String) {
+pub(super) struct Checked {
+    /// `passes`, `no proof` or an explanation.
+    pub(super) verdict: String,
+    output: String,
+    events: Vec<Value>,
+}
+
+fn check(program: &str, assertions: Option<&str>) -> Checked {
+    check_with_input(program, "Ada\n", assertions)
+}
+
+pub(super) fn check_with_input(program: &str, typed: &str, assertions: Option<&str>) -> Checked {
+    thread_local! {
+        static BYTE_CODE: NamedTempFile = {
+            let file = NamedTempFile::new().unwrap();
+            let compiled = functions().args(["runtime", "python-byte-code"]).output().unwrap();
+            fs::write(&file, compiled.stdout).unwrap();
+            file
+        };
+    }
     let folder = TempDir::new().unwrap();
     let [code, socket, check, input] =
         ["code", "socket", "check", "input"].map(|name| folder.path().join(name));
     fs::create_dir(&code).unwrap();
     fs::write(code.join("handler.py"), program).unwrap();
-    fs::write(&input, "Ada\n").unwrap();
+    fs::write(&input, typed).unwrap();
     let assertions = assertions.map(|python| json!({"python": python, "proof": "passes"}));
     fs::write(&check, json!(assertions).to_string()).unwrap();
     let listener = UnixListener::bind(&socket).unwrap();
@@ -28,20 +45,28 @@ fn check(program: &str, assertions: Option<&str>) -> (String, String) {
         .env("TMPDIR", folder.path())
         .env("BRAMBLE_CONSOLE", socket)
         .env("BRAMBLE_CONSOLE_CHECK", check)
+        .env(
+            "BRAMBLE_PYTHON_BYTE_CODE",
+            BYTE_CODE.with(|file| file.path().to_owned()),
+        )
         .envs([KIT])
         .stdin(fs::File::open(input).unwrap())
         .stderr(Stdio::inherit())
         .output()
         .unwrap();
-    let mut line = String::new();
-    if let Ok((mut connection, _)) = listener.accept() {
-        connection.read_to_string(&mut line).unwrap();
-    }
-    let event: Value = serde_json::from_str(&line).unwrap_or_default();
+    let connections = listener.incoming().map_while(Result::ok);
+    let events: Vec<Value> = connections
+        .filter_map(|connection| serde_json::from_reader(connection).ok())
+        .collect();
+    let event = events.last().cloned().unwrap_or_default();
     assert_eq!(result.status.success(), event["type"] != "failure", "{program}");
     let verdict = event["proof"].as_str().or(event["body"].as_str());
     let output = String::from_utf8(result.stdout).unwrap();
-    (verdict.unwrap_or("no proof").to_owned(), output)
+    Checked {
+        verdict: verdict.unwrap_or("no proof").to_owned(),
+        output,
+        events,
+    }
 }
 
 #[test]
@@ -49,7 +74,7 @@ fn pupil_program_cannot_bypass_the_assertions_of_a_task() {
     for case in include_str!("checks.txt").split("\n== ").skip(1) {
         let (expected, rest) = case.split_once('\n').unwrap();
         let (program, assertions) = rest.split_once("\n--\n").unwrap();
-        let (verdict, _) = check(program, Some(assertions));
+        let verdict = check(program, Some(assertions)).verdict;
         assert!(verdict.starts_with(expected), "{case}\n\n{verdict}");
     }
 }
@@ -58,6 +83,19 @@ fn pupil_program_cannot_bypass_the_assertions_of_a_task() {
 fn checked_output_omits_prompts_and_text_printed_by_assertions() {
     let program = "def greet(): print('Hello,', name)\nname = input('Name? ')\ngreet()\nexit()";
     for assertions in [None, Some("greet()")] {
-        assert_eq!(check(program, assertions).1, "Hello, Ada\n");
+        assert_eq!(check(program, assertions).output, "Hello, Ada\n");
     }
+}
+
+#[test]
+fn check_reports_printed_prompts_the_end_of_input_and_compared_texts() {
+    let program = "print('Name? ', end='')\nprint('Hi', input())\nage = input()";
+    let dialogue = json!({"type": "dialogue", "prompts": [[0, 6]], "end": 13});
+    assert_eq!(check(program, None).events[0], dialogue);
+    let compared =
+        json!({"type": "compared", "subject": null, "expected": "Ben", "actual": "Hi Ada", "is_part": true});
+    assert_eq!(
+        check(program, Some("assert 'Ben' in output")).events[..2],
+        [dialogue, compared]
+    );
 }

@@ -5,16 +5,17 @@ The controller compares the output. Assertions run here, after the program, and 
 
 import _socket
 import builtins
-import io
+import functools
 import json
 import posix
 import sys
 
 from _bramble import Mistake, calls, console, main, setting
-from _bramble.check import clock, store
+from _bramble.check import clock, dialogue, store
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any, NoReturn
 
 # `signal` would import `enum`.
@@ -23,47 +24,22 @@ signal = __import__("_signal")
 MAX_CPU_S = 10
 # The exit code after that time, which the controller knows.
 OUT_OF_TIME = 124
-# The controller's limit for the output.
-MAX_OUTPUT_BYTES = 64 << 10
 HARDWARE = ("/dev/gpio", "/dev/i2c", "/dev/spi")
 
-printed = bytearray()
 read_line = input
 # A program that retries after every error would ask for input until it is stopped. It may find none this many times.
 MAX_ATTEMPTS = 100
-attempts_left = MAX_ATTEMPTS
+# How much had been printed at each of those attempts.
+attempts: list[int] = []
+# Ends the program and judges it. It is unset once the program has ended.
+finish: "Callable[[], NoReturn] | None" = None
 # The program may replace built-in functions, but neither the assertions nor this module must notice.
 live_builtins = vars(builtins)
 original_builtins = live_builtins.copy()
 
 
-class Output(io.RawIOBase):
-    """Keeps a copy of what is printed. Only the program's own output is passed on, not that caused by assertions."""
-
-    def __init__(self, is_passed_on: bool) -> None:
-        self.is_passed_on, self.name = is_passed_on, "<stdout>"
-
-    def writable(self) -> bool:
-        return True
-
-    def fileno(self) -> int:
-        return 1
-
-    def write(self, data: "Any") -> int:
-        rest = data = bytes(memoryview(data))
-        printed.extend(data[: MAX_OUTPUT_BYTES - len(printed)])
-        while rest and self.is_passed_on:
-            rest = rest[posix.write(1, rest) :]
-        return len(data)
-
-    def install(self) -> None:
-        stream = io.TextIOWrapper(self, "utf-8", "replace", write_through=True)
-        vars(sys).update(stdout=stream, __stdout__=stream)
-
-
 def ask(prompt: object = "", /) -> str:
     """Replaces `input`, and leaves out its prompt."""
-    global attempts_left
     try:
         return read_line()
     except EOFError:
@@ -72,8 +48,14 @@ def ask(prompt: object = "", /) -> str:
         caller = sys._getframe(1)
         if (caller.f_code.co_filename, caller.f_code.co_name) == (main.FILE, "<module>") and is_final_pause(caller.f_lineno):
             return ""
-        attempts_left -= 1
-        if not attempts_left:
+        attempts.append(len(dialogue.printed))
+        # Without a question, the program may be reading to the end on purpose.
+        if prompt:
+            dialogue.end = attempts[0]
+        if len(attempts) >= MAX_ATTEMPTS:
+            if finish:
+                dialogue.cut(attempts[0])
+                finish()
             abort(Mistake("check-no-input"))
         raise
 
@@ -90,9 +72,18 @@ def send(event: "dict[str, object]") -> None:
     connection.close()
 
 
+def end_dialogue() -> None:
+    """Tells the controller, once, which parts of the output to ignore."""
+    global finish
+    calls.flush()
+    if finish and (dialogue.prompts or dialogue.end is not None):
+        send({"type": "dialogue", "prompts": dialogue.prompts, "end": dialogue.end})
+    finish = None
+
+
 def fail(response: tuple[str, bytes], status: int = 1) -> "NoReturn":
     """Sends an explanation and exits, without raising anything that the program could catch."""
-    calls.flush()
+    end_dialogue()
     send(console.failure_event(*response))
     posix._exit(status)
 
@@ -115,9 +106,29 @@ def crash(error: BaseException, handle: object = None) -> "NoReturn":
         main.release_memory(error)
     from _bramble.failure import failed
 
-    if isinstance(error, EOFError) and attempts_left < MAX_ATTEMPTS:
+    if isinstance(error, EOFError) and attempts:
         error = Mistake("check-no-input").with_traceback(error.__traceback__)
     fail(failed(error, handle, is_logged=False))
+
+
+def forward_map() -> None:
+    """Lets assertions replace `bramble.map`, even if the program has imported it by name."""
+    module = vars(__import__("bramble"))
+    original, is_forwarding = module["map"], False
+
+    @functools.wraps(original)
+    def relay(*arguments: object, **options: object) -> object:
+        nonlocal is_forwarding
+        # The replacement may call the function that it has replaced.
+        if is_forwarding or module["map"] is relay or sys._getframe(1).f_code.co_filename == clock.ASSERTIONS_FILE:
+            return original(*arguments, **options)
+        is_forwarding = True
+        try:
+            return module["map"](*arguments, **options)
+        finally:
+            is_forwarding = False
+
+    module["map"] = relay
 
 
 def prepare() -> "dict[str, str] | None":
@@ -129,7 +140,8 @@ def prepare() -> "dict[str, str] | None":
     console.prepare()
     clock.install()
     store.install()
-    Output(is_passed_on=True).install()
+    dialogue.install()
+    forward_map()
     live_builtins["input"] = ask
     original_builtins.update(live_builtins)
     sys.addaudithook(guard_hardware)
@@ -150,11 +162,14 @@ def execute() -> None:
             mistake = Mistake("exit-status", status=error.code) if is_status else Mistake("exit-message", message=error.code)
             crash(mistake.with_traceback(error.__traceback__))
     except BaseException as error:
-        crash(error)
+        if not (isinstance(error, EOFError) and attempts):
+            crash(error)
+        dialogue.cut(attempts[-1])
 
 
 def run() -> None:
     """Runs the program and then the assertions."""
+    global finish
     assertions = prepare()
     test = None
     if assertions:
@@ -164,14 +179,15 @@ def run() -> None:
 
     def conclude() -> "NoReturn":
         live_builtins.update(original_builtins)
-        calls.flush()
+        end_dialogue()
         if assertions and test:
             clock.restart(lambda: abort(Mistake("check-endless")))
-            Output(is_passed_on=False).install()
+            dialogue.Output(is_passed_on=False).install()
             test()
             send({"type": "checked", "proof": assertions["proof"]})
         posix._exit(0)
 
+    finish = conclude
     clock.restart(conclude)
     execute()
     # Without assertions, the interpreter exits as usual.
@@ -179,3 +195,4 @@ def run() -> None:
         for thread in clock.other_threads():
             thread.join()
         conclude()
+    end_dialogue()

@@ -1,11 +1,11 @@
 """Runs a check's assertions with the program's variables, and explains the first one that fails."""
 
-import ast
 import json
 import sys
 
 from _bramble import Mistake, check
-from _bramble.check import clock
+from _bramble.check import clock, dialogue, typography
+from _bramble.check.rewrite import names, rewritten, shown
 from _bramble.failure import is_own, original
 
 TYPE_CHECKING = False
@@ -14,11 +14,14 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
 FILE = clock.ASSERTIONS_FILE
-MAX_SHOWN = 100
+# The controller's limit for texts whose difference it highlights.
+MAX_COMPARED = 4000
 
 
 class FailedAssertionError(AssertionError):
     """An assertion is false. Its argument is the explanation."""
+
+    event: "dict[str, object] | None" = None
 
 
 class Response:
@@ -53,59 +56,39 @@ def pins() -> "Any":
     return __import__("_bramble.check.pins", fromlist=["pin"])
 
 
-def shown(text: str) -> str:
-    line = " ".join(part.strip() for part in text.splitlines())
-    return line if len(line) <= MAX_SHOWN else line[: MAX_SHOWN - 1] + "…"
+def mismatch(key: str, code: str, expected: object, actual: object) -> FailedAssertionError:
+    error = FailedAssertionError(Mistake(key, code=code, expected=shown(repr(expected)), actual=shown(repr(actual))))
+    if isinstance(expected, str) and isinstance(actual, str) and max(len(expected), len(actual)) <= MAX_COMPARED:
+        subject = None if code == "output" else code
+        error.event = {"type": "compared", "subject": subject, "expected": expected, "actual": actual, "is_part": key == "check-contains"}
+    return error
 
 
-def expect_equal(code: str, is_call: bool, actual: object, expected: object) -> None:
-    if actual == expected:
+def expect_equal(code: str, is_lenient: bool, actual: object, expected: object, is_call: bool) -> None:
+    if actual == expected or (is_lenient and typography.is_equal(actual, expected)):
         return
     if actual is None and is_call:
         raise FailedAssertionError(Mistake("check-no-result", code=code, expected=shown(repr(expected))))
-    raise FailedAssertionError(Mistake("check-equal", code=code, expected=shown(repr(expected)), actual=shown(repr(actual))))
+    raise mismatch("check-equal", code, expected, actual)
 
 
-def expect_within(code: str, expected: object, actual: "Any") -> None:
-    if expected not in actual:
-        raise FailedAssertionError(Mistake("check-contains", code=code, expected=shown(repr(expected)), actual=shown(repr(actual))))
+def expect_within(code: str, is_lenient: bool, expected: object, actual: "Any") -> None:
+    if not (typography.is_within(expected, actual) if is_lenient else expected in actual):
+        raise mismatch("check-contains", code, expected, actual)
 
 
 def reject(code: str, message: object = "") -> None:
     raise FailedAssertionError(" ".join(str(message).split()) or Mistake("check-false", code=code))
 
 
-class Rewriter(ast.NodeTransformer):
-    """Replaces each `assert` with a call that knows its source code and its values."""
-
-    def __init__(self, source: str) -> None:
-        self.source = source
-
-    def code(self, node: ast.expr) -> ast.expr:
-        return ast.Constant(shown(ast.get_source_segment(self.source, node) or ""))
-
-    def visit_Assert(self, node: ast.Assert) -> ast.stmt:
-        def call(name: str, *arguments: ast.expr) -> ast.stmt:
-            return ast.Expr(ast.Call(ast.Name(name, ast.Load()), list(arguments), []))
-
-        test = node.test
-        result: ast.stmt = ast.If(test, [ast.Pass()], [call("__reject", self.code(test), *filter(None, [node.msg]))])
-        if isinstance(test, ast.Compare) and len(test.ops) == 1 and not node.msg:
-            left, right = test.left, test.comparators[0]
-            if isinstance(test.ops[0], ast.Eq):
-                actual, expected = (right, left) if isinstance(left, ast.Constant) else (left, right)
-                result = call("__equal", self.code(actual), ast.Constant(isinstance(actual, ast.Call)), actual, expected)
-            elif isinstance(test.ops[0], ast.In) and not isinstance(right, (ast.Constant, ast.List, ast.Set, ast.Tuple)):
-                result = call("__within", self.code(right), left, right)
-        return ast.fix_missing_locations(ast.copy_location(result, node))
-
-
 class Variables(dict[str, "Any"]):
     """The names that assertions can use. Helpers and built-in functions hide the program's variables."""
 
+    with_prompts = False
+
     def __missing__(self, name: str) -> "Any":
         if name == "output":
-            return "\n".join(line.rstrip() for line in check.printed.decode(errors="replace").rstrip().split("\n"))
+            return typography.composed(dialogue.text(self.with_prompts))
         return vars(self["program"])[name]
 
 
@@ -115,9 +98,13 @@ HELPERS = {
     "press": lambda number: pins().set_button(number, True),
     "release": lambda number: pins().set_button(number, False),
     "wait": clock.advance,
-    "__equal": expect_equal,
-    "__within": expect_within,
-    "__reject": reject,
+    "__equal__": expect_equal,
+    "__within__": expect_within,
+    "__reject__": reject,
+    "__plain__": typography.plain,
+    "__is_within__": typography.is_within,
+    "__lenient__": typography.lenient,
+    "__name__": "__main__",
 }
 
 
@@ -125,6 +112,8 @@ def explain(error: BaseException, source: str) -> "NoReturn":
     """Ends the check with the reason for an exception."""
     check.live_builtins.update(check.original_builtins)
     if isinstance(error, FailedAssertionError):
+        if error.event:
+            check.send(error.event)
         check.abort(error.args[0])
     if isinstance(error, SystemExit):
         check.abort(Mistake("check-exit"))
@@ -135,26 +124,45 @@ def explain(error: BaseException, source: str) -> "NoReturn":
         if trace.tb_frame.f_code.co_filename == FILE:
             line = trace.tb_lineno
         trace = trace.tb_next
+    if isinstance(error, NameError) and dialogue.end is not None:
+        check.abort(Mistake("check-no-input"))
     if isinstance(error, NameError) and "'" in str(error):
         check.abort(Mistake("check-undefined", name=str(error).split("'")[1]))
     code = "".join(source.split("\n")[(line or 1) - 1 :][:1])
     check.abort(Mistake("check-error", code=shown(code), reason=original(error)))
 
 
+def only_reads_output(used: set[str]) -> bool:
+    """Returns whether assertions with these names leave the program as it is, so that they can be repeated."""
+    values = (value for name, value in vars(sys.modules["handler"]).items() if name in used)
+    is_passive = not used & {"program", "request", "press", "release", "wait", "open", "input", "sys"}
+    return "output" in used and is_passive and all(isinstance(value, (str, int, float, list, type(sys))) for value in values)
+
+
 def prepared(source: str) -> "Callable[[], None]":
     """Compiles the assertions before the program can interfere. The result runs them, and returns only if all are true."""
     try:
-        code = compile(Rewriter(source).visit(ast.parse(source, FILE)), FILE, "exec")
+        tree = rewritten(source, FILE)
+        code = compile(tree, FILE, "exec")
     except (SyntaxError, ValueError) as error:
         explain(error, source)
 
-    def test() -> None:
+    def attempt(with_prompts: bool) -> "BaseException | None":
         variables = Variables(check.original_builtins, **HELPERS, program=sys.modules["handler"])
+        variables.with_prompts = with_prompts
         # A tracing function could jump over an assertion.
         sys.settrace(None)
         try:
             exec(code, variables)
         except BaseException as error:
+            return error
+        return None
+
+    def test() -> None:
+        if (error := attempt(with_prompts=False)) is None:
+            return
+        # An unfinished line before `input` may have been a result after all.
+        if not (dialogue.prompts and only_reads_output(names(tree))) or attempt(with_prompts=True) is not None:
             explain(error, source)
 
     return test

@@ -45,7 +45,7 @@ def skip(seconds: float) -> None:
     """Sleeps on the simulated clock."""
     global sleeps
     sleeps += 1
-    if sleeps > MAX_SLEEPS and "gpiozero" in sys.modules:
+    if sleeps > MAX_SLEEPS and ("gpiozero" in sys.modules or "RPi.GPIO" in sys.modules):
         on_endless()
     advance(seconds)
 

@@ -1,0 +1,54 @@
+// Records where a checked program asks for input, so that the controller can tell its prompts from its output.
+const { asBytes } = require("../node/bytes.js");
+const hooks = require("../node/hooks.js");
+const { terminal } = require("../node/host.js");
+const { keyboard } = require("./keyboard.js");
+
+const NEWLINE = 10;
+const MAX_PROMPTS = 1000;
+/** A program that asks until it gets an answer is ended after finding no input this many times. */
+const MAX_ATTEMPTS = 100;
+const NO_INPUT = ["javascript.check-no-input", "javascript.no-answer"];
+
+/** Positions are in bytes of output. @type {{ type: string, prompts: number[][], end?: number }} */
+const dialogue = { type: "dialogue", prompts: [] };
+let [printed, lineStart, attempts] = [0, 0, 0];
+/** @type {number | undefined} */
+let firstAttempt;
+
+const { write } = hooks;
+hooks.write = (content, isError) => {
+  if (!isError) {
+    const bytes = asBytes(content);
+    if (bytes.includes(NEWLINE)) lineStart = printed + bytes.lastIndexOf(NEWLINE) + 1;
+    printed += bytes.length;
+  }
+  write(content, isError);
+};
+
+const { line } = keyboard;
+keyboard.line = () => {
+  if (lineStart < printed && dialogue.prompts.length < MAX_PROMPTS) dialogue.prompts.push([lineStart, printed]);
+  lineStart = printed;
+  return line();
+};
+
+/** Reads a line without showing the question. @param {unknown} question */
+function ask(question) {
+  const answer = keyboard.line();
+  if (answer !== null) return answer;
+  firstAttempt ??= printed;
+  attempts += 1;
+  if (question || attempts === MAX_ATTEMPTS) dialogue.end = firstAttempt;
+  if (attempts === MAX_ATTEMPTS) hooks.exit(0);
+  return null;
+}
+
+/** Ends the program without an error if it has only run out of input. @param {any} reason */
+function excuse(reason) {
+  if (!NO_INPUT.includes(reason?.i18n?.id)) return;
+  dialogue.end = printed;
+  hooks.exit(0);
+}
+
+module.exports = { ask, excuse, report: () => terminal.sendEvent(JSON.stringify(dialogue)) };
