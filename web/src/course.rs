@@ -175,6 +175,7 @@ mod tests {
                 assert_eq!(source.check(), Ok(()), "{name}");
                 assert_ne!(title, name);
                 assert!(!tasks::checks(&source).unwrap().is_empty(), "{name}");
+                assert!(tasks::warnings(&source).is_empty(), "{name}");
                 assert!(!tasks::answer(&source).unwrap().contains("mypy"), "{name}");
             }
         }

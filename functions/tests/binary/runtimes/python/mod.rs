@@ -4,6 +4,7 @@ mod byte_code;
 mod checks;
 mod console;
 mod console_kit;
+mod course;
 mod handlers;
 mod map;
 mod mistakes;
