@@ -3,7 +3,7 @@
 use std::fmt;
 
 use api::{
-    Cpu, Devices, Memory, Message, Platform, ToMessage, message, nodes::facts::EngineKind,
+    Cpu, Device, Devices, Memory, Message, Platform, ToMessage, message, nodes::facts::EngineKind,
     packages::PythonFacts,
 };
 
@@ -160,6 +160,20 @@ impl ToMessage for Reason {
                 "the function needs {devices}, but this node's engine (process) does not support devices; install Docker on it",
                 devices = lacking
             ),
+            Self::NoDevices { lacking, .. } if lacking.iter().any(|device| device == Device::Spi) => {
+                message!(
+                    "placement.spi-off",
+                    "it has no {devices}, which the function needs; to turn SPI on, add `dtoverlay=spi` to config.txt on its card (`dtoverlay=spi-pi5` on a Pi 5, `dtparam=spi=on` on Raspberry Pi OS) and restart it",
+                    devices = lacking
+                )
+            }
+            Self::NoDevices { lacking, .. } if lacking.iter().any(|device| device == Device::I2c) => {
+                message!(
+                    "placement.i2c-off",
+                    "it has no {devices}, which the function needs; to turn I²C on in Raspberry Pi OS, run `sudo raspi-config nonint do_i2c 0`, which adds `dtparam=i2c_arm=on` to config.txt",
+                    devices = lacking
+                )
+            }
             Self::NoDevices { lacking, .. } => message!(
                 "placement.devices-missing",
                 "it has no {devices}, which the function needs",

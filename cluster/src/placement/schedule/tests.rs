@@ -230,6 +230,15 @@ fn every_requested_device_must_be_allowed_on_the_node() {
 }
 
 #[test]
+fn a_node_without_a_bus_says_how_to_turn_it_on() {
+    let world = bramble().node_with(1, 924, offers("gpio"));
+    for (bus, advice) in [("spi", "`dtoverlay=spi`"), ("i2c", "`dtparam=i2c_arm=on`")] {
+        let text = refusal(&world, &BLINK.replace("gpio", bus));
+        assert!(text.contains(advice), "{text}");
+    }
+}
+
+#[test]
 fn a_node_without_docker_reports_that_it_does_not_support_devices() {
     let world = bramble()
         .node_with(1, 924, |facts| facts.engine = EngineKind::Process)
