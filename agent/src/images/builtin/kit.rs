@@ -62,8 +62,8 @@ const NAMES: [&str; 25] = [
     "zipp",
 ];
 
-/// The distributions whose metadata is named differently from their module.
-const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
+/// The distributions whose metadata is named differently from their module's file or folder.
+const DISTRIBUTIONS: [&str; 4] = ["paho_mqtt", "pillow", "pyserial", "spidev"];
 
 /// System libraries that wheels expect to find. They are listed here because Python itself might not depend on them.
 const WHEEL_LIBRARIES: [&str; 8] = [
@@ -93,7 +93,9 @@ impl Kit {
     /// shared libraries.
     pub(super) fn find(python: &mut Program, program: &Path, libraries: &Path, suffix: &str) -> Self {
         let packages = Path::new(PACKAGES);
-        for name in entries(packages) {
+        // This module is a single compiled file, which needs only the C library.
+        let spidev = format!("spidev{suffix}");
+        for name in entries(packages).into_iter().chain([spidev]) {
             let link = Path::new(MODULES).join(&name);
             python.links.insert(link, packages.join(name));
         }

@@ -25,6 +25,12 @@ const PROGRAM: &str = "/usr/bin/python3";
 /// Debian's location for TLS certificates.
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
+/// The description of the console's terminal, which `curses` needs, in Debian 13 and Debian 12.
+const TERMINFO: [&str; 2] = [
+    "/usr/share/terminfo/x/xterm-256color",
+    "/lib/terminfo/x/xterm-256color",
+];
+
 /// The path inside an image layer at which the Python runtime looks for its [`byte_code`].
 pub(super) const BYTE_CODE: &str = "usr/lib/bramble-python.bin";
 
@@ -119,7 +125,8 @@ fn collect_files(needs: &Dependencies) -> io::Result<Program> {
         python.add(library)?;
     }
     // The loader's library cache and the time zone data.
-    for path in ["/etc/ld.so.cache", "/usr/share/zoneinfo", CERTIFICATES].map(Path::new) {
+    let data = ["/etc/ld.so.cache", "/usr/share/zoneinfo", CERTIFICATES];
+    for path in data.into_iter().chain(TERMINFO).map(Path::new) {
         if path.exists() {
             python.add(path)?;
         }
