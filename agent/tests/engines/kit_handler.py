@@ -44,6 +44,12 @@ def use_hardware_libraries() -> None:
     led = import_module("gpiozero").PWMLED(17)
     led.pulse()
     assert import_module("smbus2").i2c_msg.write(0x48, [1, 2]).len == 2
+    gpio = import_module("RPi.GPIO")
+    gpio.setmode(gpio.BOARD)
+    gpio.setup(13, gpio.OUT, initial=gpio.HIGH)
+    assert gpio.input(13) == 1
+    import_module("smbus").SMBus().close()
+    import_module("spidev").SpiDev().close()
     port = import_module("serial").serial_for_url("loop://")
     port.write(b"hi")
     assert port.read(2) == b"hi"
@@ -56,5 +62,6 @@ def handle(event: object, context: object) -> str:
     use_pillow()
     use_pygal()
     use_hardware_libraries()
+    import_module("curses").setupterm("xterm-256color", 2)
     assert "pip" not in os.listdir(os.environ["BRAMBLE_PYTHON_KIT"])
     return "the kit works"

@@ -36,10 +36,11 @@ macro_rules! modules {
 /// Bramble's own Python modules. They take precedence over the standard library and the preinstalled packages (the
 /// kit). Each is loaded when it is first imported.
 const MODULES: &[(&str, &str)] = modules! {
-    "": bramble;
-    "_bramble/": __init__ calls channel explain failure flask_context form handler interactive kit layout lines
-        main media outline pictures pins probes processes request response script svg syntax texts threads
-        to_json workspace writes;
+    "": bramble smbus;
+    "RPi/": __init__ GPIO _board _channel;
+    "_bramble/": __init__ buses calls channel explain failure flask_context form handler interactive kit layout
+        lines main media outline pictures pins probes processes request response script svg syntax texts
+        threads to_json workspace writes;
     "_bramble/check/": __init__ assertions clock dialogue pins rewrite store typography;
     "_bramble/cloudpickle/": __init__ cloudpickle;
     "_bramble/console/": __init__ events full_screen passwords pins terminal;

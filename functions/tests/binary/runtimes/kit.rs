@@ -1,6 +1,7 @@
-//! Tests the `turtle` module and gpiozero's pin factory, which are part of the kit (the bundled Python libraries). The
+//! Tests the `turtle` module, pins and buses, which are part of the kit (the bundled Python libraries). The
 //! container engine's tests cover the rest of the kit.
 
+use std::process::Command;
 use std::thread;
 
 use super::{UserFunction, outcome};
@@ -135,6 +136,59 @@ fn gpiozero_controls_the_header_pins() {
             scope.spawn(|| check("again"));
         }
     });
+}
+
+#[test]
+fn rpi_gpio_controls_the_header_pins() {
+    let files = [
+        ("handler.py", include_str!("kit/worksheet.py")),
+        ("gpiod.py", include_str!("kit/fake_gpiod.py")),
+    ];
+    let function = with_kit(&files, "");
+    for name in ["numbering", "edges", "pwm", "refusals"] {
+        assert_eq!(function.running.post("/", name.as_bytes()).text(), "ok", "{name}");
+    }
+}
+
+#[test]
+fn buses_transfer_data_and_explain_their_errors() {
+    let folder = tempfile::tempdir().unwrap();
+    let [source, library] = ["buses.c", "buses.so"].map(|name| folder.path().join(name));
+    std::fs::write(&source, include_str!("kit/fake_buses.c")).unwrap();
+    let mut compiler = Command::new("cc");
+    compiler
+        .args(["-shared", "-fPIC", "-o"])
+        .args([&library, &source]);
+    assert!(compiler.status().unwrap().success());
+    let variables = [
+        ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
+        ("LD_PRELOAD", library.to_str().unwrap()),
+    ];
+    let files = [("handler.py", include_str!("kit/sensors.py"))];
+    let function = UserFunction::start_with("python", "60s", &variables, &files);
+    let result = |code: &str| function.running.post("/", code.as_bytes()).text();
+    assert_eq!([result("i2c()"), result("spi()")], ["ok", "ok"]);
+    for (code, advice) in [
+        ("smbus.SMBus(1).read_byte(0x27)", "answers at the address 0x27"),
+        ("smbus.SMBus(3)", "`dtparam=i2c_arm=on`"),
+        ("open('/dev/i2c-3')", "I²C under Devices"),
+        ("spidev.SpiDev(0, 1)", "`dtoverlay=spi`"),
+    ] {
+        let text = result(code);
+        assert!(text.contains(advice), "{code}: {text}");
+    }
+}
+
+#[test]
+fn own_modules_replace_the_hardware_libraries() {
+    let script = "import RPi.GPIO, smbus, spidev\nprint(RPi.GPIO.OWN, smbus.OWN, spidev.OWN)\n";
+    let files = [
+        ("handler.py", script),
+        ("RPi/GPIO.py", "OWN = 1"),
+        ("smbus.py", "OWN = 2"),
+        ("spidev.py", "OWN = 3"),
+    ];
+    assert_eq!(with_kit(&files, "").running.get("/").text(), "1 2 3\n");
 }
 
 #[test]

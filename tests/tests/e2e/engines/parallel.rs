@@ -206,7 +206,7 @@ const PYTHON: &[(&str, &str)] = &[
     // The job item times out after ten seconds, but the program that started the job keeps running.
     (
         "def f(n):\n while n: time.sleep(1)\nprint(bramble.map(f, [1, 0], return_exceptions=True))",
-        "line 3: this was still running after 10s and was stopped. Check for an infinite loop.'), None]",
+        "line 3: this was still running after 10s and was stopped. If an item needs longer, raise the time limit `exec_timeout`. Otherwise, check for an infinite loop.'), None]",
     ),
     (
         "def handle(text):\n return str(len(bramble.map(time.sleep, [1] * 11)) * 7)",

@@ -6,12 +6,13 @@ An idle replica must stay small, so the modules that it needs import only what i
 imported when a call needs it.
 """
 
+import _imp
 import posix
 import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Container
     from importlib.machinery import ModuleSpec
     from types import CodeType, ModuleType
     from typing import Any
@@ -22,6 +23,8 @@ compiled: "Callable[[str], CodeType]" = globals()["compiled"]
 
 # Set by `configure`.
 folder: str
+# The first entry of `sys.path`, where programs expect their own folder. Imports skip it.
+first_entry: str
 initial_environment: dict[bytes, bytes]
 packages: list[str]
 template: str
@@ -42,7 +45,11 @@ ADAPTERS = {
     "matplotlib.figure": "_bramble.pictures",
     "matplotlib.pyplot": "_bramble.pictures",
     "pygal.graph.public": "_bramble.pictures",
+    "smbus2.smbus2": "_bramble.buses",
+    "spidev": "_bramble.buses",
 }
+# A function's own file or package takes precedence over these modules of the runtime.
+REPLACEABLE = ("RPi", "RPi.GPIO", "smbus")
 
 
 class Mistake(Exception):
@@ -57,22 +64,32 @@ def setting(name: str) -> str:
     return posix.environ.get(name.encode(), b"").decode(errors="surrogateescape")
 
 
+def search(name: str, path: object, skipped: "Container[str]" = ()) -> "ModuleSpec | None":
+    """Looks for a module's file in its package's `path`, or else in `sys.path`."""
+    if path is None:
+        path = [entry for entry in sys.path if entry is not first_entry and entry not in skipped]
+    spec: ModuleSpec | None = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name, path)
+    return spec
+
+
 class Importer:
-    """Finds and loads Bramble's own modules."""
+    """Loads Bramble's own modules, and finds those in `sys.path`."""
 
     @classmethod
     def find_spec(cls, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
         spec: ModuleSpec | None = None
+        if name in REPLACEABLE and (spec := search(name, path, kit_folders)) and (spec.origin or name == "RPi"):
+            return spec
         if name in names:
             is_package = any(other.startswith(name + ".") for other in names)
             spec = sys.modules["_frozen_importlib"].ModuleSpec(name, cls, is_package=is_package)
-        elif name in ("PIL", "gpiod", "numpy"):
-            from _bramble.kit import prepare
+        elif name in ADAPTERS or (path is None and not _imp.is_builtin(name) and not _imp.is_frozen(name)):
+            if name in ("PIL", "gpiod", "numpy"):
+                from _bramble.kit import prepare
 
-            prepare(name)
-        elif name in ADAPTERS:
-            spec = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name, path)
-            if spec and hasattr(spec.loader, "path"):
+                prepare(name)
+            spec = search(name, path)
+            if name in ADAPTERS and spec and hasattr(spec.loader, "path"):
                 cls.adapt_after_loading(spec.loader, ADAPTERS[name])
         return spec
 
@@ -104,11 +121,13 @@ sys.meta_path.insert(0, Importer)
 
 def configure(code: str) -> None:
     """Reads the settings of the function in the folder `code`, which is empty in a parent interpreter."""
-    global folder, initial_environment, packages, template, like_flask, like_openfaas
+    global folder, first_entry, initial_environment, packages, template, like_flask, like_openfaas
     folder, initial_environment = code + "/", dict(posix.environ)
     template = setting("handler_template")
     like_flask = template in ("python3-http", "python3-flask")
     like_openfaas = like_flask or template == "python3"
     packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
-    # The standard library comes first, so that neither an `email.py` nor an obsolete wheel of `typing` can break it.
-    sys.path[:] = filter(None, [*standard_folders, *packages, code, *kit_folders])
+    # This is equal to `code`, but a different object.
+    first_entry = folder[:-1]
+    # The standard library is searched first, so that neither an `email.py` nor an obsolete wheel of `typing` can break it.
+    sys.path[:] = filter(None, [first_entry, *standard_folders, *packages, code, *kit_folders])

@@ -10,7 +10,7 @@ import errno
 import os
 import sys
 
-from _bramble import Mistake, folder, in_console, kit_folders, names
+from _bramble import Mistake, buses, folder, in_console, kit_folders, names
 from _bramble.failure import is_own
 
 TYPE_CHECKING = False
@@ -29,27 +29,28 @@ ORIGINS = {
     "gpiozero": "LED PWMLED Button Buzzer",
     "PIL": "Image ImageDraw",
 }
-ALIASES = {"np": "numpy as np", "pd": "pandas as pd", "plt": "matplotlib.pyplot as plt"}
+ALIASES = {"np": "numpy as np", "pd": "pandas as pd", "plt": "matplotlib.pyplot as plt", "GPIO": "RPi.GPIO as GPIO"}
 KEYWORDS = {"true": "True", "false": "False", "TRUE": "True", "FALSE": "False", "none": "None", "null": "None", "nil": "None"}
 # Modules whose package on PyPI has another name, or whose name looks like a typing error.
 PACKAGES = {
     **{"PIL": "pillow", "cv2": "opencv-python-headless", "yaml": "PyYAML", "bs4": "beautifulsoup4", "sklearn": "scikit-learn"},
     **{"skimage": "scikit-image", "dateutil": "python-dateutil", "dotenv": "python-dotenv", "jwt": "PyJWT", "serial": "pyserial"},
     **{"Crypto": "pycryptodome", "paho": "paho-mqtt", "psycopg2": "psycopg2-binary", "docx": "python-docx", "usb": "pyusb"},
-    **{"OpenSSL": "pyOpenSSL", "attr": "attrs", "git": "GitPython", "github": "PyGithub", "dns": "dnspython", "smbus": "smbus2"},
+    **{"OpenSSL": "pyOpenSSL", "attr": "attrs", "git": "GitPython", "github": "PyGithub", "dns": "dnspython"},
     **{"slugify": "python-slugify", "telegram": "python-telegram-bot", "barcode": "python-barcode", "fitz": "PyMuPDF"},
     **{name: name for name in ("ujson", "orjson", "hjson", "json5", "grequests", "sympy", "numba")},
 }
 # The kit's modules, with their Debian packages.
-KIT = {name: "python3-" + name for name in ("requests", "numpy", "pygal", "gpiozero", "smbus2", "serial")}
+KIT = {name: "python3-" + name for name in ("requests", "numpy", "pygal", "gpiozero", "smbus2", "spidev", "serial")}
 KIT.update(PIL="python3-pil", gpiod="python3-libgpiod", paho="python3-paho-mqtt")
-COMMON = "random math time datetime json turtle requests numpy pygal gpiozero bramble string statistics".split()
-# The libraries that need a screen or special hardware, with the keys of their explanations.
+COMMON = "random math time datetime json turtle requests numpy pygal gpiozero smbus spidev bramble string statistics".split()
+# The libraries that need a screen, special hardware or their own cluster, with the keys of their explanations.
 UNSUPPORTED = {
     **dict.fromkeys(("tkinter", "_tkinter", "Tkinter", "customtkinter", "guizero", "easygui"), "no-windows"),
     **dict.fromkeys(("pygame", "pgzero", "pgzrun"), "no-pygame"),
     **dict.fromkeys(("p5", "py5"), "no-p5"),
     **dict.fromkeys(("sense_hat", "sense_emu"), "no-sense-hat"),
+    **dict.fromkeys(("mpi4py", "dispy", "pycos"), "use-map"),
 }
 # Methods of other languages, and what Python uses instead.
 FOREIGN = {"length": "len(…)", "size": "len(…)", "push": ".append(…)", "toUpperCase": ".upper()", "toLowerCase": ".lower()"}
@@ -118,6 +119,8 @@ def explain_unsupported(error: BaseException, site: Site) -> "Mistake | None":
     modules = [*(frame.f_globals.get("__name__") for frame in site.below), type(error).__module__]
     if isinstance(error, ModuleNotFoundError):
         modules.append(error.name)
+    elif isinstance(error, ImportError) and "/mpi4py/" in str(error.path):
+        modules.append("mpi4py")
     for module in modules:
         top = str(module).partition(".")[0]
         if top in UNSUPPORTED:
@@ -221,8 +224,8 @@ def explain_import(error: ImportError, site: Site) -> "Mistake | None":
         return None
     if top in ("function", "_function"):
         return Mistake("own-module-missing", file=module.partition(".")[2].replace(".", "/") + ".py")
-    if top == "RPi":
-        return Mistake("use-gpiozero")
+    if top.lower() in ("rpi", "gpio") and not site.below:
+        return Mistake("module-similar", module=module, similar="RPi.GPIO")
     if top != module:
         return None
     if top in KIT and kit_folders:
@@ -292,6 +295,10 @@ def explain_system(error: "Any", site: Site) -> "Mistake | None":
         cause, seen = is_wrapper and (cause.__cause__ or cause.__context__), seen + 1
     if error.errno == errno.ENOSPC:
         return Mistake("no-space")
+    is_i2c = site.below and site.below[-1].f_globals.get("__name__") == "smbus2.smbus2"
+    if is_i2c and error.errno in (errno.EREMOTEIO, errno.ENXIO, errno.EIO, errno.ETIMEDOUT):
+        address = site.below[-1].f_locals.get("i2c_addr")
+        return Mistake("i2c-no-answer", address=f"{address:#04x}") if isinstance(address, int) else None
     if not isinstance(error.filename, (str, bytes, os.PathLike)):
         return None
     file = os.fsdecode(error.filename)
@@ -299,15 +306,21 @@ def explain_system(error: "Any", site: Site) -> "Mistake | None":
         if site.is_within("subprocess", "_execute_child") and file != str(site.below[-1].f_locals.get("cwd")):
             return Mistake("missing-program", name=file)
         if file.startswith(("/var/openfaas/secrets/", "/run/secrets/")):
-            name, folder = os.path.basename(file), os.environ.get("secret_mount_path")
-            if folder and os.path.exists(os.path.join(folder, name)):
+            name, mount = os.path.basename(file), os.environ.get("secret_mount_path")
+            if mount and os.path.exists(os.path.join(mount, name)):
                 return Mistake("moved-secret", name=name)
             return Mistake("missing-secret", name=name)
+        if file.startswith((buses.I2C, buses.SPI)):
+            return buses.NoBus(file)
+        if in_console and file.startswith(("/home/", "~/")) and not file.startswith(folder):
+            return Mistake("missing-home", file=file, name=os.path.basename(file))
         return Mistake("missing-file", file=file)
     if file.startswith(("/dev/", "/sys/", "/proc/")):
         return None
     # If the file can be read, or its folder has no such file, then the code was trying to write.
     was_writing = os.access(file, os.R_OK) or (os.access(os.path.dirname(file) or ".", os.X_OK) and not os.path.exists(file))
     if error.errno == errno.EROFS or (error.errno == errno.EACCES and was_writing and not site.is_within("subprocess", "_execute_child")):
+        if in_console and os.path.dirname(file):
+            return Mistake("not-writable-in-console", file=file, name=os.path.basename(file.rstrip("/")))
         return Mistake("not-writable", file=file)
     return None

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 MAX_VALUE = 200
 MAX_HEADER = 2048
 # The explanations of a timeout that no loop has caused.
-WITHOUT_LOOP = {"timeout": "timeout-waiting", "timeout-script": "timeout-script-waiting"}
+WITHOUT_LOOP = {"timeout": "timeout-waiting", "timeout-item": "timeout-waiting", "timeout-script": "timeout-script-waiting"}
 
 
 def quoted(text: str) -> str:
@@ -161,7 +161,8 @@ def stopped(thread: int, limit: str, cause: str, log: "Log") -> tuple[str, bytes
             frame = frame.f_back
         if places:
             break
-    return with_stack(504, Mistake("timeout", limit=limit), cause, places, log)
+    is_item = getattr(sys.modules.get("_bramble.jobs"), "is_worker", False)
+    return with_stack(504, Mistake("timeout-item" if is_item else "timeout", limit=limit), cause, places, log)
 
 
 def interrupted(status: int, reason: Mistake, cause: str, trace: str, log: "Log") -> tuple[str, bytes]:

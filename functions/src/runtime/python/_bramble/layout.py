@@ -4,7 +4,7 @@ import builtins
 import posix
 import sys
 
-from _bramble import folder, in_console, like_openfaas, names, setting
+from _bramble import REPLACEABLE, folder, in_console, like_openfaas, names, packages, search, setting, standard_folders
 from _bramble.main import PACKAGE, entries
 
 TYPE_CHECKING = False
@@ -85,8 +85,7 @@ def is_hidden(name: str) -> bool:
         return False
     if name + ".py" not in entries and not posix.access(f"{folder}{name}/__init__.py", posix.F_OK):
         return False
-    finder = sys.modules["_frozen_importlib_external"].PathFinder
-    return name in names or finder.find_spec(name, sys.path[: sys.path.index(folder[:-1])]) is not None
+    return (name in names and name not in REPLACEABLE) or search(name, standard_folders + packages) is not None
 
 
 def prefer_own(hidden: set[str]) -> None:

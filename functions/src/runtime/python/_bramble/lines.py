@@ -2,9 +2,11 @@
 # mypy: disable-error-code="import-not-found, import-untyped, misc"
 
 import errno
+import glob
 import os
 import select
 import signal
+import sys
 import threading
 import time
 import traceback
@@ -18,7 +20,7 @@ from gpiozero.pins.local import LocalPiFactory, LocalPiPin
 
 from _bramble import in_console
 from _bramble.kit import Explained
-from _bramble.pins import PATIENCE, NoPins, TakingTurns, users
+from _bramble.pins import HEADER, PATIENCE, PULLED_UP, NoPins, TakingTurns, users
 
 if not hasattr(gpiod, "LineSettings"):
     raise NoPins("pins-old-library")
@@ -30,12 +32,11 @@ EDGES = {"none": Edge.NONE, "rising": Edge.RISING, "falling": Edge.FALLING, "bot
 # The labels of the chips behind the header, each with the revision of a typical board: a Pi 3, 4 and 5.
 BOARDS = {"pinctrl-bcm2835": "a02082", "pinctrl-bcm2711": "c03111", "pinctrl-rp1": "c04170"}
 
-# The chip's other lines control the board itself, such as its SD card.
-HEADER = range(28)
-PULLED_UP = (2, 3)
 CONSUMER = "gpiozero"
 # Stopping a run interrupts it, and kills it a second later. Its outputs are switched off shortly before that.
 CLEANUP_S = 0.7
+# By default, a busy loop in the program would delay each edge of a PWM signal by 5 ms.
+PWM_SWITCH_INTERVAL_S = 0.0001
 
 
 class InUse(Explained, exc.GPIOPinInUse):
@@ -79,6 +80,12 @@ class LineFactory(TakingTurns, LocalPiFactory):
                     pin._request.reconfigure_lines({pin._number: gpiod.LineSettings(direction=Direction.INPUT)})
                     restore.callback(pin._configure)
             time.sleep(1)
+
+    def show(self, pin: Any, device: Any) -> None:
+        """Only simulated pins appear in the console."""
+
+    def _get_spi_class(self, shared: bool, hardware: bool) -> Any:
+        return super()._get_spi_class(shared, hardware and bool(glob.glob("/dev/spidev*")))
 
     def _get_revision(self) -> int:
         return int(os.environ.get("BRAMBLE_BOARD_REVISION") or BOARDS[self.chip.get_info().label], 16)
@@ -215,6 +222,7 @@ class LinePin(LocalPiPin):
                 if self._pulser is None:
                     self._level = 0
                     self._write(0)
+                    sys.setswitchinterval(PWM_SWITCH_INTERVAL_S)
                     self._pulser = threading.Thread(target=self._pulse, daemon=True)
                     self._pulser.start()
             self._lock.notify_all()

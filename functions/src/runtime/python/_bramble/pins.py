@@ -1,6 +1,7 @@
-"""Chooses gpiozero's pin factory, and lets the calls of a function take turns with its pins. Supports gpiozero 1.6 and 2."""
+"""Chooses the pin factory for gpiozero and RPi.GPIO, and lets calls take turns with gpiozero's pins. Supports gpiozero 1.6 and 2."""
 # mypy: disable-error-code="import-not-found, import-untyped, misc"
 
+import functools
 import glob
 import os
 import threading
@@ -16,6 +17,9 @@ from _bramble.kit import Explained
 
 # The number of seconds to wait for a pin that another call is using.
 PATIENCE = 5
+# The chip's other lines control the board itself, such as its SD card.
+HEADER = range(28)
+PULLED_UP = (2, 3)
 
 
 class NoPins(Explained, BadPinFactory):
@@ -80,6 +84,16 @@ def mock_factory() -> Any:
             if panel:
                 panel.remove(self)
 
+        def output_with_state(self, state: float) -> None:
+            # In this order, the level that a pull-up has left is never shown as an output.
+            self._change_state(float(state))
+            self.function = "output"
+
+        def input_with_pull(self, pull: str) -> None:
+            super().input_with_pull(pull)
+            if pull == "floating":
+                self.drive_low()
+
         def _set_function(self, value: str) -> None:
             super()._set_function(value)
             if panel:
@@ -96,9 +110,15 @@ def mock_factory() -> Any:
     class Factory(TakingTurns, MockFactory):
         def reserve_pins(self, requester: Any, *names: Any) -> None:
             super().reserve_pins(requester, *names)
+            for name in names:
+                self.show(self.pin(name), requester)
+
+        def show(self, pin: Any, device: Any) -> None:
             if panel:
-                for name in names:
-                    panel.add(self.pin(name), requester)
+                panel.add(pin, device)
+
+        def _get_spi_class(self, shared: bool, hardware: bool) -> Any:
+            return super()._get_spi_class(shared, hardware=False)
 
     return Factory(pin_class=os.environ.get("GPIOZERO_MOCK_PIN_CLASS", Pin))
 
@@ -106,11 +126,15 @@ def mock_factory() -> Any:
 def factory() -> Any:
     """Returns the pin factory, or None if the function has chosen one of gpiozero's own."""
     chosen = os.environ.get("GPIOZERO_PIN_FACTORY", "").lower()
-    if chosen == "mock" or in_check:
-        return mock_factory()
     # Programs for Raspberry Pi OS often name a local backend that the kit lacks.
-    if chosen not in ("", "lgpio", "native", "rpigpio"):
-        return None
+    return local_factory() if in_check or chosen in ("", "mock", "lgpio", "native", "rpigpio") else None
+
+
+@functools.cache
+def local_factory() -> Any:
+    """Returns the factory for this Pi's real or simulated pins."""
+    if in_check or os.environ.get("GPIOZERO_PIN_FACTORY", "").lower() == "mock":
+        return mock_factory()
     chips = sorted(glob.glob("/dev/gpiochip*"))
     if not chips and in_console:
         from _bramble.console import notify

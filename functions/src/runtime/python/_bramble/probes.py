@@ -10,7 +10,7 @@ import math
 import operator
 import sys
 
-from _bramble import Mistake
+from _bramble import Mistake, in_console
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def probes() -> "Iterator[Probe]":
         yield Mistake("empty-list"), action, []
     yield Mistake("not-in-list"), [].remove, 1
     if "sqlite3" in sys.modules:
-        yield Mistake("database"), sys.modules["sqlite3"].connect, "/dev/null/database"
+        yield Mistake("database-in-console" if in_console else "database"), sys.modules["sqlite3"].connect, "/dev/null/database"
 
 
 def recognise(error: BaseException, site: "Site") -> "Mistake | None":

@@ -48,7 +48,7 @@ class Request:
 
     def drive(self, high: bool) -> None:
         """Changes the level from outside."""
-        assert self.settings.edge_detection == Edge.BOTH
+        assert self.settings.edge_detection in (Edge.BOTH, Edge.RISING if high else Edge.FALLING)
         self.levels.append(high)
         os.write(self.edges, bytes([high]))
 

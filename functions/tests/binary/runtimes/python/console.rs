@@ -140,6 +140,24 @@ exit(3)
 }
 
 #[test]
+fn program_finds_its_folder_and_is_told_to_save_files_there() {
+    let code = "
+import errno, os, sys, tempfile
+print(open(os.path.join(sys.path[0], 'random.py')).read())
+exec('raise error', {'error': OSError(errno.EROFS, 'read-only', '/home/app/scores.txt')})
+";
+    // `tempfile` must still get the standard `random`.
+    let files = [("handler.py", code), ("random.py", "not Python at all")];
+    let mut console = Console::with_files(functions(), &files);
+    let failure = console.next_event().to_string();
+    assert!(failure.contains("file name such as `scores.txt`"), "{failure}");
+    assert!(console.expect_exit(1).starts_with("not Python at all\n"));
+
+    let failure = Console::new("open('/home/nobody/log.txt', 'w')").next_event();
+    assert!(failure.to_string().contains("such as `log.txt`"), "{failure}");
+}
+
+#[test]
 fn terminal_supports_hidden_password_input_and_clearing() {
     let code = "
 import getpass, os, subprocess

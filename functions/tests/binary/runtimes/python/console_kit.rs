@@ -161,6 +161,32 @@ signal.pause()
 }
 
 #[test]
+fn rpi_gpio_uses_the_simulated_pins() {
+    let code = "
+import glob, signal, sys
+import RPi.GPIO as GPIO
+glob.glob = lambda pattern: []
+GPIO.setmode(GPIO.BOARD)
+GPIO.setup(11, GPIO.OUT)
+GPIO.setup(12, GPIO.IN, GPIO.PUD_UP)
+led = GPIO.PWM(11, 100)
+GPIO.add_event_detect(12, GPIO.BOTH, lambda pin: sys.exit(pin) if GPIO.input(pin) else led.start(25))
+print('ready')
+signal.pause()
+";
+    let mut console = Console::new(code);
+    console.wait_for_output("ready");
+    console.send(&json!({"type": "press", "pin": 18, "pressed": true}));
+    let expected = json!([
+        {"pin": 17, "mode": "output", "value": 0.25, "device": "Pin 11 · GPIO"},
+        {"pin": 18, "mode": "input", "value": 1.0, "device": "Pin 12 · GPIO"},
+    ]);
+    while console.next_event()["pins"] != expected {}
+    console.send(&json!({"type": "press", "pin": 18, "pressed": false}));
+    console.expect_exit(12);
+}
+
+#[test]
 fn interrupt_switches_off_gpio_pins_even_if_the_program_catches_it() {
     let code = "
 import atexit, gpiod, time

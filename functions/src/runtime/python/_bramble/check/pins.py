@@ -8,6 +8,8 @@ from _bramble.check import clock
 
 # A PWM pin can change thousands of times.
 MAX_CHANGES = 10_000
+# A loop that polls without sleeping takes this long for this many reads.
+POLL_S, POLL_READS = 0.01, 50
 
 
 class History:
@@ -28,6 +30,8 @@ class History:
 
 histories: dict[int, History] = {}
 in_use: dict[int, Any] = {}
+# The time of the latest read, and the number of reads at that time.
+reads = 0.0, 0
 
 
 def pin(number: int) -> History:
@@ -37,6 +41,23 @@ def pin(number: int) -> History:
 def set_button(number: int, is_pressed: bool) -> None:
     if (found := in_use.get(number)) and found.function == "input":
         (found.drive_low if is_pressed == (found.pull == "up") else found.drive_high)()
+
+
+def count_read() -> None:
+    global reads
+    reads = clock.now, reads[1] + 1 if reads[0] == clock.now else 1
+    if reads[1] >= POLL_READS and threading.current_thread() is threading.main_thread():
+        clock.skip(POLL_S)
+
+
+def wait_for(edge: threading.Event, seconds: "float | None") -> bool:
+    if threading.current_thread() is not threading.main_thread():
+        return edge.wait(seconds)
+    if seconds is None:
+        clock.pause()
+    else:
+        clock.skip(seconds)
+    return edge.is_set()
 
 
 class Recorder:

@@ -1,4 +1,4 @@
-"""Shows gpiozero's mock pins in the console, and lets the user press their buttons."""
+"""Shows the simulated pins in the console, and lets the user press their buttons."""
 
 import queue
 import threading
@@ -38,7 +38,8 @@ class Panel:
         for number, (pin, reference) in sorted(self.devices.copy().items()):
             if (device := reference()) is not None:
                 value = pin.state if is_active_high(pin, device) else 1 - pin.state
-                pins.append({"pin": number, "mode": pin.function, "value": round(float(value), 3), "device": type(device).__name__})
+                label = getattr(device, "_label", type(device).__name__)
+                pins.append({"pin": number, "mode": pin.function, "value": round(float(value), 3), "device": label})
         return [{"type": "pins", "pins": pins}]
 
     def press(self, event: dict[str, Any]) -> None:

@@ -24,7 +24,7 @@ PATH_EVENTS = ("os.chdir", "os.getxattr", "os.listxattr")
 OPAQUE_EVENTS = ("ctypes.dlsym", "os.fork", "os.forkpty", "os.posix_spawn", "os.system", "subprocess.Popen")
 OPAQUE_MODULES = ("_dbm", "_gdbm", "multiprocessing.popen_forkserver", "multiprocessing.popen_spawn_posix")
 # The machine code of these packages leaves it to Python to open data files.
-TRANSPARENT = "PIL charset_normalizer contourpy gmpy2 kiwisolver markupsafe matplotlib numpy pandas scipy yaml".split()
+TRANSPARENT = "PIL charset_normalizer contourpy gmpy2 kiwisolver markupsafe matplotlib numpy pandas scipy spidev yaml".split()
 # A worker starts in the source folder, or in the mirror that `layout` has made of it.
 HOMES = [os.path.realpath(home) + "/" for home in (folder, ".")]
 
@@ -166,7 +166,8 @@ def is_database(description: object) -> bool:
 def has_opaque_module(_count: int) -> bool:
     paths = [str(vars(module).get("__file__")) for module in list(sys.modules.values()) if type(module) is type(sys)]
     roots = [root + "/" for root in (*packages, *kit_folders)]
-    owners = {path[len(root) :].partition("/")[0] for path in paths if path.endswith(".so") for root in roots if path.startswith(root)}
+    compiled = [path[len(root) :] for path in paths if path.endswith(".so") for root in roots if path.startswith(root)]
+    owners = {path.partition("/")[0].partition(".")[0] for path in compiled}
     return not owners.issubset(TRANSPARENT) or any(name in sys.modules for name in OPAQUE_MODULES)
 
 
