@@ -38,6 +38,8 @@ from urllib.parse import unquote, urldefrag, urljoin, urlsplit
 Json = dict[str, Any]
 
 MAX_MEMORY_BYTES = 384 << 20
+# The runtime's own modules stand in for these packages if they have no wheel.
+IN_RUNTIME = {"rpi-gpio": "0.7.1", "smbus": "1.1.post2"}
 WHEEL_NAME = re.compile(r"([\w.]+)-([\w.+!]+)(?:-\d[\w.]*)?-([\w.]+-[\w.]+-[\w.]+)\.whl", re.ASCII)
 
 
@@ -317,6 +319,10 @@ def resolve(mirror: Mirror, target: Target, requirements: list[str], pins: dict[
             if run_pip(mirror, [*options, "--", *requirements]):
                 installed = json.loads(Path("report").read_text())["install"]
                 return [unquote(item["download_info"]["url"].rpartition("/")[2]) for item in installed]
+    without_wheels = mirror.remote.keys() - {plain(file.partition("-")[0]) for file in mirror.offered} - target.kit.keys()
+    if built_in := {package: version for package, version in IN_RUNTIME.items() if package in without_wheels}:
+        target.kit.update(built_in)
+        return resolve(mirror, target, requirements, pins)
     explain(Path("log").read_text(errors="replace"), mirror)
 
 
