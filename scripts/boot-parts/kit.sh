@@ -43,7 +43,7 @@ part_kit() {
   done
 
   deploy_code one no-pins python handler.py <<<$'import gpiod, gpiozero\ngpiozero.LED(17)'
-  until_it "$patience" "advice on how to get pins" responds one no-pins "" bramble.devices=gpio
+  until_it "$patience" "advice on how to get pins" responds one no-pins "" "GPIO pins under Devices"
 
   on one 'docker image ls --format "{{.Repository}} {{.Size}}"' | grep -E '^bramble-internal/(python|javascript) '
   for name in idle-python idle-javascript no-pins; do
