@@ -14,8 +14,7 @@ from _bramble import in_check, in_console, pins
 if in_console:
     from _bramble import console
 if in_check:
-    from _bramble.check import clock
-    from _bramble.check import pins as checked
+    from _bramble.check import clock, loops
 
 Callback = Callable[[int], object]
 
@@ -52,8 +51,8 @@ class Channel:
             self.is_output, self.pull = False, pull
 
     def read(self) -> int:
-        if in_check:
-            checked.count_read()
+        if in_check and not self.is_output:
+            loops.count_read(self.number)
         return int(self.pin.state >= 0.5)
 
     def write(self, level: bool) -> None:
@@ -73,7 +72,7 @@ class Channel:
             self.pin.frequency, self.level = None, False
 
     def detect(self, edges: str, bounce_s: float) -> "Detector":
-        detector = self.detector or Detector(self.name)
+        detector = self.detector or Detector(self.number, self.name)
         detector.bounce_s = bounce_s
         if self.pin.edges != edges:
             self.pin.edges = edges
@@ -93,8 +92,9 @@ class Channel:
 class Detector:
     """Reports an edge at once, and then ignores others for the bounce time. The kernel's debouncing would lose short presses."""
 
-    def __init__(self, name: int) -> None:
-        self.name, self.bounce_s, self.last_edge = name, 0.0, float("-inf")
+    def __init__(self, number: int, name: int) -> None:
+        self.number, self.name = number, name
+        self.bounce_s, self.last_edge = 0.0, float("-inf")
         self.callbacks: list[Callback] = []
         # False if only `wait_for_edge` has used it.
         self.is_added = False
@@ -114,21 +114,23 @@ class Detector:
             waiting.put(self)
 
     def add(self, callback: Callback) -> None:
-        if not in_check:
+        if in_check:
+            loops.has_callbacks = True
+        else:
             start_calling_back()
         self.callbacks.append(callback)
 
     def take(self) -> bool:
         """Returns whether there has been an edge since the last time."""
         if in_check:
-            checked.count_read()
+            loops.count_read(self.number)
         if was_seen := self.seen.is_set():
             self.seen.clear()
         return was_seen
 
     def wait(self, seconds: "float | None") -> bool:
         self.seen.clear()
-        return checked.wait_for(self.seen, seconds) if in_check else self.seen.wait(seconds)
+        return loops.wait_for(self.number, self.seen, seconds) if in_check else self.seen.wait(seconds)
 
 
 waiting: "queue.SimpleQueue[Detector]" = queue.SimpleQueue()

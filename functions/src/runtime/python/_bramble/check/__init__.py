@@ -52,7 +52,9 @@ def ask(prompt: object = "", /) -> str:
         # Without a question, the program may be reading to the end on purpose.
         if prompt:
             dialogue.end = attempts[0]
-        if len(attempts) >= MAX_ATTEMPTS:
+        # Such a program is waiting for its buttons, and an exception would make it clean up its pins.
+        is_waiting = getattr(sys.modules.get("_bramble.check.loops"), "has_callbacks", False)
+        if is_waiting or len(attempts) >= MAX_ATTEMPTS:
             if finish:
                 dialogue.cut(attempts[0])
                 finish()
@@ -187,9 +189,17 @@ def run() -> None:
             send({"type": "checked", "proof": assertions["proof"]})
         posix._exit(0)
 
+    def conclude_endless() -> None:
+        if loops := sys.modules.get("_bramble.check.loops"):
+            loops.examine(conclude)
+        else:
+            conclude()
+
     finish = conclude
-    clock.restart(conclude)
+    clock.restart(conclude_endless)
     execute()
+    if clock.examiner:
+        clock.pause()
     # Without assertions, the interpreter exits as usual.
     if assertions:
         for thread in clock.other_threads():

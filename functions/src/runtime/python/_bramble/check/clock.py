@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from threading import Thread
 
+    from _bramble.check.pins import SimulatedThread
+
 # A program that uses pins often runs for ever. It counts as finished after this many sleeps, or this long in `pause()`.
 MAX_SLEEPS = 1000
 PAUSE_S = 60
@@ -23,6 +25,12 @@ now = 0.0
 alarms: "dict[Callable[[], None], float]" = {}
 sleeps = 0
 on_endless: "Callable[[], object]"
+# The assertions' thread, if they take turns with the program (see `loops`).
+examiner: "SimulatedThread | None" = None
+
+
+def is_examiner() -> bool:
+    return examiner is not None and examiner.thread is sys.modules["threading"].current_thread()
 
 
 def restart(action: "Callable[[], object]") -> None:
@@ -34,6 +42,9 @@ def restart(action: "Callable[[], object]") -> None:
 def advance(seconds: float) -> None:
     """Lets simulated time pass."""
     global now
+    if examiner and is_examiner():
+        examiner.wait(seconds)
+        return
     end = now + seconds
     while alarms and alarms[first := min(alarms, key=alarms.__getitem__)] <= end:
         now = alarms.pop(first)
@@ -44,15 +55,18 @@ def advance(seconds: float) -> None:
 def skip(seconds: float) -> None:
     """Sleeps on the simulated clock."""
     global sleeps
-    sleeps += 1
+    if not examiner or is_examiner():
+        sleeps += 1
     if sleeps > MAX_SLEEPS and ("gpiozero" in sys.modules or "RPi.GPIO" in sys.modules):
         on_endless()
     advance(seconds)
 
 
 def pause() -> None:
-    advance(PAUSE_S)
-    on_endless()
+    while True:
+        advance(PAUSE_S)
+        if not examiner or is_examiner():
+            on_endless()
 
 
 def other_threads() -> "list[Thread]":
@@ -76,7 +90,7 @@ def install() -> None:
         threading = sys.modules.get("threading")
         # Threads take turns by sleeping, so their time must be real.
         is_alone = not threading or (threading.current_thread() is threading.main_thread() and not other_threads())
-        if is_alone and is_called_by_program() and isinstance(seconds, (int, float)) and seconds >= 0:
+        if (is_alone or is_examiner()) and is_called_by_program() and isinstance(seconds, (int, float)) and seconds >= 0:
             skip(seconds)
         else:
             real_sleep(seconds)

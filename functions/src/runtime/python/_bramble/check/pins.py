@@ -4,12 +4,10 @@ import sys
 import threading
 from typing import Any
 
-from _bramble.check import clock
+from _bramble.check import clock, loops
 
 # A PWM pin can change thousands of times.
 MAX_CHANGES = 10_000
-# A loop that polls without sleeping takes this long for this many reads.
-POLL_S, POLL_READS = 0.01, 50
 
 
 class History:
@@ -30,8 +28,6 @@ class History:
 
 histories: dict[int, History] = {}
 in_use: dict[int, Any] = {}
-# The time of the latest read, and the number of reads at that time.
-reads = 0.0, 0
 
 
 def pin(number: int) -> History:
@@ -41,23 +37,7 @@ def pin(number: int) -> History:
 def set_button(number: int, is_pressed: bool) -> None:
     if (found := in_use.get(number)) and found.function == "input":
         (found.drive_low if is_pressed == (found.pull == "up") else found.drive_high)()
-
-
-def count_read() -> None:
-    global reads
-    reads = clock.now, reads[1] + 1 if reads[0] == clock.now else 1
-    if reads[1] >= POLL_READS and threading.current_thread() is threading.main_thread():
-        clock.skip(POLL_S)
-
-
-def wait_for(edge: threading.Event, seconds: "float | None") -> bool:
-    if threading.current_thread() is not threading.main_thread():
-        return edge.wait(seconds)
-    if seconds is None:
-        clock.pause()
-    else:
-        clock.skip(seconds)
-    return edge.is_set()
+        loops.let_program_notice(number)
 
 
 class Recorder:
@@ -65,7 +45,8 @@ class Recorder:
 
     def __init__(self) -> None:
         for name in "gpiozero.output_devices", "gpiozero.boards":
-            vars(sys.modules[name])["GPIOThread"] = Blinker
+            vars(sys.modules[name])["GPIOThread"] = SimulatedThread
+        loops.watch_for_empty_loop()
 
     def add(self, pin: Any, device: Any) -> None:
         in_use[pin._number] = pin
@@ -79,8 +60,8 @@ class Recorder:
                 pin(number).record(found.state)
 
 
-class Blinker:
-    """Replaces the thread behind gpiozero's `blink` and `pulse`. It takes turns with the program on the simulated clock."""
+class SimulatedThread:
+    """A thread that takes turns with the program on the simulated clock. It replaces the one behind gpiozero's `blink` and `pulse`."""
 
     def __init__(self, target: Any, args: tuple[Any, ...] = ()) -> None:
         self.target, self.args = target, args
@@ -89,7 +70,8 @@ class Blinker:
         self.resumed, self.paused = threading.Semaphore(0), threading.Semaphore(0)
 
     def start(self) -> None:
-        threading.Thread(target=self.run, daemon=True).start()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
         self.paused.acquire()
 
     def run(self) -> None:
