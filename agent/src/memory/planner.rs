@@ -415,13 +415,10 @@ impl<'a> Planner<'a> {
                     .iter()
                     .any(|job| (job.namespace(), job.name()) == (entry.namespace, entry.function))
         };
-        let starts = |entry: &Entry<'_>| {
-            entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica)
-        };
-        let forking = node
-            .entries
-            .iter()
-            .filter(|entry| is_roomy && starts(entry) && gains(entry));
+        let mut starting: Vec<_> = node.entries.iter().collect();
+        starting
+            .retain(|entry| entry.residence == Residence::Loading || self.plan.load.contains(&entry.replica));
+        let forking = starting.iter().filter(|entry| is_roomy && gains(entry));
         self.plan.sandboxes.forking = forking.map(|entry| entry.replica).collect();
 
         let room = if node.is_short {
@@ -439,8 +436,14 @@ impl<'a> Planner<'a> {
             self.is_past(node.now + IN_USE.saturating_sub(recycled.vacant_for));
         }
 
-        let is_awaited = |entry: &&Entry<'_>| entry.need == Need::Call && entry.residence != Residence::Busy;
-        self.plan.sandboxes.is_calm = self.loads == 0 && !self.working.iter().any(is_awaited);
+        let is_awaited = |entry: &Entry<'_>| entry.need == Need::Call && entry.residence != Residence::Busy;
+        // A long download for a reserved replica must not stop all other work.
+        starting.retain(|entry| {
+            entry.residence == Residence::Waiting
+                || is_awaited(entry) && !self.is_past(entry.since + ENGINE_HUNG)
+        });
+        let mut work = starting.into_iter().chain(self.working.iter().copied());
+        self.plan.sandboxes.is_calm = self.loads == 0 && !work.any(is_awaited);
         let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
         let has_settled = self.plan.load.is_empty() && last_load.is_none_or(|at| self.is_past(at + SETTLE));
         if self.plan.sandboxes.is_calm && !self.has_just_unloaded() {

@@ -255,9 +255,18 @@ fn refilling_and_clearing_up_wait_for_calls() {
     (node.sandboxes, node.pools) = (&sandboxes, &pools);
     assert_eq!(plan(&node).sandboxes.refill.unwrap().size, 3);
 
-    node.entries.push(python(1, "anna", Waiting));
-    assert_eq!(plan(&node).sandboxes.refill, None);
-    assert!(!plan(&node).sandboxes.is_calm);
+    for class in [Class::Cached, Class::Reserved] {
+        for residence in [Waiting, Residence::Loading] {
+            node.entries = vec![Entry {
+                class,
+                since: ago(1),
+                need: Need::Call,
+                ..python(1, "anna", residence)
+            }];
+            assert_eq!(plan(&node).sandboxes.refill, None);
+            assert!(!plan(&node).sandboxes.is_calm);
+        }
+    }
 }
 
 #[test]
