@@ -504,6 +504,7 @@ impl SyncLoop {
             self.routes = self.gateway.change_routes(changes).then_some(revision);
         }
         if has_changes && self.outputs.orders.generation() <= Some(orders.generation) {
+            self.outputs.orders.record_commit();
             self.outputs
                 .tails
                 .order(&self.gateway.routes(), orders.desired.as_ref());

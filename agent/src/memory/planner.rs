@@ -445,7 +445,8 @@ impl<'a> Planner<'a> {
         let mut work = starting.into_iter().chain(self.working.iter().copied());
         self.plan.sandboxes.is_calm = self.loads == 0 && !work.any(is_awaited);
         let last_load = node.entries.iter().filter_map(|entry| entry.loaded_at).max();
-        let has_settled = self.plan.load.is_empty() && last_load.is_none_or(|at| self.is_past(at + SETTLE));
+        let last_work = last_load.max(node.committed_at);
+        let has_settled = self.plan.load.is_empty() && last_work.is_none_or(|at| self.is_past(at + SETTLE));
         if self.plan.sandboxes.is_calm && !self.has_just_unloaded() {
             // The pools may have caused a shortage, so each one halves their room.
             let room = Memory::from_bytes(room.bytes().unbounded_shr(node.shortages));

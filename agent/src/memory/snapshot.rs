@@ -27,6 +27,8 @@ pub struct Snapshot<'a> {
     pub jobs: &'a [FunctionName],
     /// When a replica was last unloaded.
     pub unloaded_at: Option<Duration>,
+    /// When Raft was last seen to commit a change to functions or replicas. More commits usually follow.
+    pub committed_at: Option<Duration>,
     /// The condition of the engine.
     pub engine: EngineHealth,
     /// The pools that the leader recommends, most important first.

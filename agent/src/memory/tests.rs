@@ -102,6 +102,7 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
         shortages: 0,
         jobs: &[],
         unloaded_at: None,
+        committed_at: None,
         engine: EngineHealth::Working,
         pools: &[],
         sandboxes: &NO_SANDBOXES,
@@ -267,6 +268,17 @@ fn refilling_and_clearing_up_wait_for_calls() {
             assert!(!plan(&node).sandboxes.is_calm);
         }
     }
+}
+
+#[test]
+fn refilling_waits_for_a_pause_in_commits() {
+    let (sandboxes, pools) = (stock(&[], 2), [class_pool(3)]);
+    let mut node = node(Vec::new());
+    (node.sandboxes, node.pools) = (&sandboxes, &pools);
+    node.committed_at = Some(node.now);
+    assert_eq!(plan(&node).sandboxes.refill, None);
+    node.now = plan(&node).due.unwrap();
+    assert_eq!(plan(&node).sandboxes.refill.unwrap().size, 3);
 }
 
 #[test]

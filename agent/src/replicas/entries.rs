@@ -247,6 +247,7 @@ impl Replicas {
             shortages: self.shortages,
             jobs: &self.advice.jobs,
             unloaded_at: self.unloaded_at,
+            committed_at: self.committed_at,
             engine: self.engine,
             pools: &self.advice.pools,
             sandboxes: &self.sandboxes,

@@ -175,6 +175,11 @@ impl OrderSink {
         }
     }
 
+    /// Records that Raft has committed a change. This can only postpone work, so it does not wake the reconciler.
+    pub(crate) fn record_commit(&self) {
+        self.replicas.lock().has_new_commit = true;
+    }
+
     /// Returns the replicas that calls are waiting for, according to the leader's latest hints.
     pub(crate) fn urgent(&self) -> BTreeSet<ReplicaId> {
         self.replicas.lock().advice.urgent.clone()

@@ -126,6 +126,10 @@ pub struct Replicas {
     is_overdrawn: bool,
     /// When a replica was last unloaded to make room.
     unloaded_at: Option<Now>,
+    /// Whether new routes or orders have arrived since the last plan.
+    has_new_commit: bool,
+    /// When a plan last found that they had.
+    committed_at: Option<Now>,
 }
 
 impl Replicas {

@@ -53,6 +53,12 @@ impl Replicas {
     pub fn steps_with(&mut self, now: Now, mut hold: impl FnMut(ReplicaId) -> bool) -> Vec<Step> {
         self.wait_for_runs(now);
         self.engine = self.engine_health(now);
+        // Steady commits hold pools back for at most half of the time.
+        if std::mem::take(&mut self.has_new_commit)
+            && self.committed_at.is_none_or(|at| now >= at + 2 * SETTLE)
+        {
+            self.committed_at = Some(now);
+        }
         for (replica, tracked) in &mut self.tracked {
             tracked.demand.is_urgent = self.advice.urgent.contains(replica);
             tracked.advance(now);
