@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, message};
+use api::{
+    Generation, Message, ReplicaId, leader::sync::DesiredReplica, memory::tuning::ENGINE_HUNG, message,
+};
 use bollard::{
     errors::Error,
     models::{ContainerCreateBody, ContainerSummary},
     query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
 };
+use tokio::time::timeout;
 
 use super::{
     Connection, DockerEngine,
@@ -16,7 +19,7 @@ use super::{
     labels::{Labels, RUNTIME},
     network, sandboxes,
 };
-use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image};
+use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image, sandbox_kind};
 
 impl DockerEngine {
     /// Ensures that `replica` runs as `desired`, replacing its container if the container does not match.
@@ -70,6 +73,9 @@ impl DockerEngine {
             .ensure(&connection.docker, desired, &connection.platforms, progress)
             .await?;
         progress(Message::default());
+        if let Some(kind) = sandbox_kind(desired) {
+            _ = timeout(ENGINE_HUNG, self.sandboxes.wait_for_refill(&kind)).await;
+        }
         let _permit = self.start_queue.acquire(Some(replica)).await;
         // Try the vacant sandboxes again, because one may have become vacant while this start was queued.
         if self.start_in_sandbox(connection, &labels, desired).await?

@@ -65,6 +65,8 @@ struct Inventory {
     /// The sandboxes that have a [`Claim`], by key, with the replica that is entering or leaving, if any.
     claimed: HashMap<String, Option<Tenancy>>,
     backoff: Backoff,
+    /// The kind of the latest refill, and a token that is cancelled when it ends. The first start that needs it takes it.
+    refill: Option<(SandboxKind, CancellationToken)>,
     /// Whether the sandboxes of the previous agent have been adopted.
     has_adopted: bool,
     /// When a sandbox was last assigned or became vacant.

@@ -8,6 +8,7 @@ use api::{
 };
 use bollard::models::ContainerCreateBody;
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
 
 use super::{Claim, Sandbox, Sandboxes, folder, key, preparation_failed, random_key};
@@ -63,6 +64,22 @@ impl Sandboxes {
         (is_short && !is_failing && inventory.has_adopted).then(|| pool.clone())
     }
 
+    /// Announces that a sandbox of this kind is being prepared, until the guard is dropped.
+    pub(super) fn announce_refill(&self, kind: &SandboxKind) -> DropGuard {
+        let ended = CancellationToken::new();
+        self.lock().refill = Some((kind.clone(), ended.clone()));
+        ended.drop_guard()
+    }
+
+    /// Waits for the sandbox that is being prepared, if it is of this kind and no other start is waiting for it.
+    /// Creating a second one would slow down both.
+    pub(in crate::engine::docker) async fn wait_for_refill(&self, kind: &SandboxKind) {
+        let refill = self.lock().refill.take_if(|(coming, _)| coming == kind);
+        if let Some((_, ended)) = refill {
+            ended.cancelled().await;
+        }
+    }
+
     /// Claims an unused sandbox whose imports differ from the pool's.
     fn take_unprepared(&self, pool: &Pool) -> Option<(Claim<'_>, Sandbox)> {
         let mut inventory = self.lock();
@@ -103,6 +120,7 @@ impl DockerEngine {
 
     async fn refill(&self, connection: &Connection, pool: &Pool) -> Result<(), EngineError> {
         if let Some((claim, mut sandbox)) = self.sandboxes.take_unprepared(pool) {
+            let _announced = self.sandboxes.announce_refill(&pool.kind);
             self.set_imports(connection, &mut sandbox, pool.imports).await?;
             claim.vacate(sandbox, None);
             return Ok(());
@@ -117,6 +135,7 @@ impl DockerEngine {
             .short_pool()
             .is_some_and(|now| now.kind == pool.kind)
         {
+            let _announced = self.sandboxes.announce_refill(&pool.kind);
             let (claim, sandbox) = self.create_sandbox(connection, &pool.kind).await?;
             claim.vacate(sandbox, None);
         }

@@ -3,6 +3,7 @@
 use std::os::fd::OwnedFd;
 
 use api::functions::{imports::Imports, sandboxes::Pool};
+use futures_util::FutureExt;
 use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 
@@ -30,7 +31,7 @@ fn exited(id: &str, label: &str) -> ContainerSummary {
     }
 }
 
-/// Returns an inventory of vacant sandboxes with these keys and namespaces, and the pipes that stand in for their watchdogs.
+/// Returns an inventory of vacant sandboxes with these keys and namespaces, and the pipes that imitate their watchdogs.
 fn with_vacant(vacant: &[(&str, Option<&str>)]) -> (Sandboxes, TempDir, Vec<OwnedFd>) {
     let home = tempfile::tempdir().unwrap();
     let sandboxes = Sandboxes::new(home.path().to_owned(), Arc::default());
@@ -59,6 +60,18 @@ fn replica_prefers_its_namespaces_sandbox_and_never_takes_anothers() {
         )
     };
     assert_eq!(std::iter::from_fn(take).collect::<Vec<_>>(), ["c", "a"]);
+}
+
+#[test]
+fn only_one_start_waits_for_the_sandbox_that_is_being_prepared() {
+    let (sandboxes, _home, _pipes) = with_vacant(&[]);
+    let kind = SandboxKind::for_lessons();
+    let refill = sandboxes.announce_refill(&kind);
+    let mut first = Box::pin(sandboxes.wait_for_refill(&kind));
+    assert!(first.as_mut().now_or_never().is_none());
+    assert!(sandboxes.wait_for_refill(&kind).now_or_never().is_some());
+    drop(refill);
+    assert!(first.now_or_never().is_some());
 }
 
 #[test]
