@@ -107,7 +107,7 @@ struct Planned {
 impl Planned {
     /// Returns the nodes where the plan reserves memory that cached replicas hold, and that have gained a replica since.
     ///
-    /// `apply` sees only the sum of both sorts, so another plan's reservation can stand in for a cached replica that is
+    /// `apply` sees only the sum of both sorts, so another plan's reservation can pass for a cached replica that is
     /// missing. The next plan drains the excess. Plans overlap only after an election or a proposal that timed out.
     fn may_overcommit(&self, now: &State) -> BTreeSet<NodeId> {
         let Action::Placement(PlacementAction::Assign { relies_on, .. }) = &self.action else {

@@ -14,7 +14,7 @@ const LIMIT_SECONDS: u32 = 180;
 
 /// Running totals that reveal work.
 pub(crate) struct Activity {
-    /// A count that stands still at rest.
+    /// A count that does not change while the bramble is idle.
     pub(crate) changes: u64,
     pub(crate) cpu_ms: u64,
 }

@@ -36,7 +36,7 @@ pub(crate) struct Parent {
 }
 
 impl Parent {
-    /// The command that a fork stands in for.
+    /// The command that a fork replaces.
     pub(crate) const REPLACES: &str = "functions runtime python";
 
     pub(super) fn start() -> io::Result<Self> {

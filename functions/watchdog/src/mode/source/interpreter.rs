@@ -241,7 +241,7 @@ impl Interpreter {
     }
 }
 
-/// Forks an interpreter from the sandbox's parent, if it has a working one that can stand in for `fprocess`.
+/// Forks an interpreter from the sandbox's parent, if it has a working one that can replace `fprocess`.
 fn fork(
     fprocess: &Fprocess,
     folder: &str,
