@@ -101,7 +101,8 @@ pub(crate) fn pools(state: &State, scans: &mut Scans) -> Vec<Pool> {
                 kind,
                 size: (expected + spares).max(if demand.has_jobs { JOB_POOL } else { least }),
                 expected,
-                namespaces: share(namespaces),
+                // A large namespace spreads over all nodes, so any of them may have to take a second one.
+                namespaces: share(namespaces).max(if namespaces > 1 { expected.min(2) } else { 0 }),
                 imports: demand.modules.into_keys().chain(jobs).collect(),
             }
         });

@@ -27,6 +27,7 @@ fn a_pool_grows_with_the_namespaces_and_functions() {
     for (functions, namespaces, pool) in [
         (1, 1, (Python, 1, 1, 3)),
         (30, 30, (Python, 8, 8, 10)),
+        (100, 2, (Python, 2, 7, 9)),
         (100, 5, (Python, 2, 7, 9)),
         (300, 30, (Python, 8, 16, 18)),
     ] {
