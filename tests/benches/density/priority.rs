@@ -3,7 +3,8 @@
 //! On a card, the node competes with single containers, each of weight 100. With cgroup v1, the nodes get their weight
 //! against the containers of all nodes, because a real Pi never waits for another Pi's processor. So does the benchmark,
 //! which stands for another computer. With cgroup v2, a node must stay in the group that limits its memory, and gets
-//! priority only within it. Docker keeps its priority, because the benchmark may not have started it.
+//! priority only within it. The benchmark may not have started Docker, so with cgroup v1 it scales the other weights
+//! down instead of raising Docker's.
 
 use std::{
     fs,
@@ -17,6 +18,7 @@ use crate::options;
 
 const V1: &str = "/sys/fs/cgroup/cpu";
 const UNIT: &str = "appliance/files/usr/lib/systemd/system/bramble.service";
+const DOCKER_UNIT: &str = "appliance/files/usr/lib/systemd/system/docker.service.d/50-bramble.conf";
 
 /// The weight of all of a node's containers: four that are loading, and one that is warm.
 const CONTAINERS_WEIGHT: u64 = 500;
@@ -26,7 +28,9 @@ pub(crate) struct Priority(Vec<(PathBuf, i32)>);
 
 impl Priority {
     pub(crate) fn raise(capped: &CappedDemo) -> Self {
-        let weight = read_number(&options::in_repository(UNIT), "CPUWeight=").expect("the unit has a weight");
+        let [weight, docker_weight] = [UNIT, DOCKER_UNIT].map(|unit| {
+            read_number(&options::in_repository(unit), "CPUWeight=").expect("the unit has a weight")
+        });
         let write = |file: PathBuf, value: u64| {
             fs::write(file, value.to_string()).expect("control groups are writable")
         };
@@ -39,7 +43,10 @@ impl Priority {
             folders.for_each(|folder| write(folder.join("node/cpu.weight"), weight));
             return priority;
         }
-        let set_weight = |folder: &Path, weight: u64| write(folder.join("cpu.shares"), weight * 1024 / 100);
+        // One Docker Engine does the work of all nodes' engines, with the default 1024 shares.
+        let engines = docker_weight * capped.groups.len() as u64;
+        let set_weight =
+            |folder: &Path, weight: u64| write(folder.join("cpu.shares"), weight * 1024 / engines);
         folders.for_each(|folder| set_weight(&folder, CONTAINERS_WEIGHT));
         for pid in capped
             .pids()
