@@ -114,7 +114,7 @@ fn the_first_node_to_start_takes_over_cached_replicas_as_fast_as_it_loads_them()
         } else {
             world = world.down(1);
         }
-        for moved in [8, 16, 20] {
+        for moved in [4, 8, 12, 16, 20] {
             for _ in 0..2 {
                 let actions = crate::placement::plan::plan(&world.state, &observed).actions;
                 world = actions.into_iter().fold(world, World::does);

@@ -8,7 +8,7 @@ use std::{
 use api::{
     Memory, NodeId,
     functions::sandboxes::SandboxKind,
-    memory::{EngineHealth, tuning::PLACEMENTS_IN_FLOOD},
+    memory::{EngineHealth, tuning::CONCURRENT_LOADS},
 };
 
 use super::{Draft, PlacementRequest, Reason};
@@ -57,7 +57,7 @@ struct Ranking<'r> {
     footprint: Footprint<'r>,
     occasion: Occasion,
     predecessor: Option<NodeId>,
-    /// Whether the function has a replica on a node that may still be starting. It then joins no long queue elsewhere,
+    /// Whether the function has a replica on a node that may still be starting. It then joins no queue elsewhere,
     /// or the first Pi to start after a power cut would have to create every container.
     may_return: bool,
     /// Set if the replica should stay with its namespace.
@@ -120,7 +120,7 @@ impl<'r> Ranking<'r> {
         let is_busy = memory > room.available();
         let is_late = draft.engine(node) != EngineHealth::Working;
         let is_useless = match self.occasion {
-            _ if self.may_return && is_cached && room.backlog >= PLACEMENTS_IN_FLOOD => true,
+            _ if self.may_return && is_cached && room.backlog >= CONCURRENT_LOADS => true,
             Occasion::Missing | Occasion::Called => false,
             Occasion::Blocked => is_late || is_busy || draft.blocks(node, self.footprint.name),
             Occasion::Rebalancing => is_late,
