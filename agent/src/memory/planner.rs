@@ -199,7 +199,7 @@ impl<'a> Planner<'a> {
                     self.plan.obstacles.insert(entry.replica, Obstacle::Memory);
                     self.starved.push(entry);
                 }
-            } else if self.loads < turns {
+            } else if self.loads < turns && !self.awaits_container(entry) {
                 self.admit(entry);
             } else if entry.is_new && entry.need == Need::Call {
                 // The call's depth, and so its place in the queue, is known only once it has reached this node.
@@ -295,6 +295,27 @@ impl<'a> Planner<'a> {
             })
     }
 
+    /// Whether `entry` can only get a sandbox from Docker, which already has enough to do. It then waits without taking
+    /// memory, which would push out the sandboxes that other calls could recycle.
+    ///
+    /// Namespaces that already have a sandbox get more one at a time, so that a slow node does not slow itself down.
+    fn awaits_container(&mut self, entry: &Entry<'_>) -> bool {
+        let node = self.node;
+        let mut creating = self.spares.creating.clone();
+        creating.retain(|other| {
+            other.residence != Residence::Loading || !self.is_past(other.since + ENGINE_HUNG)
+        });
+        let lends = |other: &Entry<'_>, to: &Entry<'_>| other.is_sibling(to) && node.can_lend(other);
+        let is_extra = |new: &Entry<'_>| new.depth == 0 && node.entries.iter().any(|other| lends(other, new));
+        (creating.len() >= CONCURRENT_LOADS || creating.into_iter().any(is_extra) && is_extra(entry))
+            && entry.kind.is_some()
+            && [Some(entry.namespace), None]
+                .into_iter()
+                .all(|user| self.spares.find(entry, user).is_none())
+            && !self.unloading.iter().any(|other| lends(other, entry))
+            && self.find_lender(entry).is_none()
+    }
+
     /// Gives `entry` its memory. It loads now, unless it is taking the place of replicas that are still unloading.
     fn admit(&mut self, entry: &'a Entry<'a>) {
         let node = self.node;
@@ -339,10 +360,11 @@ impl<'a> Planner<'a> {
     }
 
     /// Whether `entry` should take over the sandbox of another replica in its namespace, which is ten times as fast as
-    /// creating a container. A popular replica gets its own, or the two would keep displacing each other.
+    /// creating a container. A popular replica gets its own once Docker is free, or the two would keep displacing each other.
     fn should_borrow(&self, entry: &Entry<'_>) -> bool {
         let has_unused = self.spares.find(entry, None).is_some() && !self.spares.is_held_back(entry);
-        self.node.is_short || !(entry.is_popular || has_unused && entry.request <= self.account.free())
+        let gets_its_own = entry.is_popular && (has_unused || self.spares.creating.is_empty());
+        self.node.is_short || !(gets_its_own || has_unused && entry.request <= self.account.free())
     }
 
     /// Unloads replicas that are out of use, rather than remove a namespace's last sandbox. They leave theirs behind,

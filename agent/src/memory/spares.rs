@@ -14,7 +14,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Snapshot};
+use super::{Class, Entry, Need, Snapshot};
 use crate::engine::VacantSandbox;
 
 pub(super) struct Spares<'a> {
@@ -23,6 +23,8 @@ pub(super) struct Spares<'a> {
     vacant: Vec<&'a VacantSandbox>,
     /// The cached replicas that have a sandbox, or are about to.
     occupants: Vec<&'a Entry<'a>>,
+    /// The called replicas among them that need a new container.
+    pub(super) creating: Vec<&'a Entry<'a>>,
 }
 
 impl<'a> Spares<'a> {
@@ -31,6 +33,7 @@ impl<'a> Spares<'a> {
             node,
             vacant: node.sandboxes.vacant.iter().collect(),
             occupants: Vec::new(),
+            creating: Vec::new(),
         };
         for entry in &node.entries {
             if node.sandboxes.occupied.contains_key(&entry.replica) {
@@ -53,6 +56,8 @@ impl<'a> Spares<'a> {
     pub(super) fn take(&mut self, entry: &'a Entry<'a>) {
         if let Some(index) = self.find(entry, Some(entry.namespace)).or(self.find(entry, None)) {
             self.vacant.remove(index);
+        } else if entry.kind.is_some() && (entry.class, entry.need) == (Class::Cached, Need::Call) {
+            self.creating.push(entry);
         }
         self.occupants.push(entry);
     }

@@ -207,6 +207,36 @@ fn popular_replica_neither_borrows_nor_lends_a_sandbox() {
 }
 
 #[test]
+fn slow_node_creates_one_extra_sandbox_at_a_time() {
+    let sandboxes = stock(&[1], 0);
+    let mut node = node(vec![python(1, "anna", Busy), python(2, "ben", Waiting)]);
+    node.entries.extend((3..9).map(|id| python(id, "anna", Waiting)));
+    node.sandboxes = &sandboxes;
+    assert_eq!(plan(&node).load, [ReplicaId(2), ReplicaId(3)]);
+}
+
+#[test]
+fn calls_that_queue_for_docker_take_no_memory_and_let_others_recycle() {
+    let sandboxes = stock(&[1], 0);
+    let mut node = node(vec![python(1, "anna", Idle), python(2, "ben", Waiting)]);
+    node.entries.extend((3..7).map(|id| Entry {
+        need: Need::Call,
+        since: ago(5),
+        ..python(id, "cleo", Residence::Loading)
+    }));
+    (node.sandboxes, node.capacity) = (&sandboxes, Memory::from_mib(5 * 24));
+    assert_eq!(plan(&node).unload, []);
+    assert_eq!(plan(&node).load, []);
+
+    node.entries[1] = Entry {
+        is_popular: true,
+        ..python(2, "anna", Waiting)
+    };
+    node.capacity = Memory::from_mib(800);
+    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+}
+
+#[test]
 fn namespace_keeps_its_last_sandbox_while_another_has_two() {
     let sandboxes = stock(&[1, 2, 3], 0);
     let mut node = node(vec![

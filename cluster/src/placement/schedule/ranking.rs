@@ -8,7 +8,10 @@ use std::{
 use api::{
     Memory, NodeId,
     functions::sandboxes::SandboxKind,
-    memory::{EngineHealth, tuning::CONCURRENT_LOADS},
+    memory::{
+        EngineHealth,
+        tuning::{CONCURRENT_LOADS, PLACEMENTS_IN_FLOOD},
+    },
 };
 
 use super::{Draft, PlacementRequest, Reason};
@@ -122,7 +125,12 @@ impl<'r> Ranking<'r> {
         let is_useless = match self.occasion {
             _ if self.may_return && is_cached && room.backlog >= CONCURRENT_LOADS => true,
             Occasion::Missing | Occasion::Called => false,
-            Occasion::Blocked => is_late || is_busy || draft.blocks(node, self.footprint.name),
+            Occasion::Blocked => {
+                is_late
+                    || is_busy
+                    || room.backlog >= PLACEMENTS_IN_FLOOD
+                    || draft.blocks(node, self.footprint.name)
+            }
             Occasion::Rebalancing => is_late,
         };
         if !is_useless {
