@@ -46,7 +46,7 @@ def advance(seconds: float) -> None:
         examiner.wait(seconds)
         return
     end = now + seconds
-    while alarms and alarms[first := min(alarms, key=alarms.__getitem__)] <= end:
+    while alarms and alarms[(first := min(alarms, key=alarms.__getitem__))] <= end:
         now = alarms.pop(first)
         first()
     now = end
