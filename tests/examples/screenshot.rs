@@ -16,7 +16,8 @@ use std::{
 use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
-    demo::{Demo, wait_for},
+    classroom::change,
+    demo::{Client, Demo, wait_for},
     portal::{PAGES, populate},
     table::{PASSWORD, Table},
 };
@@ -38,6 +39,7 @@ fn main() {
     let only_race = std::env::args().any(|argument| argument == "race");
     if !only_race {
         first_visit(&pictures.join("pages"));
+        first_lesson(&pictures.join("teaching"));
     }
     let demo = Demo::builder()
         .nodes(4)
@@ -116,6 +118,72 @@ fn first_visit(pictures: &Path) {
         keys.len(),
         started.elapsed().as_secs_f32()
     );
+}
+
+/// Takes the pictures for the teaching guides, in a class that is small enough to read.
+fn first_lesson(pictures: &Path) {
+    let demo = Demo::builder().nodes(4).engine("process").start();
+    let client = demo.client();
+    let class = json!({"title": "Class 7b"});
+    let lesson = client.post_json("/api/v1/lessons", &class).json();
+    let code = lesson["code"].as_str().expect("the class was created");
+    let browser = Browser::start();
+    browser.screen(Screen {
+        width: 1100,
+        height: 700,
+        ..Screen::LAPTOP
+    });
+    browser.open(&format!("{}/ui/lessons", demo.portal));
+    browser.fill("input[name=password]", &demo.password);
+    browser.click("form button");
+    for task in ["greeting", "web-hello", "blink"] {
+        browser.click(&format!("[data-task={task}] .give"));
+        browser.wait_for_text(&format!("[data-task={task}]"), "Handed out");
+    }
+    let answer = include_str!("../../web/course/en/01-greeting/teacher/answer.py");
+    let submit = |name: &str, program: &str| {
+        let path = format!("/api/v1/functions/{}/greeting", name.to_lowercase());
+        let source = format!("{path}/source");
+        demo.wait("the handout", || {
+            client.get(&source).status.is_success().then_some(())
+        });
+        change(
+            &client,
+            "PUT",
+            &source,
+            &json!({"files": {"handler.py": program}}),
+        );
+        change(&client, "POST", &format!("{path}/check"), &json!({}));
+    };
+    for (name, program) in [
+        ("Ben", "print('Welcome!')\nprint(nmae)"),
+        ("Chloe", "print('Welcome!')"),
+        ("Elif", answer),
+    ] {
+        let pupil = json!({"code": code, "name": name});
+        change(&Client::new(&demo.portal), "POST", "/api/v1/join", &pupil);
+        submit(name, program);
+    }
+    browser.wait_for_text("#pupils", "Elif");
+    browser.run("scrollTo(0, 0);", Vec::new());
+    browser.picture(&pictures.join("class.png"));
+    browser.click("#show-results");
+    browser.click("#grid-headings [data-column=greeting] button");
+    browser.wait_for_text("#grid", "3 of 3");
+    browser.picture(&pictures.join("results.png"));
+
+    browser.open(&format!("{}/ui/join?code={code}", demo.portal));
+    browser.fill("input[name=name]", "Ada");
+    browser.click("#join button");
+    submit("Ada", &answer.replace("Hello,", "Hello"));
+    browser.click("#my-tasks [data-name=greeting] a");
+    browser.click("#check");
+    browser.wait_for_text("#checks", "Not yet");
+    browser.picture(&pictures.join("editor.png"));
+    submit("Ada", answer);
+    browser.click("#back");
+    browser.wait_for_text("#my-tasks", "Done");
+    browser.picture(&pictures.join("home.png"));
 }
 
 fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
