@@ -4,8 +4,8 @@
 
 export {};
 
-const { name = "", joined = "" } = /** @type {HTMLElement} */ (document.querySelector("script[data-joined]")).dataset;
-const user = encodeURIComponent(name);
+const { joined = "" } = document.body.dataset;
+const user = encodeURIComponent(document.documentElement.dataset.viewer ?? "");
 
 /** Holds the time at which the owner of this name's entries joined. */
 const OWNER = `bramble-joined ${user}`;
