@@ -4,7 +4,6 @@
 //! they count as passed only if the runtime returns a random token, the *proof*, that was sent with them.
 
 mod compare;
-pub mod files;
 #[cfg(test)]
 mod tests;
 
@@ -123,10 +122,13 @@ impl Compared {
         if self.expected.chars().count().max(self.actual.chars().count()) > MAX_COMPARED_CHARS {
             return None;
         }
-        Some(Difference {
-            subject: self.subject.clone(),
-            ..difference(&self.expected, &self.actual, self.is_part)?
-        })
+        let mut found = difference(&self.expected, &self.actual, self.is_part)?;
+        // Output may just lack a line, but a returned text without a similar line is wrong from its start.
+        if self.subject.is_some() && found.actual.line >= self.actual.lines().count() {
+            found = difference(&self.expected, &self.actual, false)?;
+        }
+        found.subject.clone_from(&self.subject);
+        Some(found)
     }
 }
 
