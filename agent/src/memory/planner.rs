@@ -306,9 +306,10 @@ impl<'a> Planner<'a> {
             other.residence != Residence::Loading || !self.is_past(other.since + ENGINE_HUNG)
         });
         let lends = |other: &Entry<'_>, to: &Entry<'_>| other.is_sibling(to) && node.can_lend(other);
-        let is_extra = |new: &Entry<'_>| new.depth == 0 && node.entries.iter().any(|other| lends(other, new));
+        let is_extra = |new: &Entry<'_>| node.entries.iter().any(|other| lends(other, new));
         (creating.len() >= CONCURRENT_LOADS || creating.into_iter().any(is_extra) && is_extra(entry))
             && entry.kind.is_some()
+            && (entry.need, entry.depth) == (Need::Call, 0)
             && [Some(entry.namespace), None]
                 .into_iter()
                 .all(|user| self.spares.find(entry, user).is_none())
@@ -480,6 +481,13 @@ impl<'a> Planner<'a> {
 
     /// Resumes the frozen replicas that are needed, and says why the other called replicas are not running.
     fn attend_to_calls(&mut self) {
+        let creating = self
+            .spares
+            .creating
+            .iter()
+            .filter(|entry| entry.residence == Residence::Loading);
+        let oldest = creating.map(|entry| entry.since).min();
+        let is_stalled = oldest.is_some_and(|since| self.is_past(since + ENGINE_HUNG));
         for entry in &self.node.entries {
             if entry.residence == Residence::Frozen && !entry.is_idle() {
                 self.plan.thaw.push(entry.replica);
@@ -492,9 +500,12 @@ impl<'a> Planner<'a> {
                 let obstacle = *obstacle;
                 let is_blocked = if obstacle == Obstacle::Starts {
                     // An engine can answer pings while its steps hang. A first load may be a download, so it never moves.
-                    matches!(entry.residence, Residence::Loading | Residence::Unloading)
-                        && entry.used_at.is_some()
-                        && self.is_past(entry.since + ENGINE_HUNG)
+                    let may_hang = match entry.residence {
+                        Residence::Loading | Residence::Unloading => entry.used_at.is_some(),
+                        Residence::Waiting => is_stalled && !self.plan.load.contains(&entry.replica),
+                        _ => false,
+                    };
+                    may_hang && self.is_past(entry.since + ENGINE_HUNG)
                 } else {
                     self.is_past(entry.since + PATIENCE)
                 };

@@ -237,6 +237,25 @@ fn calls_that_queue_for_docker_take_no_memory_and_let_others_recycle() {
 }
 
 #[test]
+fn calls_behind_a_hung_start_may_move_and_nested_ones_do_not_queue() {
+    let sandboxes = stock(&[1], 0);
+    let mut node = node(vec![python(1, "anna", Busy)]);
+    node.entries.extend((2..5).map(|id| Entry {
+        is_popular: true,
+        ..python(id, "anna", Waiting)
+    }));
+    node.entries[1].residence = Residence::Loading;
+    node.sandboxes = &sandboxes;
+    assert_eq!(plan(&node).load, [ReplicaId(3)]);
+    assert_eq!(plan(&node).blocked, [(ReplicaId(4), Obstacle::Starts)].into());
+
+    node.entries[1].since = ago(5);
+    node.entries[3].depth = 1;
+    assert_eq!(plan(&node).load, [ReplicaId(4)]);
+    assert!(plan(&node).blocked.is_empty());
+}
+
+#[test]
 fn namespace_keeps_its_last_sandbox_while_another_has_two() {
     let sandboxes = stock(&[1, 2, 3], 0);
     let mut node = node(vec![
