@@ -52,7 +52,7 @@ impl Delay {
         match self.obstacle {
             Obstacle::Starts => message!(
                 "gateway.overloaded-node",
-                "{function} did not start within {seconds} s because the processor of {node} is busy starting functions; \
+                "{function} did not start within {seconds} s because Docker or the processor of {node} is busy starting functions; \
                  try again later, or add a Pi",
                 function,
                 node,
@@ -89,7 +89,7 @@ impl Delay {
         match self.obstacle {
             Obstacle::Starts => message!(
                 "gateway.timeout-starts",
-                "the function ran out of time after waiting {seconds} s for the processor to start {function}. Try \
+                "the function ran out of time after waiting {seconds} s for Docker or the processor to start {function}. Try \
                  again, or raise exec_timeout.",
                 function,
                 seconds
