@@ -157,10 +157,11 @@ export function taskList(element, currentLesson, originals) {
       const [tasks, entries] = await Promise.all([get("/api/v1/tasks"), get("/ui/course.json")]);
       rememberTasks(tasks);
       const lesson = currentLesson();
-      const ids = entries.map(({ name }) => `${name}.${DEFAULT_NAMESPACE}`);
+      const versions = entries.map(({ name, translations = [] }) => [name, ...translations].map((one) => `${one}.${DEFAULT_NAMESPACE}`));
+      // A class keeps the language in which it got a task, whatever the language of this browser.
+      const ids = versions.map((all) => all.find((id) => lesson?.tasks?.includes(id)) ?? all[0]);
       showCourse(entries.map((entry, at) => ({ id: ids[at], entry, task: tasks.find((task) => task.function === ids[at]), lesson })));
-      const translations = entries.flatMap((entry) => entry.translations ?? []).map((name) => `${name}.${DEFAULT_NAMESPACE}`);
-      const isOwn = (/** @type {string} */ id) => !ids.includes(id) && (!translations.includes(id) || lesson?.tasks?.includes(id));
+      const isOwn = (/** @type {string} */ id) => !ids.includes(id) && (!versions.flat().includes(id) || lesson?.tasks?.includes(id));
       const ownTasks = tasks.filter((task) => isOwn(task.function)).sort((a, b) => compare(a.title, b.title));
       const programs = originals().filter((id) => !tasks.some((task) => task.function === id));
       showOwn([...ownTasks.map((task) => ({ id: task.function, task, lesson })), ...programs.map((id) => ({ id, lesson }))]);
