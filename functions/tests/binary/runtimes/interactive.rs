@@ -274,3 +274,16 @@ fn console_shows_a_notice_instead_of_calling_a_handler() {
     let (code, output) = Run::start("javascript", "module.exports = () => process.exit(1)").finish();
     assert!(code == 0 && output.contains("defines a handler"), "{output}");
 }
+
+#[test]
+fn javascript_input_loop_that_does_not_stop_fails_a_check() {
+    for (code, passes) in [("for (;;) input()", false), ("input();\ninput()", true)] {
+        let mut run = Run::start_with("javascript", code, |programs| {
+            let mut command = programs.functions();
+            command.env("BRAMBLE_CONSOLE_CHECK", "unused");
+            command
+        });
+        run.child.stdin.take().unwrap().write_all(b"x\n").unwrap();
+        assert_eq!(run.finish().0 == 0, passes, "{code}");
+    }
+}

@@ -15,6 +15,9 @@ const dialogue = { type: "dialogue", prompts: [] };
 let [printed, lineStart, attempts] = [0, 0, 0];
 /** @type {number | undefined} */
 let firstAttempt;
+/** The call stacks at which a line has been read. A loop that runs out of input at one of them has failed to stop. */
+const readers = new Set();
+let isLooping = false;
 
 const { write } = hooks;
 hooks.write = (content, isError) => {
@@ -36,7 +39,12 @@ keyboard.line = () => {
 /** Reads a line without showing the question. @param {unknown} question */
 function ask(question) {
   const answer = keyboard.line();
-  if (answer !== null) return answer;
+  const { stack } = new Error("input");
+  if (answer !== null) {
+    readers.add(stack);
+    return answer;
+  }
+  isLooping = readers.has(stack);
   firstAttempt ??= printed;
   attempts += 1;
   if (question || attempts === MAX_ATTEMPTS) dialogue.end = firstAttempt;
@@ -46,7 +54,7 @@ function ask(question) {
 
 /** Ends the program without an error if it has only run out of input. @param {any} reason */
 function excuse(reason) {
-  if (!NO_INPUT.includes(reason?.i18n?.id)) return;
+  if (isLooping || !NO_INPUT.includes(reason?.i18n?.id)) return;
   dialogue.end = printed;
   hooks.exit(0);
 }

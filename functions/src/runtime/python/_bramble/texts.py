@@ -198,6 +198,7 @@ TEXTS = {
     "check-exit": "the program exited in the middle of the check. Inside a function, use `return` instead of `exit()`.",
     "check-endless": "the check called a function that never finishes. Look for a loop that never ends.",
     "check-no-input": "the program asks for more input than this check gives it. Count how often it calls `input()`.",
+    "check-input-loop": "the program keeps asking after the last line of input. Check when its loop should stop.",
     "check-hardware": "a check cannot use real pins or sensors. Use `gpiozero` or `RPi.GPIO`, whose pins are simulated during a check.",
     "turtle-choice": "the turtle cannot use {value} here. Choose one of these: {choices}.",
     "turtle-colour": "{value} is not a colour. Use a name, or three numbers for red, green and blue.",

@@ -99,3 +99,18 @@ fn check_reports_printed_prompts_the_end_of_input_and_compared_texts() {
         [dialogue, compared]
     );
 }
+
+#[test]
+fn input_loop_that_does_not_stop_fails_a_check_of_the_output() {
+    for (program, fails) in [
+        ("while True: print(input())", true),
+        ("while input() != 'ada': pass", true),
+        ("while True:\n try: input()\n except: pass", true),
+        ("while True:\n try: input()\n except EOFError: break", false),
+        ("def ask(): return input()\nprint(ask()); ask()", false),
+    ] {
+        let verdict = check(program, None).verdict;
+        let expected = if fails { "keeps asking" } else { "no proof" };
+        assert!(verdict.contains(expected), "{program}\n{verdict}");
+    }
+}

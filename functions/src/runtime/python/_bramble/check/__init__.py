@@ -16,6 +16,7 @@ from _bramble.check import clock, dialogue, store
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import CodeType
     from typing import Any, NoReturn
 
 # `signal` would import `enum`.
@@ -31,6 +32,10 @@ read_line = input
 MAX_ATTEMPTS = 100
 # How much had been printed at each of those attempts.
 attempts: list[int] = []
+# The call stacks at which `input` has read a line. It is unset if the check has assertions, which may allow endless questions.
+readers: "set[frozenset[tuple[CodeType, int]]] | None" = None
+# Whether the input last ran out at one of them.
+is_looping = False
 # Ends the program and judges it. It is unset once the program has ended.
 finish: "Callable[[], NoReturn] | None" = None
 # The program may replace built-in functions, but neither the assertions nor this module must notice.
@@ -38,10 +43,24 @@ live_builtins = vars(builtins)
 original_builtins = live_builtins.copy()
 
 
+def call_stack() -> "frozenset[tuple[CodeType, int]]":
+    stack, frame = set(), sys._getframe(1).f_back
+    while frame:
+        stack.add((frame.f_code, frame.f_lasti))
+        frame = frame.f_back
+    return frozenset(stack)
+
+
+def positions(stack: "frozenset[tuple[CodeType, int]]") -> "set[object]":
+    """Finds the calls in the source code, because Python compiles the condition of a loop twice."""
+    return {(code, list(code.co_positions())[offset // 2]) for code, offset in stack}
+
+
 def ask(prompt: object = "", /) -> str:
     """Replaces `input`, and leaves out its prompt."""
+    global is_looping
     try:
-        return read_line()
+        line = read_line()
     except EOFError:
         from _bramble.outline import is_final_pause
 
@@ -49,17 +68,23 @@ def ask(prompt: object = "", /) -> str:
         if (caller.f_code.co_filename, caller.f_code.co_name) == (main.FILE, "<module>") and is_final_pause(caller.f_lineno):
             return ""
         attempts.append(len(dialogue.printed))
+        is_looping = readers is not None and positions(call_stack()) in map(positions, readers)
         # Without a question, the program may be reading to the end on purpose.
         if prompt:
             dialogue.end = attempts[0]
         # Such a program is waiting for its buttons, and an exception would make it clean up its pins.
         is_waiting = getattr(sys.modules.get("_bramble.check.loops"), "has_callbacks", False)
         if is_waiting or len(attempts) >= MAX_ATTEMPTS:
+            if is_looping and not is_waiting:
+                abort(Mistake("check-input-loop"))
             if finish:
                 dialogue.cut(attempts[0])
                 finish()
             abort(Mistake("check-no-input"))
         raise
+    if readers is not None:
+        readers.add(call_stack())
+    return line
 
 
 def guard_hardware(event: str, arguments: "tuple[Any, ...]") -> None:
@@ -109,7 +134,8 @@ def crash(error: BaseException, handle: object = None) -> "NoReturn":
     from _bramble.failure import failed
 
     if isinstance(error, EOFError) and attempts:
-        error = Mistake("check-no-input").with_traceback(error.__traceback__)
+        mistake = Mistake("check-input-loop") if is_looping else Mistake("check-no-input")
+        error = mistake.with_traceback(error.__traceback__)
     fail(failed(error, handle, is_logged=False))
 
 
@@ -164,15 +190,16 @@ def execute() -> None:
             mistake = Mistake("exit-status", status=error.code) if is_status else Mistake("exit-message", message=error.code)
             crash(mistake.with_traceback(error.__traceback__))
     except BaseException as error:
-        if not (isinstance(error, EOFError) and attempts):
+        if is_looping or not (isinstance(error, EOFError) and attempts):
             crash(error)
         dialogue.cut(attempts[-1])
 
 
 def run() -> None:
     """Runs the program and then the assertions."""
-    global finish
+    global finish, readers
     assertions = prepare()
+    readers = None if assertions else set()
     test = None
     if assertions:
         from _bramble.check.assertions import prepared

@@ -1,6 +1,6 @@
 """Rewrites a check's assertions, so that they all run, ignore typography, and can explain a failure.
 
-`api::tasks::warnings` must agree with this module about which statements are tested.
+Every statement that `api::tasks::warnings` counts as a test must be tested here.
 """
 
 import ast
@@ -8,6 +8,9 @@ import ast
 from _bramble.check.typography import SEARCHES, plain
 
 MAX_SHOWN = 100
+# Functions and methods that are only ever called for their verdict.
+PREDICATES = {"all", "any", "callable", "hasattr", "isinstance", "re.search", "re.match", "re.fullmatch", "math.isclose", "os.path.exists"}
+TEXT_PREDICATES = {name for name in dir(str) if name.startswith("is") or name.endswith("swith")}
 
 
 def shown(text: str) -> str:
@@ -26,6 +29,10 @@ def call(name: str, *arguments: ast.expr) -> ast.expr:
 def is_condition(node: ast.expr) -> bool:
     if isinstance(node, ast.BoolOp):
         return is_condition(node.values[-1])
+    if isinstance(node, ast.Call):
+        return getattr(node.func, "attr", "") in TEXT_PREDICATES or ast.unparse(node.func) in PREDICATES
+    if isinstance(node, ast.Tuple):
+        return bool(node.elts) and is_condition(node.elts[0])
     return isinstance(node, ast.Compare) or (isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not))
 
 
@@ -40,6 +47,28 @@ def call_forgotten_tests(tree: ast.Module) -> None:
         if isinstance(node, ast.FunctionDef) and node.name not in used and not node.args.args:
             if node.name.startswith("test") or any(map(is_test, ast.walk(node))):
                 tree.body.append(ast.copy_location(ast.Expr(call(node.name)), node))
+
+
+def assertion(condition: ast.expr) -> ast.Assert:
+    """Turns a condition into an assertion. A tuple has several conditions, or ends with a message."""
+    parts = condition.elts.copy() if isinstance(condition, ast.Tuple) else [condition]
+    message = parts.pop() if len(parts) > 1 and not is_condition(parts[-1]) else None
+    test = ast.copy_location(ast.BoolOp(ast.And(), parts), condition) if len(parts) > 1 else parts[0]
+    return ast.copy_location(ast.Assert(test, message), condition)
+
+
+def ignored_verdicts(tree: ast.Module) -> set[ast.AST]:
+    """Returns the `return` statements of test functions whose result is never used."""
+    bare = {node.value.func for node in ast.walk(tree) if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call)}
+    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name) and node not in bare}
+    tests = (node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name.startswith("test"))
+    nodes: list[ast.AST] = [node for node in tests if node.name not in used]
+    found: set[ast.AST] = set()
+    while nodes:
+        children = list(ast.iter_child_nodes(nodes.pop()))
+        found.update(child for child in children if isinstance(child, ast.Return))
+        nodes += [child for child in children if not isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef))]
+    return found
 
 
 def printed_names(tree: ast.Module) -> set[str]:
@@ -61,7 +90,7 @@ class Rewriter(ast.NodeTransformer):
     """Replaces each `assert` with a call that knows its source code and its values."""
 
     def __init__(self, source: str, tree: ast.Module) -> None:
-        self.source, self.printed = source, printed_names(tree)
+        self.source, self.printed, self.verdicts = source, printed_names(tree), ignored_verdicts(tree)
         calls = (node for node in ast.walk(tree) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name))
         inputs: list[ast.AST] = [argument for node in calls for argument in node.args]
         inputs += [node for node in ast.walk(tree) if isinstance(node, (ast.Assign, ast.Tuple))]
@@ -78,7 +107,12 @@ class Rewriter(ast.NodeTransformer):
 
     def visit_Expr(self, node: ast.Expr) -> ast.AST:
         if is_test(node):
-            return self.visit_Assert(ast.copy_location(ast.Assert(node.value, None), node))
+            return self.visit_Assert(assertion(node.value))
+        return self.generic_visit(node)
+
+    def visit_Return(self, node: ast.Return) -> "ast.AST | list[ast.stmt]":
+        if node in self.verdicts and node.value and (is_condition(node.value) or getattr(node.value, "value", None) is False):
+            return [self.visit_Assert(assertion(node.value)), ast.copy_location(ast.Return(None), node)]
         return self.generic_visit(node)
 
     def visit_Call(self, node: ast.Call) -> ast.expr:

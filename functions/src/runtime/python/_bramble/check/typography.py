@@ -54,16 +54,52 @@ def is_within(part: object, whole: "Any") -> bool:
     return part in whole or (type(part) in (str, list, tuple) and plain(part) in plain(whole))
 
 
+def plain_pattern(pattern: str) -> str:
+    """Adapts a regular expression to plain text, without giving its dashes and spaces a special meaning."""
+    character = r"(?:\\u[0-9a-fA-F]{4}|\\x[0-9a-fA-F]{2}|\\.|[^\\])"
+
+    def number(written: str) -> int:
+        return int(written[2:], 16) if written[2:] else ord(written[-1])
+
+    def literals(first: str, last: str) -> str:
+        return "".join(re.escape(simple) for form, simple in PLAIN.items() if number(first) <= form <= number(last))
+
+    def member(found: "re.Match[str]") -> str:
+        first, last = found[1], found[2]
+        if not last:
+            return literals(first, first) or first
+        # A wide range, such as everything beyond ASCII, is not about punctuation.
+        return (literals(first, last) if number(first) in PLAIN and number(last) in PLAIN else "") + found[0]
+
+    def part(found: "re.Match[str]") -> str:
+        if found[1]:
+            return found[1] + re.sub(f"({character})(?:-({character}))?", member, found[2]) + "]"
+        return literals(found[0], found[0]) or found[0]
+
+    return re.sub(rf"(\[\^?)(\]?(?:\\.|[^\\\]])*)\]|{character}", part, composed(pattern))
+
+
 def lenient(search: "Any") -> "Callable[..., object]":
     """Makes one of the `SEARCHES` ignore typography. A program's own function of the same name is not affected."""
     owner = getattr(search, "__self__", None)
-    is_standard = type(owner) in (str, list, tuple, re.Pattern) or getattr(search, "__module__", "") == "re"
+    takes_pattern = owner is None and getattr(search, "__module__", "") == "re"
+    is_standard = takes_pattern or type(owner) in (str, list, tuple, re.Pattern)
 
     def relay(*arguments: object, **options: object) -> object:
-        # Lines stay as they were printed, because straight quotes could turn them into invalid JSON.
-        if not is_standard or arguments in ((), ("\n",)):
+        if not is_standard or not arguments:
             return search(*arguments, **options)
+        folded = plain(arguments)
+        if takes_pattern and isinstance(arguments[0], str):
+            folded = (plain_pattern(arguments[0]), *folded[1:])
         function = search if owner is None else getattr(plain(owner), search.__name__)
-        return function(*plain(arguments), **options)
+        result = function(*folded, **options)
+        if isinstance(result, int) or (folded == arguments and plain(owner) == owner):
+            return result
+        # Where both searches agree, the text stays as it was printed. Straight quotes could turn it into invalid JSON.
+        exact = search(*arguments, **options)
+        if search.__name__ == "finditer":
+            matches = {match.regs: match for match in exact}
+            return (matches.get(match.regs, match) for match in result)
+        return exact if is_equal(getattr(exact, "regs", exact), getattr(result, "regs", result)) else result
 
     return relay
