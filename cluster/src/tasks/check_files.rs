@@ -6,10 +6,11 @@ use api::{
     FunctionName,
     functions::source::{DataFile, database_of},
     packages::REQUIREMENTS_FILE,
-    tasks::CHECKS_FILE,
+    tasks::{CHECKS_FILE, INSTRUCTIONS_FILE, TEACHER_FOLDER, is_for_teacher},
 };
 
-use crate::{functions::data::origins::superseded, state::State};
+use super::Task;
+use crate::{functions::data::origins, state::State};
 
 /// The extensions of programs.
 const PROGRAMS: [&str; 5] = ["py", "js", "mjs", "cjs", "sh"];
@@ -31,6 +32,31 @@ fn has_extension(path: &str, extensions: &[&str]) -> bool {
         .is_some_and(|(_, extension)| extensions.contains(&extension))
 }
 
+/// Whether pupils write this file themselves: it is code, or the teacher's folder has a model answer for it.
+fn is_written_by_hand(task: Task<'_>, path: &str) -> bool {
+    let answer = task.source.file(&format!("{TEACHER_FOLDER}{path}"));
+    has_extension(path, &OTHER_CODE) || (answer.is_some() && answer != task.source.file(path))
+}
+
+impl Task<'_> {
+    /// Returns a text that changes with the data that the task supplies to checks. It is empty if there is none.
+    pub(crate) fn data_signature(self) -> String {
+        let mut signature = String::new();
+        for path in self.source.source.files.keys().chain(self.source.data.keys()) {
+            let is_hidden = is_for_teacher(path) || path == INSTRUCTIONS_FILE;
+            let is_code = has_extension(path, &PROGRAMS) || path == REQUIREMENTS_FILE;
+            if is_hidden || is_code || is_written_by_hand(self, path) {
+                continue;
+            }
+            if let Some(file) = self.source.file(path) {
+                signature.push_str(path);
+                signature.push_str(&file.sha256);
+            }
+        }
+        signature
+    }
+}
+
 /// Returns the files of a pupil's function that a check must replace, or remove (`None`).
 pub fn to_reset(state: &State, name: &FunctionName) -> BTreeMap<String, Option<Original>> {
     let mut files = BTreeMap::new();
@@ -41,13 +67,15 @@ pub fn to_reset(state: &State, name: &FunctionName) -> BTreeMap<String, Option<O
     };
     // Undo the runs. A file stays as it is if its earlier contents are no longer stored.
     let empty = DataFile::of(&[]).sha256;
-    for (path, hashes) in superseded(function) {
+    for (path, hashes) in origins::superseded(function) {
         let saved = function.sources().rev().find_map(|version| {
             let text = version.source.files.get(&path).filter(|_| !version.by_run)?;
             let (file, text) = (DataFile::of(text.as_bytes()), Some(text.clone()));
             hashes.contains(&file.sha256).then_some(Original { file, text })
         });
-        if saved.is_some() || hashes.iter().all(|hash| *hash == empty) {
+        // Release 0.8 recorded no origins, so a file without one may be an upload.
+        let is_from_run = origins::find(function, &path).is_some();
+        if saved.is_some() || (is_from_run && hashes.iter().all(|hash| *hash == empty)) {
             files.insert(path, saved);
         }
     }
@@ -61,13 +89,13 @@ pub fn to_reset(state: &State, name: &FunctionName) -> BTreeMap<String, Option<O
         .map_or("", String::as_str);
     for path in copy.source.files.keys().chain(copy.data.keys()) {
         let is_result =
-            !has_extension(path, &OTHER_CODE) && checks.split(['"', '\'', '\\']).any(|text| text == path);
+            !is_written_by_hand(task, path) && checks.split(['"', '\'', '\\']).any(|text| text == path);
         if is_result || starter.data.contains_key(database_of(path)) {
             files.insert(path.clone(), None);
         }
     }
     for path in starter.source.files.keys().chain(starter.data.keys()) {
-        if has_extension(path, &OTHER_CODE) && copy.source.files.contains_key(path) {
+        if is_written_by_hand(task, path) && copy.file(path).is_some() {
             files.retain(|other, original| other != path || original.is_some());
         } else {
             let text = starter.source.files.get(path).cloned();

@@ -8,7 +8,7 @@ use crate::{
     FunctionAction, LessonAction,
     functions::data::FileChanges,
     leader::admission::admit,
-    lessons::{Lesson, Pupil},
+    lessons::{Lesson, Pupil, progress::Fingerprint},
     state::{command::Expect, outcome::Refusal},
     testing::{World, bramble, name, spec},
 };
@@ -285,4 +285,47 @@ fn a_copy_stays_untouched_however_often_the_teacher_saves() {
     let task = world.state.task(&name("greet")).unwrap();
     assert_eq!(world.state.task_copy(task, "ada"), TaskCopy::Untouched);
     assert_eq!(world.state.task_copy(task, "ben"), TaskCopy::Started);
+}
+
+fn checked_task(others: &[(&str, &str)]) -> FunctionAction {
+    let checks = "[[check]]\nname = 'Reads'\npython = 'assert open(\"answers.txt\").read()'";
+    let mut files = vec![("handler.py", "first"), ("teacher/checks.toml", checks)];
+    files.extend_from_slice(others);
+    deploy(&format!("greet,{MARKED}"), &files)
+}
+
+#[test]
+fn check_keeps_files_without_an_origin_and_those_with_a_model_answer() {
+    let (mut world, copy) = (class(&["ada"]).does(checked_task(&[])), name("greet.ada"));
+    hand_out(&mut world, "greet", false).unwrap();
+    let data = ["own.png", "answers.txt"].map(|path| (path.to_owned(), Some(DataFile::of(b"1"))));
+    let based_on = world.state.current_source(&copy).unwrap().version;
+    let world = world.does(FunctionAction::ChangeFiles {
+        name: name("greet.ada"),
+        based_on,
+        changes: FileChanges {
+            data: data.into(),
+            ..FileChanges::default()
+        },
+    });
+    let reset = check_files::to_reset(&world.state, &copy);
+    assert_eq!(reset.keys().collect::<Vec<_>>(), ["answers.txt"]);
+    let world = world.does(checked_task(&[
+        ("answers.txt", "?"),
+        ("teacher/answers.txt", "1"),
+    ]));
+    assert!(check_files::to_reset(&world.state, &copy).is_empty());
+}
+
+#[test]
+fn changed_data_outdates_only_the_scores_that_cover_it() {
+    let (mut world, copy) = (class(&["ada"]).does(checked_task(&[])), name("greet.ada"));
+    hand_out(&mut world, "greet", false).unwrap();
+    let without_data = Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
+    let world = world.does(checked_task(&[("guests.txt", "Ada")]));
+    let subject = Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
+    assert!(!subject.is_outdated(&world.state, &copy));
+    let world = world.does(checked_task(&[("guests.txt", "Ben")]));
+    assert!(subject.is_outdated(&world.state, &copy));
+    assert!(!without_data.is_outdated(&world.state, &copy));
 }

@@ -28,7 +28,7 @@ fn empty_hash() -> String {
 }
 
 /// Returns the origin of the current contents of `path`, if it is known.
-pub(super) fn find<'a>(function: &'a Function, path: &str) -> Option<&'a Origin> {
+pub(crate) fn find<'a>(function: &'a Function, path: &str) -> Option<&'a Origin> {
     let origin = function.earlier_files.origins.get(path)?;
     (origin.file == function.source.as_ref()?.file(path)).then_some(origin)
 }

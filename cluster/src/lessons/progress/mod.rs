@@ -86,10 +86,21 @@ impl Fingerprint {
         Some(Self::of(&state.function(name)?.source.as_ref()?.source, ""))
     }
 
-    /// Returns the fingerprint of a function's code together with its task's checks.
+    /// Returns the fingerprint of a function's code together with its task's checks and data.
     pub fn of_code_and_checks(state: &State, name: &FunctionName) -> Option<Self> {
+        Self::with_data(state, name, &state.task_of(name)?.data_signature())
+    }
+
+    fn with_data(state: &State, name: &FunctionName, data: &str) -> Option<Self> {
         let checks = state.task_of(name)?.source.source.files.get(CHECKS_FILE)?;
-        Some(Self::of(&state.function(name)?.source.as_ref()?.source, checks))
+        let source = &state.function(name)?.source.as_ref()?.source;
+        Some(Self::of(source, &format!("{checks}{data}")))
+    }
+
+    /// Whether the subject of a score has changed. The scores of release 0.8 do not cover the task's data.
+    pub(crate) fn is_outdated(self, state: &State, name: &FunctionName) -> bool {
+        Self::of_code_and_checks(state, name).is_some_and(|now| now != self)
+            && Self::with_data(state, name, "") != Some(self)
     }
 }
 
@@ -217,7 +228,7 @@ impl UnsavedProgress {
             passed: score.passed,
             total: score.total,
             outdated: Fingerprint::of_code(state, name) != Some(score.code)
-                || Fingerprint::of_code_and_checks(state, name).is_some_and(|now| now != score.subject),
+                || score.subject.is_outdated(state, name),
         });
         Some(view::Progress {
             at: Some(progress.at),
