@@ -9,7 +9,7 @@ import threading
 import traceback
 from collections.abc import Callable
 
-from _bramble import in_check, in_console, pins
+from _bramble import Mistake, in_check, in_console, pins
 
 if in_console:
     from _bramble import console
@@ -25,10 +25,12 @@ MAX_WAITING_EDGES = 1000
 class Channel:
     """A pin from `setup` until `cleanup`. `name` is its number in the program's numbering scheme."""
 
+    has_mentioned_pull = False
+
     def __init__(self, number: int, name: int) -> None:
         factory = pins.local_factory()
         self.number, self.name, self.pin = number, name, factory.pin(number)
-        self.is_output = False
+        self.is_output = self.lacks_pull = False
         self.pull: str | None = None
         # As on the chip, the last level is remembered while the pin is an input.
         self.level = False
@@ -49,8 +51,17 @@ class Channel:
             self.stop_pulsing()
             self.pin.input_with_pull("up" if self.number in pins.PULLED_UP else pull)
             self.is_output, self.pull = False, pull
+            is_on_panel = in_console and not in_check and hasattr(self.pin, "drive_low")
+            self.lacks_pull = is_on_panel and self.pin.pull == "floating"
+
+    def mention_missing_pull(self) -> None:
+        """A simulation cannot know about a resistor on the breadboard."""
+        if self.lacks_pull and not self.is_output and not Channel.has_mentioned_pull:
+            Channel.has_mentioned_pull = True
+            console.notify(Mistake("gpio-no-pull", pin=self.name))
 
     def read(self) -> int:
+        self.mention_missing_pull()
         if in_check and not self.is_output:
             loops.count_read(self.number)
         return int(self.pin.state >= 0.5)
@@ -72,6 +83,7 @@ class Channel:
             self.pin.frequency, self.level = None, False
 
     def detect(self, edges: str, bounce_s: float) -> "Detector":
+        self.mention_missing_pull()
         detector = self.detector or Detector(self.number, self.name)
         detector.bounce_s = bounce_s
         if self.pin.edges != edges:

@@ -176,6 +176,8 @@ TEXTS = {
     "gpio-positive": "`{name}` must be greater than 0, but it is {value}.",
     "gpio-setup-option": "this option does not fit the pin's direction. Use `pull_up_down=` only for inputs, and `initial=` only for outputs.",
     "gpio-fixed-pull": "pin {pin} has a fixed pull-up resistor, so `GPIO.PUD_DOWN` has no effect. Choose another pin.",
+    "gpio-no-pull": "the simulated pin {pin} is low until you press it. If your circuit has a pull-up resistor, add `pull_up_down=GPIO.PUD_UP` to `GPIO.setup`.",
+    "gpio-left-on": "pin {pin} was still on, but all pins are switched off when the program ends. To keep them on, add `input()` as the last line.",
     "gpio-not-output": "pin {pin} has not been set up as an output. Call `GPIO.setup({pin}, GPIO.OUT)` first.",
     "gpio-not-input": "pin {pin} has not been set up as an input. Call `GPIO.setup({pin}, GPIO.IN)` first.",
     "gpio-level": "a pin cannot be set to {value}. Use `GPIO.HIGH` or `GPIO.LOW`.",

@@ -24,12 +24,21 @@ def run() -> None:
             status = execute()
             if "threading" in sys.modules:
                 sys.modules["threading"]._shutdown()
+            if not status and "RPi._channel" in sys.modules:
+                mention_outputs_left_on()
         finally:
             if "_bramble.console.events" in sys.modules:
                 send_last_events()
     except KeyboardInterrupt:
         status = 128 + signal.SIGINT
     sys.exit(status)
+
+
+def mention_outputs_left_on() -> None:
+    """The original RPi.GPIO leaves them on, and some worksheets rely on that."""
+    channels = getattr(sys.modules.get("RPi.GPIO"), "_channels", {})
+    if names := [channel.name for channel in list(channels.values()) if channel.is_output and channel.level]:
+        notify(Mistake("gpio-left-on", pin=names[0]))
 
 
 def send_last_events() -> None:
