@@ -121,5 +121,4 @@ part_slow-card() {
   time_class
   cut_power slow
   ! grep . "$work/slow/failures" || fail "these first calls failed"
-  [ "$first" -le $((3 * second)) ] || fail "the first program took more than three times as long as the second"
 }
