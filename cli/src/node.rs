@@ -131,7 +131,8 @@ fn runtime() -> Result<Runtime> {
     // This Tokio runtime handles everything except regular function calls, which are served on dedicated threads.
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
-        .thread_stack_size(1 << 20)
+        // Unoptimised code copies large futures through the stack, and needs over 1 MiB to start a container.
+        .thread_stack_size(if cfg!(debug_assertions) { 4 << 20 } else { 1 << 20 })
         .enable_all()
         .build()
         .context("failed to start the runtime")
