@@ -118,7 +118,7 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
     render(status, &page)
 }
 
-/// Ends the session. Pupils go on to the join page, and everyone else to the sign-in page.
+/// Ends the session. Redirects pupils to the join page, and everyone else to the sign-in page.
 pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, FormRejection>) -> Response {
     if is_cross_origin(&visit.headers) {
         return refuse_cross_origin();

@@ -1,4 +1,4 @@
-// What every page has: the buttons for the colours and for signing out.
+// The theme and sign-out buttons that all pages share.
 
 import "./pupil.js";
 import { $, notify } from "./dom.js";

@@ -38,7 +38,7 @@ from urllib.parse import unquote, urldefrag, urljoin, urlsplit
 Json = dict[str, Any]
 
 MAX_MEMORY_BYTES = 384 << 20
-# The runtime's own modules stand in for these packages if they have no wheel.
+# The runtime's own modules replace these packages if they have no wheel.
 IN_RUNTIME = {"rpi-gpio": "0.7.1", "smbus": "1.1.post2"}
 WHEEL_NAME = re.compile(r"([\w.]+)-([\w.+!]+)(?:-\d[\w.]*)?-([\w.]+-[\w.]+-[\w.]+)\.whl", re.ASCII)
 

@@ -79,7 +79,7 @@ export class Screen {
     return this.#modes.has(APPLICATION_KEYS);
   }
 
-  /** The cursor's place, unless it is hidden or the input field stands in for it. */
+  /** The cursor's position, unless it is hidden or the input field replaces it. */
   get cursor() {
     return (this.isFull || this.wrapAt) && this.#modes.has(VISIBLE_CURSOR) ? { line: this.lines[this.#row], column: this.#column } : undefined;
   }

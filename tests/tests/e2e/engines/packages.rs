@@ -204,7 +204,7 @@ fn python_packages_are_installed_from_an_index() {
         assert_responds(&demo, 2, "pips");
     }
     assert_eq!(requested.lock().len(), 4);
-    // The index has no RPi.GPIO, so the runtime's module stands in for it.
+    // The index has no RPi.GPIO, so the runtime's module is used.
     let saved = save(&demo, "pips", "pips\ntokens\nRPi.GPIO>=0.7");
     assert_eq!(saved.status, 200, "{}", saved.text());
     let wheels = Vec::from_iter(requested.lock().drain(4..).filter(|path| path.ends_with(".whl")));
