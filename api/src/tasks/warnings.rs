@@ -1,6 +1,6 @@
 //! Finds checks that every program would pass. It reads just enough Python to recognise the common mistakes.
 //!
-//! The runtime's `check/rewrite.py` tests bare comparisons and calls forgotten test functions, so those need no warning.
+//! The runtime's `check/rewrite.py` tests bare conditions and calls forgotten test functions, so those need no warning.
 
 use super::{Check, checks};
 use crate::{Message, functions::source::Source, message};
@@ -9,6 +9,9 @@ const BLOCKS: [&str; 11] = [
     "async", "class", "def", "elif", "else", "except", "finally", "for", "if", "try", "while",
 ];
 const COMPARISONS: [&str; 9] = ["==", "!=", "<", "<=", ">", ">=", "in", "is", "not"];
+/// Functions and methods that the runtime tests even without `assert`.
+const PREDICATES: &str = "all any callable hasattr isinstance search match fullmatch isclose exists startswith endswith \
+    isalnum isalpha isascii isdecimal isdigit isidentifier islower isnumeric isprintable isspace istitle isupper";
 
 /// Returns a warning for each of a task's checks that cannot fail, or has an assertion that cannot.
 pub fn warnings(source: &Source) -> Vec<Message> {
@@ -50,16 +53,30 @@ struct Statement<'a> {
 }
 
 impl<'a> Statement<'a> {
-    /// Returns the condition of an assertion or of a bare comparison.
+    /// Returns the condition of an assertion or a bare condition.
     fn condition(&self) -> Option<&[&'a str]> {
         match self.tokens.as_slice() {
             ["assert", rest @ ..] => Some(split(rest, ",")[0]),
             [first, ..] if BLOCKS.contains(first) || *first == "return" => None,
             tokens => {
+                let first = split(unwrapped(tokens), ",")[0];
+                let mut verdicts = COMPARISONS.into_iter().chain(PREDICATES.split(' '));
                 let has = |token: &str| split(unwrapped(tokens), token).len() > 1;
-                (COMPARISONS.into_iter().any(has) && !["=", ",", "if"].into_iter().any(has)).then_some(tokens)
+                let is_condition = verdicts.any(|token| split(first, token).len() > 1);
+                (is_condition && !["=", "if", "import"].into_iter().any(has)).then_some(first)
             }
         }
+    }
+
+    fn returns_verdict(&self) -> bool {
+        let ["return", value @ ..] = self.tokens.as_slice() else {
+            return false;
+        };
+        let returned = Self {
+            tokens: value.to_vec(),
+            ..*self
+        };
+        value == ["False"] || returned.condition().is_some()
     }
 
     fn is_test(&self) -> bool {
@@ -190,6 +207,11 @@ fn can_fail(all: &[Statement<'_>]) -> bool {
     while let Some(statement) = all.get(index) {
         let after = index + 1 + body(all, index).len();
         let is_skipped = match statement.tokens.as_slice() {
+            ["def", name, "(", ")", ..]
+                if name.starts_with("test") && body(all, index).iter().any(Statement::returns_verdict) =>
+            {
+                return true;
+            }
             ["def", _, "(", ")", ..] if statement.indent == 0 => false,
             ["def" | "class", name, ..] | ["async", "def", name, ..] => {
                 statement.indent == 0 && !is_used(name)
@@ -231,11 +253,11 @@ mod tests {
             "is_even(2)",
             "print(total == 999)",
             "ok = total == 999",
-            "total == 999, 'Add them'",
+            "from math import isclose",
             "# assert total == 999",
             "'''ü\\'''\nassert total == 999\n'''",
             "if total != 999: print('wrong')",
-            "def test_total():\n    return total == 999",
+            "def check():\n    return total == 999",
             "def test_total(capsys):\n    assert total == 999",
             "class Tests(TestCase):\n    def test(self):\n        self.assertEqual(total, 999)",
             "try:\n    assert total == 999\nexcept:\n    print('wrong')",
@@ -271,6 +293,10 @@ mod tests {
     fn checks_that_can_fail_get_no_warning() {
         for python in [
             "total == 999",
+            "total == 999, 'Add them'",
+            "output.startswith('Hi')",
+            "isinstance(total, int)",
+            "def test_total():\n    return total == 999",
             "def test_total():\n\n    assert total == 999",
             "def expect(n): assert f(n)\nexpect(1)",
             "x = '#'; assert x in output",
