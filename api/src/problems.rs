@@ -5,7 +5,89 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, i18n, nodes::sensors::Severity};
+use crate::{
+    Message, i18n,
+    nodes::sensors::{MEMORY_SHORT, Severity},
+};
+
+macro_rules! kinds {
+    ($($name:ident $text:literal,)*) => {
+        /// The kinds of problem that this version knows. They are stored and sent as text, because a newer node may
+        /// report others.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum ProblemKind { $(#[doc = $text] $name),* }
+
+        impl ProblemKind {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// Returns the kind's stable identifier.
+            pub const fn as_str(self) -> &'static str {
+                match self { $(Self::$name => $text),* }
+            }
+        }
+    };
+}
+
+kinds! {
+    NodeLost "node-lost",
+    NoLeader "no-leader",
+    NoSpareController "no-spare-controller",
+    DockerDown "docker-down",
+    GatewayBlocked "gateway-blocked",
+    Power "power",
+    Heat "heat",
+    Memory "memory",
+    MemoryLimitsOff "memory-limits-off",
+    CardFull "card-full",
+    CardReadOnly "card-read-only",
+    RootReadOnly "root-read-only",
+    CardErrors "card-errors",
+    CardWorn "card-worn",
+    CardStalls "card-stalls",
+    ControllerBehind "controller-behind",
+    ControllerDamaged "controller-damaged",
+    ControllerLost "controller-lost",
+    ControllerStopped "controller-stopped",
+    NetworkSlow "network-slow",
+    AccessPointFull "access-point-full",
+    AddressInUse "address-in-use",
+    NameConflict "name-conflict",
+    AppNameConflict "app-name-conflict",
+    SettingsMistake "settings-mistake",
+    AppStopped "app-stopped",
+    AppCrashing "app-crashing",
+    AppCopies "app-copies",
+    AppNotBackedUp "app-not-backed-up",
+    StandbyFailing "standby-failing",
+    ScheduleFailing "schedule-failing",
+    AccessRuleIgnored "access-rule-ignored",
+    ClockNotSet "clock-not-set",
+    BackupFailed "backup-failed",
+    BackupOverdue "backup-overdue",
+    CertificateExpiring "certificate-expiring",
+    NotificationsFailing "notifications-failing",
+    HeartbeatFailing "heartbeat-failing",
+}
+
+impl ProblemKind {
+    /// Returns the kind for the code of a node's warning. Mild and severe forms of a fault have the same kind, so a
+    /// fault that gets worse is not reported as resolved.
+    pub fn of_warning(code: &str) -> Option<Self> {
+        match code {
+            "power-low" | "power-dipped" => Some(Self::Power),
+            "too-hot" | "hot" => Some(Self::Heat),
+            "disk-full" | "disk-nearly-full" => Some(Self::CardFull),
+            "memory-low" | "memory-pressure" | MEMORY_SHORT => Some(Self::Memory),
+            _ => Self::ALL.iter().copied().find(|kind| kind.as_str() == code),
+        }
+    }
+
+    /// Returns the id of the problem of this kind that concerns `subject`.
+    pub fn id(self, subject: impl fmt::Display) -> String {
+        format!("{}:{subject}", self.as_str())
+    }
+}
 
 /// A description of something that needs an admin's attention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +115,13 @@ pub struct ProblemDetails {
     pub link: String,
 }
 
+impl ProblemDetails {
+    /// Whether this is only a recommended precaution.
+    pub fn is_advice(&self) -> bool {
+        self.kind == ProblemKind::AppNotBackedUp.as_str()
+    }
+}
+
 /// An entry in the list of problems.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListedProblem {
@@ -55,6 +144,9 @@ pub struct ListedProblem {
 pub struct ProblemList {
     /// The problems that need attention.
     pub problems: Vec<ListedProblem>,
+    /// Recommended precautions, which do not mean that anything has failed. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub advice: Vec<ListedProblem>,
     /// The problems that an admin has muted.
     pub muted: Vec<ListedProblem>,
 }
