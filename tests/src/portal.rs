@@ -56,6 +56,7 @@ pub const PAGES: &[Page] = &[
     page("images", "/ui/images", "document.querySelectorAll('#list > li').length > 0"),
     page("secrets", "/ui/secrets", "!document.querySelector('#none').textContent.endsWith('…')"),
     page("problems", "/ui/problems", "/problem/i.test(document.querySelector('#count').textContent)"),
+    page("recover", "/ui/recover", "!document.querySelector('#healthy').hidden"),
     page("activity", "/ui/activity", "document.querySelectorAll('#events > li').length > 2"),
     page("lessons", "/ui/lessons", "document.querySelector('#code')?.textContent.includes('-') && document.querySelectorAll('#task-list li').length > 5"),
     page("report", "/ui/lessons/report", "!!document.querySelector('#work pre')"),

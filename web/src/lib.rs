@@ -24,6 +24,7 @@ mod policy;
 mod preview;
 mod qr;
 mod race;
+mod recover;
 mod rights;
 mod session;
 mod show;
@@ -60,6 +61,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/lessons", get(pages::lessons))
         .route("/ui/lessons/report", get(pages::report))
         .route("/ui/plans/{name}", get(plans::page))
+        .route("/ui/recover", get(recover::page))
         .route("/ui/join", get(join::page))
         .route("/ui/show", get(show::page))
         .route("/ui/race", get(race::page))

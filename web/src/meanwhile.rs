@@ -18,7 +18,9 @@ use axum::{
 };
 use cluster::nodes::standstill::Standstill;
 use controller::Controller;
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, request::Parts};
+use http::{
+    HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, request::Parts, uri::Authority,
+};
 use tower::ServiceExt as _;
 
 use crate::{
@@ -131,9 +133,20 @@ struct AlonePage {
     frame: Frame,
     is_form: bool,
     alone: Alone,
+    /// The port in the browser's address, if it has one.
+    port: Option<u16>,
 }
 
 impl AlonePage {
+    /// Returns the address of the recovery page on another Pi.
+    fn recovery_link(&self, pi: &KnownPi) -> String {
+        let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
+        match pi.address {
+            IpAddr::V4(address) => format!("//{address}{port}/ui/recover"),
+            IpAddr::V6(address) => format!("//[{address}]{port}/ui/recover"),
+        }
+    }
+
     /// Returns a sentence that states the age of the information on the page.
     fn age(&self) -> String {
         let frame = &self.frame;
@@ -208,6 +221,9 @@ async fn show(
                 frame,
                 is_form,
                 alone,
+                port: headers
+                    .get(header::HOST)
+                    .and_then(|host| Authority::try_from(host.as_bytes()).ok()?.port_u16()),
             },
         ),
     };
@@ -238,6 +254,26 @@ mod tests {
         assert!(page.headers().contains_key(header::CONTENT_SECURITY_POLICY));
         let bytes = axum::body::to_bytes(page.into_body(), usize::MAX).await.unwrap();
         String::from_utf8(bytes.to_vec()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn pi_with_damaged_data_links_to_recovery_on_the_pis_that_respond() {
+        let pi = |number: u8| KnownPi {
+            name: format!("pi-{number}"),
+            address: [10, 0, 0, number].into(),
+            answers: number != 3,
+            is_me: number == 1,
+        };
+        let alone = Alone {
+            standstill: Some(Standstill::new(false, Vec::new(), Duration::ZERO)),
+            trouble: Some("The data is damaged.".into()),
+            silence: Duration::ZERO,
+            pis: (1..=3).map(pi).collect(),
+            functions: Vec::new(),
+        };
+        let page = text("en", Unavailable::Alone(alone)).await;
+        assert!(page.contains("\"//10.0.0.2/ui/recover\""), "{page}");
+        assert_eq!(page.matches("/ui/recover").count(), 1, "{page}");
     }
 
     #[tokio::test]

@@ -35,6 +35,7 @@ let hiding;
 let lostAt = null;
 /** Why nothing can be changed at present; the page came with it. */
 let standstill = $("banner").textContent;
+const recovery = may("change_nodes") ? [" ", h("a", { href: "/ui/recover" }, t("recover.title"))] : [];
 /** Settles when the latest event has been translated. */
 let translating = Promise.resolve();
 
@@ -63,7 +64,7 @@ function heard(kind, data) {
 /** Something came: the connection is there. */
 function alive() {
   lostAt = null;
-  if (standstill) tell(standstill);
+  if (standstill) tell(standstill, ...recovery);
   else $("banner").hidden = true;
   clearTimeout(silence);
   silence = setTimeout(() => lost(SILENCE_MS), SILENCE_MS);
@@ -186,10 +187,10 @@ document.addEventListener("visibilitychange", () => {
 addEventListener("pageshow", (event) => event.persisted && open());
 
 if (standstill) {
-  tell(standstill);
+  tell(standstill, ...recovery);
   translating = translate(standstill, $("banner").dataset.i18n).then((text) => {
     standstill = text;
-    tell(text);
+    tell(text, ...recovery);
   });
 }
 arrange();

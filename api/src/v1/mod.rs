@@ -55,7 +55,8 @@ pub use memory::{MemoryHolder, MemoryPart, MemoryUse};
 pub use namespaces::{ChangeNamespace, Namespace, Quota, Share};
 pub use nodes::{
     AdmitListed, AdmittedNodes, AllowDevices, Controllers, Dissolve, Fact, Identify, Leader, Meeting,
-    NewControllerPreference, NewLights, NewName, Node, NodeInWords, NodePhase, Power, Recover, WaitingNode,
+    NewControllerPreference, NewLights, NewName, Node, NodeInWords, NodePhase, Power, Recover, RecoveryCheck,
+    RecoverySource, WaitingNode,
 };
 pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
 pub use queue::{

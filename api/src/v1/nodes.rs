@@ -251,6 +251,32 @@ pub struct Recover {
     pub bramble: String,
 }
 
+/// Response to GET `/api/v1/recover`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RecoveryCheck {
+    /// The bramble's name, which confirms a recovery.
+    pub bramble: String,
+    /// The node whose copy of the state would be used.
+    pub node: String,
+    /// The nodes that do not respond.
+    pub missing: Vec<String>,
+    /// Why a recovery would be refused. Omitted if it is possible.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<crate::Reason>,
+    /// The node to recover from instead, because it has the newest state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<RecoverySource>,
+}
+
+/// A node from which the bramble can be recovered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RecoverySource {
+    /// The node's name.
+    pub name: String,
+    /// The node's IP address.
+    pub address: String,
+}
+
 /// Body of PUT `/api/v1/lights`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -51,7 +51,8 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
             Ok(leader) => {
                 return out.line(format!(
                     "Recovered: {} accepts changes again, using the state on {}. The other nodes will \
-                     follow within seconds, as will any that return later.",
+                     follow within seconds, as will any that return later. To bring back the apps of a lost \
+                     node, run `bramble replace NODE`.",
                     body.bramble, leader.name
                 ));
             }

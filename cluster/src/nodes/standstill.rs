@@ -106,7 +106,7 @@ impl ToMessage for Standstill {
         if self.is_long {
             sentences.push(message!(
                 "quorum.recover",
-                "As a last resort, run `bramble recover`."
+                "As a last resort, an admin can recover the bramble in the portal or with `bramble recover`."
             ));
         }
         Message::join(" ", sentences)
@@ -246,7 +246,7 @@ mod tests {
         );
         assert!(
             text(true, &[], 60)
-                .ends_with("Plug one of the Pis back in. As a last resort, run `bramble recover`.")
+                .ends_with("Plug one of the Pis back in. As a last resort, an admin can recover the bramble in the portal or with `bramble recover`.")
         );
         assert!(text(false, &[], 5).contains("The bramble currently has no leader"));
     }

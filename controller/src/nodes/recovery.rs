@@ -10,11 +10,12 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
+    Message, NodeId,
     encoding::versioned::decode,
     leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
     message, v1,
 };
-use axum::{Extension, body::Bytes, extract::State};
+use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{Recovery, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
 use futures_util::future::join_all;
 use gateway::Gateway;
@@ -29,7 +30,7 @@ use transport::{Body, Client, Peer};
 
 use super::Nodes;
 use crate::{
-    http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, read_json},
     leader::Bramble,
 };
 
@@ -51,6 +52,10 @@ const MAX_RESPONSE_BYTES: usize = 1024;
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {
     vec![
+        get(RECOVER_PATH, ChangeNodes, check).doc(
+            Tag::Nodes,
+            "Check whether the bramble can be recovered from this node's copy",
+        ),
         post(RECOVER_PATH, ChangeNodes, recover)
             .works_without_leader()
             .doc(
@@ -59,6 +64,44 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
             )
             .describe(|op| op.json_body::<v1::Recover>().status(StatusCode::ACCEPTED)),
     ]
+}
+
+/// The result of checking whether to recover from this controller's copy.
+enum Verdict {
+    /// A recovery is possible. `after` is the latest epoch that any node knows.
+    Possible { after: u64 },
+    /// The bramble has a leader, or can elect one.
+    Unnecessary(Message),
+    /// This copy is incomplete or outdated. Includes the node with the newest copy, if it is known.
+    Unsuitable(Message, Option<NodeId>),
+}
+
+/// Reports what a recovery would do, without changing anything.
+async fn check(State(recoverer): State<Recoverer>) -> Json<v1::RecoveryCheck> {
+    let peers = recoverer.bramble.other_nodes(|_| true);
+    let probes = join_all(peers.iter().map(|peer| recoverer.bulk.is_reachable(*peer)));
+    let (verdict, responses) = tokio::join!(recoverer.verdict(), probes);
+    let (refusal, newest) = match verdict {
+        Verdict::Possible { .. } => (None, None),
+        Verdict::Unnecessary(reason) => (Some(reason.sentence()), None),
+        Verdict::Unsuitable(reason, newest) => (Some(reason.sentence()), newest),
+    };
+    let state = recoverer.bramble.state();
+    let silent = peers.iter().zip(responses).filter(|(_, responds)| !responds);
+    let mut missing: Vec<String> = silent.map(|(peer, _)| state.node_name(peer.id)).collect();
+    missing.sort();
+    Json(v1::RecoveryCheck {
+        bramble: state.name().to_owned(),
+        node: state.node_name(recoverer.bramble.id),
+        missing,
+        refusal: refusal.map(Into::into),
+        newest: newest
+            .and_then(|id| state.node(id))
+            .map(|node| v1::RecoverySource {
+                name: node.facts.name.clone(),
+                address: node.facts.address.ip().to_string(),
+            }),
+    })
 }
 
 /// Requests a recovery with this controller as the only voter. The other nodes then follow it.
@@ -105,25 +148,38 @@ impl Recoverer {
     /// knows.
     async fn check_recovery(&self, name: &str) -> Result<u64, ApiError> {
         let state = self.bramble.state();
-        if !state.is_founded() || self.bramble.raft.is_behind() {
-            return Err(ApiError::conflict(message!(
-                "nodes.recover-incomplete",
-                "this Pi's copy of the bramble's data is incomplete; run `bramble recover` on another Pi"
-            )));
-        }
-        if state.name() != name {
+        if self.has_complete_copy() && state.name() != name {
             return Err(ApiError::bad_request(message!(
                 "nodes.recover-wrong-name",
                 "this bramble is called {name}; type that exact name to recover it",
                 name = state.name()
             )));
         }
+        match self.verdict().await {
+            Verdict::Possible { after } => Ok(after),
+            Verdict::Unnecessary(reason) | Verdict::Unsuitable(reason, _) => Err(ApiError::conflict(reason)),
+        }
+    }
+
+    fn has_complete_copy(&self) -> bool {
+        self.bramble.state().is_founded() && !self.bramble.raft.is_behind()
+    }
+
+    async fn verdict(&self) -> Verdict {
+        if !self.has_complete_copy() {
+            let reason = message!(
+                "nodes.recover-incomplete",
+                "this Pi's copy of the bramble's data is incomplete; recover the bramble on another Pi"
+            );
+            return Verdict::Unsuitable(reason, self.bramble.raft.survey().await.ahead);
+        }
+        let state = self.bramble.state();
         let others = self.bramble.other_nodes(|_| true);
         if self.latest_epoch(&others, ROUTES_PATH).await.is_some() {
-            return Err(ApiError::conflict(message!(
+            return Verdict::Unnecessary(message!(
                 "nodes.recover-has-leader",
                 "no recovery is needed: another Pi is the leader and is accepting changes"
-            )));
+            ));
         }
         let known = self.known_epoch(&others).await;
         let survey = self.bramble.raft.survey().await;
@@ -131,21 +187,22 @@ impl Recoverer {
         // therefore cannot lead.
         if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.available) {
             let names: Vec<String> = survey.available.iter().map(|id| state.node_name(*id)).collect();
-            return Err(ApiError::conflict(message!(
+            return Verdict::Unnecessary(message!(
                 "nodes.recover-has-quorum",
                 "no recovery is needed: enough controllers are responding ({names}). If changes still fail, wait a \
                  few seconds",
                 names = names.join(", ")
-            )));
+            ));
         }
-        match survey.ahead {
-            Some(ahead) => Err(ApiError::conflict(message!(
-                "nodes.recover-behind",
-                "{node} has changes that this Pi lacks; run `bramble recover` there instead",
-                node = state.node_name(ahead)
-            ))),
-            None => Ok(known),
-        }
+        let Some(ahead) = survey.ahead else {
+            return Verdict::Possible { after: known };
+        };
+        let reason = message!(
+            "nodes.recover-behind",
+            "this Pi lacks changes that {node} has; recover the bramble there instead",
+            node = state.node_name(ahead)
+        );
+        Verdict::Unsuitable(reason, Some(ahead))
     }
 
     /// Waits until a user asks this node to recover the bramble.

@@ -56,7 +56,7 @@ pub(crate) fn no_leader(directory: &Path) -> Warning {
         message!(
             "nodes.controller-no-copy-fix",
             "Plug in all Pis of this bramble. If that does not help, more than half of the controllers \
-             have lost their data: run `bramble recover` on a Pi whose controller has a complete copy. \
+             have lost their data: recover the bramble on a Pi whose controller has a complete copy. \
              The damaged data is in {path}.",
             path = damaged.display()
         ),
@@ -77,8 +77,8 @@ pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
         ),
         message!(
             "nodes.controller-lost-fix",
-            "Run `bramble recover` on another Pi, which may have a copy. If none has, reflash the card \
-             and restore a backup with `bramble restore`. The damaged data is in {path}.",
+            "Recover the bramble on another Pi, which may have a copy. If none has, reflash the card \
+             and restore a backup in the portal or with `bramble restore`. The damaged data is in {path}.",
             path = directory.display()
         ),
     )

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::settings::file::DEFAULT_NAME;
+use api::{settings::file::DEFAULT_NAME, v1::RecoveryCheck};
 use serde_json::{Value, json};
 use tests::{http_client::TestResponse, in_process::Nodes, table::KEY};
 
@@ -37,6 +37,12 @@ fn recover(nodes: &mut Nodes, node: usize, bramble: &str) -> TestResponse {
     nodes.request(node, "POST", "/api/v1/recover", &json!({"bramble": bramble}))
 }
 
+fn check(nodes: &mut Nodes, node: usize) -> RecoveryCheck {
+    let response = nodes.request(node, "GET", "/api/v1/recover", &Value::Null);
+    assert_eq!(response.status, 200, "{}", response.text());
+    serde_json::from_value(response.json()).unwrap()
+}
+
 fn deploy(nodes: &mut Nodes, node: usize, service: &str) {
     let function = json!({"service": service, "image": "bramble/env:latest"});
     nodes.wait("a change to be accepted", |nodes| {
@@ -69,6 +75,11 @@ fn returning_controllers_follow_the_leader_chosen_by_recovery() {
         "{}",
         refused.text()
     );
+    let healthy = check(&mut nodes, survivor);
+    assert!(
+        healthy.refusal.is_some() && healthy.newest.is_none(),
+        "{healthy:?}"
+    );
 
     nodes.unplug(leader);
     nodes.unplug(other);
@@ -79,6 +90,8 @@ fn returning_controllers_follow_the_leader_chosen_by_recovery() {
     let body = json!({"bramble": DEFAULT_NAME});
     let stranger = nodes.request_as(&visitor, "POST", "/api/v1/recover", &body);
     assert_eq!(stranger.status, 401);
+    let possible = check(&mut nodes, worker);
+    assert_eq!((possible.missing.len(), possible.refusal), (2, None));
     let mistyped = recover(&mut nodes, survivor, "garden");
     assert_eq!(mistyped.status, 400, "{}", mistyped.text());
 
@@ -155,4 +168,34 @@ fn recovery_fails_if_no_running_node_has_the_state() {
         "{}",
         refused.text()
     );
+}
+
+#[test]
+fn recovery_from_an_outdated_copy_points_to_the_newest_one() {
+    let mut nodes = start_with_roles(5, (3, 3));
+    nodes.change(0, "PUT", "/api/v1/controllers", &json!({"count": 5}));
+    nodes.wait("five voters", |nodes| {
+        let up = nodes.up(0);
+        (up.iter().filter(|node| node["votes"] == true).count() == 5).then_some(())
+    });
+    nodes.advance(Duration::from_secs(2));
+    let [leader, second, third, newest, outdated] = by_role(&mut nodes)[..] else {
+        panic!("five nodes")
+    };
+    nodes.unplug(outdated);
+    deploy(&mut nodes, leader, "late");
+    nodes.advance(Duration::from_secs(1));
+    for node in [leader, second, third] {
+        nodes.unplug(node);
+    }
+    nodes.power_on(outdated);
+    nodes.advance(Duration::from_secs(15));
+
+    let source = nodes.wait("the newer copy to be found", |nodes| {
+        check(nodes, outdated).newest
+    });
+    assert_eq!(source.name, check(&mut nodes, newest).node);
+    assert_eq!(recover(&mut nodes, outdated, DEFAULT_NAME).status, 409);
+    assert_eq!(recover(&mut nodes, newest, DEFAULT_NAME).status, 202);
+    wait_for_function(&mut nodes, outdated, "late");
 }

@@ -34,6 +34,7 @@ function muteButton({ id }, label, method, body) {
 
 /** @param {Problem} problem */
 function linkLabel({ link }) {
+  if (link.endsWith("/recover")) return t("recover.title");
   if (link.startsWith("/ui/settings")) return t("problems.open_settings");
   if (link.startsWith("/ui/apps")) return t("problems.open_app");
   if (link.startsWith("/ui/functions")) return t("problems.open_function");

@@ -35,6 +35,7 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     browser.wait("the banner on the open page", QUORUM_BANNER_SHOWN);
     let banner = browser.text("#banner");
     assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
+    assert_eq!(browser.text("#banner a"), "Recover the bramble");
     browser.wait("the controls to be disabled", &is_disabled("#more"));
     browser.watch_network();
     browser.fill("#wanted", "3\u{e007}");
@@ -69,5 +70,49 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     browser.wait(
         "the controls to be enabled",
         "!document.querySelector('.manage button').inert",
+    );
+}
+
+#[test]
+fn signed_out_admin_recovers_a_bramble_from_its_last_pi() {
+    let visit = Visit::of(Demo::builder().nodes(3).controllers(3).engine("process").start());
+    let browser = &visit.browser;
+    let wait_for_step =
+        |id: &str| browser.wait(id, &format!("document.querySelector('#{id}')?.hidden === false"));
+    visit.open("/ui/recover");
+    wait_for_step("healthy");
+
+    let leader = visit.demo.leader();
+    let follower = visit
+        .demo
+        .node_names()
+        .into_iter()
+        .find(|name| *name != leader)
+        .unwrap();
+    visit.demo.plug("unplug", &leader);
+    visit.demo.plug("unplug", &follower);
+    browser.wait_for_text("#status", "Too many Pis are offline");
+    visit.open("/ui/");
+    browser.click("a[href$='/ui/recover']");
+    wait_for_step("credentials");
+    browser.fill("[name=password]", "not the password");
+    browser.click("#credentials button");
+    browser.wait_for_text("#refusal", "Incorrect username or password");
+    browser.fill("[name=password]", &visit.demo.password);
+    browser.click("#credentials button");
+
+    wait_for_step("confirm");
+    browser.wait_for_text("#missing", &leader);
+    browser.fill("[name=bramble]", "another");
+    browser.click("#confirm button");
+    browser.wait_for_text("#confirm .problem", "type that exact name");
+    browser.fill("[name=bramble]", &browser.text("#name"));
+    browser.click("#confirm button");
+
+    wait_for_step("done");
+    browser.click("#next button");
+    browser.wait(
+        "the page for replacing a Pi, with a session",
+        "location.pathname === '/ui/replace' && !!document.querySelector('nav.main')",
     );
 }
