@@ -13,6 +13,7 @@
 //! | [`names`] | addresses on the local network |
 //! | [`orders`] | each node's orders |
 //! | [`plan`] | the leader's next steps |
+//! | [`standby`] | when standby copies are renewed, and why they fail |
 //! | [`update`] | updates and rollbacks |
 //! | [`volumes`] | the volumes that an app no longer uses |
 //! | [`view`] | API responses |
@@ -26,6 +27,7 @@ pub mod orders;
 pub mod place;
 pub mod plan;
 pub mod ports;
+pub mod standby;
 pub mod update;
 pub mod view;
 pub mod volumes;

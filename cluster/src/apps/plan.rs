@@ -10,7 +10,7 @@ use api::{
 
 use super::{
     App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, copies::thinning, orders::orders,
-    place::Nodes, update,
+    place::Nodes, standby, update,
 };
 use crate::{
     nodes::NodePhase,
@@ -94,16 +94,7 @@ fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Optio
     {
         return Some(AppChange::Move(place));
     }
-    let standby = app
-        .standby
-        .as_ref()
-        .filter(|standby| is_available(nodes.state, standby.place.node))?;
-    let interval = Duration::from_secs(u64::from(standby.every_minutes) * 60);
-    let is_due = standby
-        .copy
-        .as_ref()
-        .is_none_or(|(_, at)| has_passed(*at, interval, now) && !update::plan::holds_standby(app, now));
-    (is_due && failure.is_none()).then_some(AppChange::Copy)
+    (failure.is_none() && standby::should_copy(nodes, app, now)).then_some(AppChange::Copy)
 }
 
 pub(super) fn is_up(state: &State, id: NodeId) -> bool {
@@ -150,6 +141,9 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
     }
     if is_lost(app.home.node) {
         return Err(lost(app.home.node));
+    }
+    if !transfer.is_move {
+        standby::check_engines(nodes, app, transfer.to.node)?;
     }
     Ok(match transfer.step {
         Step::Preparing => phase == CopyPhase::Prepared,

@@ -80,6 +80,8 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         .as_ref()
         .filter(|failure| !failure.is_move || !has_passed(failure.at, plan::RETRY_AFTER, now));
     let mut warnings = warnings(nodes, name, app, &volumes);
+    let trouble = super::standby::trouble(nodes, app, now).map(Reason::from);
+    warnings.extend(trouble.filter(|trouble| failure.is_none_or(|failure| failure.reason != *trouble)));
     warnings.extend(
         update::view::warnings(nodes, app, status)
             .into_iter()
@@ -150,7 +152,7 @@ fn status(
                 AppPhase::Offline,
                 message!(
                     "apps.status-removed",
-                    "Its Pi has been removed. Continue from a standby copy, or remove the app and restore a backup."
+                    "Its Pi has been removed. Continue from a standby copy, or restore a backup."
                 ),
             );
         }

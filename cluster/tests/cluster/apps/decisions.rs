@@ -277,6 +277,8 @@ fn only_volumes_on_usb_disks_survive_an_sd_card_replacement() {
         place: disk(3),
         every_minutes: 60,
     });
+    assert_contains(leader.warnings(), "the USB disk usb is not connected");
+    leader.change(AppChange::Copy);
     leader.settle();
     for (old, new) in [(2, 4), (3, 5)] {
         leader.mark(old, NodePhase::Down);

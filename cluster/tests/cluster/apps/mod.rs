@@ -5,6 +5,7 @@ mod decisions;
 mod harness;
 mod model;
 mod names;
+mod standby_copies;
 mod updates;
 mod views;
 

@@ -146,9 +146,9 @@ fn outgrown_standby_copy_stops_no_app(bramble: &Bramble) {
         },
     );
     bramble.wait("the next copy to be refused", || {
-        bramble.app("files")["transfer_error"]
+        bramble.app("files")["warnings"]
             .to_string()
-            .contains("the volumes do not fit")
+            .contains("MiB of disk space")
     });
     assert_eq!(bramble.containers("neighbour"), neighbour);
     bramble.wait("only the first standby copy to remain", || {

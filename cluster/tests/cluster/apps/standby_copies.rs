@@ -1,0 +1,111 @@
+//! When standby copies are renewed, and how their failures are explained.
+
+use api::apps::sync::{CopyPhase, CopyReport, Report, VolumeUsage};
+use cluster::{
+    AppAction,
+    apps::{AppChange, orders::orders, standby::trouble},
+    nodes::NodePhase,
+};
+
+use super::{Leader, card, facts, harness::assert_contains, outline, pi};
+
+/// Makes the standby Pi report its free space and its warnings.
+fn report_vitals(leader: &mut Leader, free_mib: u64, warning: Option<&str>) {
+    let mut request = fixtures::report(facts(3));
+    (request.vitals.disk_total_bytes, request.vitals.disk_free_bytes) = (8 << 30, free_mib << 20);
+    request.vitals.warnings = warning.into_iter().map(Into::into).collect();
+    leader.receive_report(pi(3), &request).unwrap();
+}
+
+/// Makes a Pi report the same phase and size for all its copies.
+fn report_copies(leader: &mut Leader, number: u128, phase: CopyPhase, mib: u64) {
+    let usage = VolumeUsage {
+        bytes: mib << 20,
+        daily_write_bytes: None,
+    };
+    let copy = CopyReport {
+        phase,
+        volumes: [("data".to_owned(), usage)].into(),
+        ..CopyReport::default()
+    };
+    let ids = orders(&leader.state, pi(number)).copies.into_keys();
+    let report = Report {
+        copies: ids.map(|id| (id, copy.clone())).collect(),
+        ..Report::default()
+    };
+    leader.memory.apps.record(&leader.state, pi(number), report);
+}
+
+fn explanation(leader: &Leader) -> String {
+    trouble(leader.nodes(), leader.shop(), leader.wall())
+        .unwrap_or_default()
+        .to_string()
+}
+
+#[test]
+fn outgrown_copy_is_not_attempted_until_there_is_room() {
+    let mut leader = Leader::with_standby();
+    report_copies(&mut leader, 2, CopyPhase::Present, 860);
+    report_vitals(&mut leader, 800, None);
+    leader.second += 3600;
+    assert_eq!(leader.planned(), []);
+    assert_contains(
+        leader.warnings(),
+        "pi-3: the app needs 1180 MiB of disk space, but only 800",
+    );
+    report_vitals(&mut leader, 1180, None);
+    assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
+    assert_eq!(explanation(&leader), "");
+}
+
+#[test]
+fn two_transfers_do_not_count_on_the_same_free_space() {
+    let mut leader = Leader::with_standby();
+    leader.does(leader.put("wiki", outline(64), card(2)));
+    leader.settle();
+    report_copies(&mut leader, 2, CopyPhase::Present, 2000);
+    leader.second += 3600;
+    assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
+    leader.does(AppAction::change("wiki", AppChange::Move(card(3))));
+    assert_eq!(leader.planned(), []);
+}
+
+#[test]
+fn copy_is_abandoned_without_docker_and_reported_until_one_succeeds() {
+    let mut leader = Leader::with_standby();
+    leader.second += 3600;
+    leader.step();
+    report_vitals(&mut leader, 4000, Some("Docker is not responding"));
+    leader.settle();
+    leader.second += 600;
+    assert_eq!(leader.planned(), []);
+    assert_contains(explanation(&leader), "Docker is not responding on pi-3");
+    report_vitals(&mut leader, 4000, None);
+    assert!(leader.step());
+    assert_contains(explanation(&leader), "was not updated");
+    leader.settle();
+    assert_eq!(explanation(&leader), "");
+}
+
+#[test]
+fn overdue_copy_is_explained() {
+    let mut leader = Leader::with_standby();
+    leader.mark(3, NodePhase::Down);
+    assert_eq!(explanation(&leader), "");
+    leader.second += 7200;
+    assert_contains(explanation(&leader), "pi-3 went offline");
+    leader.mark(3, NodePhase::Up);
+    leader.step();
+    assert_eq!(explanation(&leader), "");
+    leader.second += 900;
+    assert_contains(explanation(&leader), "has stalled");
+    leader.mark(2, NodePhase::Down);
+    assert_eq!(explanation(&leader), "");
+}
+
+#[test]
+fn missing_copy_is_renewed_at_once() {
+    let mut leader = Leader::with_standby();
+    report_copies(&mut leader, 3, CopyPhase::Missing, 0);
+    assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
+}
