@@ -37,6 +37,9 @@ pub const MAX_HEAD_BYTES: usize = 4096;
 /// volumes.
 pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
 
+/// The header that accompanies an archive of volumes, with their last measured size in bytes. Nodes before 0.9 omit it.
+pub const SIZE_HEADER: &str = "x-bramble-volume-bytes";
+
 /// The header that carries a node's [`Unavailable`] policy. A leader that supports the header echoes it and appends a
 /// [`Footer`].
 pub const UNAVAILABLE_HEADER: &str = "x-bramble-unavailable-apps";

@@ -478,7 +478,10 @@ fn restore_summary(restored: &Restored) -> Vec<String> {
         images,
         ..
     } = restored;
-    let mut lines = vec![if added.is_empty() {
+    let is_complete = restored.warnings.is_empty() && restored.skipped_apps.is_empty();
+    let mut lines = vec![if added.is_empty() && !is_complete {
+        format!("Nothing was restored from {bramble} ({made}).")
+    } else if added.is_empty() {
         format!("Nothing to restore: everything in the backup of {bramble} ({made}) already exists.")
     } else {
         format!("Restored from {bramble} ({made}): {}.", added.join(", "))
@@ -581,6 +584,9 @@ mod tests {
         assert!(lines[1].ends_with("user admin.") && lines[2].contains("team/till:1"));
         assert!(lines[3].starts_with("Warning") && lines[3].ends_with("shop."));
         restored.added.clear();
+        assert!(restore_summary(&restored)[0].starts_with("Nothing was restored"));
+        restored.skipped_apps.clear();
+        restored.warnings.clear();
         assert!(restore_summary(&restored)[0].contains("already exists"));
     }
 }

@@ -13,6 +13,7 @@ use api::{
             Task, UNUSED_VOLUME_PREFIX,
         },
     },
+    backup::SIZE_HEADER,
     encoding::versioned::decode,
 };
 use bytes::Bytes;
@@ -60,7 +61,7 @@ impl Apps {
             }
             (_, Some(target), _) => self.tunnel(peer, target, request).await,
             _ if !is_controller => Err(forbidden()),
-            (Some(copy), ..) => Box::pin(self.import(copy, request.into_body())).await,
+            (Some(copy), ..) => Box::pin(self.import(copy, request)).await,
             (.., Some(disk)) => self.format(disk).await,
             _ if let Some(volume) = path.strip_prefix(UNUSED_VOLUME_PREFIX) => {
                 Box::pin(self.delete_volume(volume)).await
@@ -101,13 +102,15 @@ impl Apps {
         if let Some(report) = self.0.report.borrow().copies.get(&copy) {
             let sizes = report.volumes.values().map(|volume| volume.bytes);
             let bytes = HeaderValue::from(sizes.fold(0, u64::saturating_add));
-            response.headers_mut().insert(transfer::SIZE_HEADER, bytes);
+            response.headers_mut().insert(SIZE_HEADER, bytes);
         }
         Ok(response)
     }
 
-    /// Restores a volume copy from a backup. The leader checked the backup's size when it chose this node.
-    async fn import(&self, copy: Generation, body: Incoming) -> Result<Response<Body>, Message> {
+    /// Restores a volume copy from a backup.
+    async fn import(&self, copy: Generation, request: Request<Incoming>) -> Result<Response<Body>, Message> {
+        let bytes = transfer::announced_size(request.headers());
+        let body = request.into_body();
         let (storage, _) = self
             .wait_for_order(copy, |order| order.task == Task::Await)
             .await?;
@@ -120,7 +123,7 @@ impl Apps {
             tokio::select! {
                 biased;
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
-                imported = transfer::import(&self.0, &storage, archive, 0) => imported.map_err(|error| error.message())?,
+                imported = transfer::import(&self.0, &storage, archive, bytes) => imported.map_err(|error| error.message())?,
             }
         } else {
             // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before

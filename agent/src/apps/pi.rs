@@ -30,7 +30,7 @@ use super::{
     sent_files::{write_file, write_files},
     storage::{Storage, io_failed},
     tools::{self, create_private_folder},
-    transfer::{SIZE_HEADER, interrupted},
+    transfer::{announced_size, interrupted},
     usage,
 };
 use crate::{
@@ -247,10 +247,7 @@ async fn download(
         .await;
     let response = response.map_err(|error| EngineError::Refused(error.message()))?;
     if response.status().is_success() {
-        let size = response.headers().get(SIZE_HEADER);
-        let bytes = size
-            .and_then(|size| size.to_str().ok()?.parse().ok())
-            .unwrap_or(0);
+        let bytes = announced_size(response.headers());
         let chunks = response.into_body().into_data_stream();
         return Ok((chunks.map(|chunk| chunk.map_err(io::Error::other)).boxed(), bytes));
     }

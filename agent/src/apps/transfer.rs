@@ -5,10 +5,12 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 use api::{
     Generation, Message, NodeId, ToMessage,
     apps::sync::{Order, Task},
+    backup::SIZE_HEADER,
     message,
 };
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use http::HeaderMap;
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -26,9 +28,6 @@ use crate::engine::{EngineError, docker::apps::ContainerState};
 /// the app paused for long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The response header with the last measured size of the exported volumes, in bytes. Nodes before 0.9 omit it.
-pub(super) const SIZE_HEADER: &str = "x-bramble-volume-bytes";
-
 /// The time between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -37,6 +36,13 @@ pub(super) fn interrupted() -> EngineError {
         "apps.transfer-interrupted",
         "the transfer of the volumes was interrupted"
     ))
+}
+
+/// Returns the size of the volumes in the archive that has these headers, or 0 if it is unknown.
+pub(super) fn announced_size(headers: &HeaderMap) -> u64 {
+    let size = headers.get(SIZE_HEADER);
+    size.and_then(|size| size.to_str().ok()?.parse().ok())
+        .unwrap_or(0)
 }
 
 /// Sends one chunk of an archive. Fails if the reader has stalled or disconnected.

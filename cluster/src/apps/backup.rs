@@ -1,4 +1,4 @@
-//! The volumes that backups exclude, and the apps that were restored without them.
+//! The volumes that backups exclude, and the apps that a restore may replace.
 
 use std::sync::Arc;
 
@@ -8,11 +8,72 @@ use api::{
     message, v1,
 };
 
-use super::{App, Content, place::Nodes, ports};
+use super::{App, Content, place::Nodes, plan::is_up, ports};
 use crate::{
     backup::Exclusions,
     state::{State, apply::Change, outcome::Refusal, versions::Release},
 };
+
+/// Whether the app's node has been removed, so that a restore replaces the app.
+pub fn is_lost(state: &State, app: &App) -> bool {
+    state.node(app.home.node).is_none()
+}
+
+/// Explains how to restore an app whose node is broken but still a member. That node may yet return with newer data.
+pub fn stranded_advice(nodes: Nodes<'_>, name: &str) -> Option<Message> {
+    let id = nodes.state.apps.get(name)?.home.node;
+    let node = nodes.state.node(id)?.facts.name.as_str();
+    (!is_up(nodes.state, id) || nodes.reports.failed_cards().contains(&id)).then(|| {
+        message!(
+            "apps.stranded",
+            "app {name} was not restored, because it still exists on {node}; if that Pi's card is lost, use Replace this Pi or `bramble replace {node}`, then restore the backup again",
+            name,
+            node
+        )
+    })
+}
+
+/// Returns the warnings for a restore that takes the place of a lost app, or of a removed app's volumes.
+pub fn replacement_warnings(state: &State, name: &str) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    if let Some(app) = state.apps.get(name).filter(|app| is_lost(state, app)) {
+        warnings.push(message!(
+            "apps.lost-app-replaced",
+            "App {name} was replaced, because its Pi had been removed. It lacks any changes made since the backup.",
+            name
+        ));
+        if let Some(standby) = &app.standby {
+            warnings.push(message!(
+                "apps.standby-ended",
+                "App {name} no longer has a standby copy.",
+                name
+            ));
+            if standby.copy.is_some() {
+                warnings.push(message!(
+                    "apps.standby-set-aside",
+                    "The last standby copy of app {name} is now an earlier copy. Use it if it is newer than the backup.",
+                    name
+                ));
+            }
+        }
+    }
+    if has_kept_volumes(state, name) {
+        warnings.push(message!(
+            "backup.volumes-set-aside",
+            "The volumes that were kept for app {name} are still available as an earlier copy.",
+            name
+        ));
+    }
+    warnings
+}
+
+/// Whether a removed app named `name` has left volumes on a node that is still a member.
+pub fn has_kept_volumes(state: &State, name: &str) -> bool {
+    state
+        .apps
+        .kept_for(name)
+        .is_some_and(|kept| state.node(kept.node).is_some())
+}
 
 /// Refuses a deployment that would start an app on volumes that were restored empty.
 pub(super) fn check_not_emptied(name: &str, app: &App) -> Result<(), Message> {

@@ -226,6 +226,8 @@ pub struct Changes {
     pub added: Vec<Message>,
     /// The items that already exist and stay unchanged: `user admin`.
     pub kept: Vec<Message>,
+    /// The names of the added apps that replace an app whose node was removed.
+    pub replaced_apps: Vec<String>,
 }
 
 /// Describes the effects of restoring `items` to `state`.
@@ -242,5 +244,6 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
     Changes {
         added: added.collect(),
         kept: existing.iter().map(ToMessage::message).collect(),
+        replaced_apps: Vec::new(),
     }
 }

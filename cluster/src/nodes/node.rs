@@ -105,10 +105,14 @@ impl State {
         self.nodes.get(&id).map(Arc::as_ref)
     }
 
-    /// Returns the name of the node `id`, or its id if the node is unknown.
+    /// Returns the name of the node `id`, or its id if the node is unknown. A removed node has a name such as
+    /// `removed-3f2a`, because its successor may have taken its own.
     pub fn node_name(&self, id: NodeId) -> String {
-        self.node(id)
-            .map_or_else(|| id.to_string(), |node| node.facts.name.clone())
+        match self.node(id) {
+            Some(node) => node.facts.name.clone(),
+            None if self.is_removed(id) => format!("removed-{}", id.tail()),
+            None => id.to_string(),
+        }
     }
 
     /// Whether the node `id` was removed. It cannot rejoin until a user admits it again.

@@ -5,14 +5,19 @@ use std::collections::BTreeSet;
 use api::{
     Message,
     apps::{Definition, sync::COPY_PREFIX},
-    backup::EXCLUDE_HEADER,
+    backup::{EXCLUDE_HEADER, SIZE_HEADER},
     ids::DEFAULT_NAMESPACE,
     message, v1,
 };
 use axum::body::Body;
 use cluster::{
     AppAction, BackupAction,
-    apps::{App, AppChange, Content, Images, backup::check_exclusion, plan::check_source, ports},
+    apps::{
+        App, AppChange, Content, Images,
+        backup::{check_exclusion, is_lost, stranded_advice},
+        plan::check_source,
+        ports,
+    },
     backup::Exclusions,
     functions::images::can_be_restored,
 };
@@ -127,13 +132,20 @@ impl Apps {
         self.call_node(home.node, request, Body::empty()).await
     }
 
-    /// Returns whether a restore should add this app, because it does not exist or is still waiting for its volumes.
+    /// Returns whether a restore should add this app, because it does not exist, is still waiting for its volumes or
+    /// has lost its node.
     pub(crate) fn should_restore(&self, name: &str) -> bool {
-        self.bramble
-            .state()
+        let state = self.bramble.state();
+        state
             .apps()
             .get(name)
-            .is_none_or(|app| app.content == Content::Restoring)
+            .is_none_or(|app| app.content == Content::Restoring || is_lost(&state, app))
+    }
+
+    /// Explains how to restore this app, if it is on a broken node.
+    pub(crate) fn stranded_advice(&self, name: &str) -> Option<Message> {
+        let state = self.bramble.state();
+        stranded_advice(self.bramble.memory().nodes(&state), name)
     }
 
     fn formatted_disks(&self) -> Vec<Option<String>> {
@@ -239,7 +251,7 @@ impl Apps {
         let home = find(&self.bramble.state(), &name)?.home.clone();
         self.call_node(
             home.node,
-            Request::put(format!("{COPY_PREFIX}{}", home.generation)),
+            Request::put(format!("{COPY_PREFIX}{}", home.generation)).header(SIZE_HEADER, bytes),
             volumes,
         )
         .await

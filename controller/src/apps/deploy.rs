@@ -19,6 +19,7 @@ use cluster::{
     access::permissions::Permission::ChangeNodes,
     apps::{
         AppChange, Images, Outline, Place,
+        backup::is_lost,
         place::{Needs, Nodes},
         ports,
         update::begin::Decision,
@@ -217,11 +218,12 @@ impl Apps {
             )
             .await?;
         let definition = self.seal(name, &deployment.definition)?;
-        let mut action = {
+        let (mut action, replaces_lost_app) = {
             let state = bramble.state();
             // Assign the ports again, because another app may have taken one while the images were looked up.
             let (outline, _) = with_ports(&state);
-            let old = state.apps().get(name);
+            let mut old = state.apps().get(name);
+            let lost = old.take_if(|old| deployment.restored_bytes.is_some() && is_lost(&state, old));
             let memory = bramble.memory();
             let nodes = memory.nodes(&state);
             let needs = Needs {
@@ -238,7 +240,7 @@ impl Apps {
                 Some(home) => keep_place(nodes, needs, home.place(), &deployment.place)?,
                 None => choose(nodes, needs, &deployment.place, None)?,
             };
-            AppAction::PutApp {
+            let action = AppAction::PutApp {
                 name: name.to_owned(),
                 replaces: old.map(|old| old.version),
                 namespaces: deployment
@@ -251,8 +253,14 @@ impl Apps {
                 outline,
                 images,
                 place,
-            }
+            };
+            (action, lost.is_some())
         };
+        // The lost app stays until its replacement has a node. Removing it keeps all its copies.
+        if replaces_lost_app {
+            let remove = AppAction::change(name, AppChange::Remove { volumes: false });
+            bramble.change(user, remove).await?;
+        }
         let mut choices = deployment.choices;
         if let AppAction::PutApp {
             replaces,

@@ -1,7 +1,10 @@
 //! Restores a single app from a backup. If it is given a new name, it can run alongside the original app.
 
 use api::{Message, encoding::versioned::decode, message, v1};
-use cluster::{BackupAction, apps::backup::release_taken_ports};
+use cluster::{
+    BackupAction,
+    apps::backup::{has_kept_volumes, release_taken_ports},
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -99,16 +102,20 @@ fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
 }
 
 impl Backups {
-    /// Checks that `name` belongs neither to an existing app nor to the retained volumes of a removed app.
+    /// Checks that `name` belongs neither to an existing app nor to the retained volumes of a removed app, unless
+    /// their node has been removed.
     fn check_free(&self, name: &str) -> Result<(), ApiError> {
         if !self.apps.should_restore(name) {
+            if let Some(advice) = self.apps.stranded_advice(name) {
+                return Err(ApiError::conflict(advice));
+            }
             return Err(ApiError::conflict(message!(
                 "backup.app-exists",
                 "an app named {name} already exists; restore this one under another name, or remove that app first",
                 name
             )));
         }
-        if self.bramble.state().apps().kept_for(name).is_some() {
+        if has_kept_volumes(&self.bramble.state(), name) {
             return Err(ApiError::conflict(message!(
                 "backup.name-has-volumes",
                 "a removed app named {name} has left its volumes; choose another name, or delete them first",

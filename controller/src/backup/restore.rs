@@ -10,7 +10,9 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, backup::MAGIC, encoding::versioned::decode, message, v1};
+use api::{
+    FunctionName, Message, apps::sync::CARD_RESERVE, backup::MAGIC, encoding::versioned::decode, message, v1,
+};
 use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{
@@ -175,11 +177,20 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
 /// Returns the confirmation prompt for a bramble that is in use.
 fn confirmation_prompt(changes: &Changes) -> Message {
     let added = Message::join(", ", changes.added.iter().cloned());
-    let added_text = message!(
-        "backup.confirm",
-        "This bramble is in use. Restoring will add {added}. Nothing will be changed or removed.",
-        added
-    );
+    let added_text = if changes.replaced_apps.is_empty() {
+        message!(
+            "backup.confirm",
+            "This bramble is in use. Restoring will add {added}. Nothing will be changed or removed.",
+            added
+        )
+    } else {
+        message!(
+            "backup.confirm-replacing",
+            "This bramble is in use. Restoring will add {added}. It will replace these apps, whose Pi was removed: {apps}. Nothing else will be changed or removed.",
+            added,
+            apps = changes.replaced_apps.join(", ")
+        )
+    };
     let kept = Message::join(", ", changes.kept.iter().take(MAX_LISTED_ITEMS).cloned());
     let kept_text = match changes.kept.len().saturating_sub(MAX_LISTED_ITEMS) {
         _ if changes.kept.is_empty() => return added_text,
@@ -200,10 +211,10 @@ fn confirmation_prompt(changes: &Changes) -> Message {
 
 /// Checks that `free` bytes are enough to restore a backup of `length` bytes, or of [`ASSUMED_BYTES`] if the length is
 /// unknown. Restoring needs twice the backup's size: once for the uploaded file, and once for the queued calls and
-/// wheels extracted from it.
+/// wheels extracted from it. It must also leave the card's reserve free.
 fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
-    room::check(needed, 0, free).map_err(|shortage| BadBackup::NoRoom {
+    room::check(needed, CARD_RESERVE, free).map_err(|shortage| BadBackup::NoRoom {
         needed_mb: shortage.needed >> 20,
         free_mb: shortage.free >> 20,
     })
@@ -274,8 +285,11 @@ impl Backups {
         let folder = self.dir.clone();
         let writer = spawn_blocking(move || -> Result<File, BadBackup> {
             let mut file = unlinked_file(&folder)?;
-            check_free_space(length, room::Space::at(&folder)?.free)?;
+            let (free, mut received) = (room::Space::at(&folder)?.free, 0);
+            check_free_space(length, free)?;
             while let Some(chunk) = receiver.blocking_recv() {
+                received += chunk.len() as u64;
+                check_free_space(Some(received), free)?;
                 file.write_all(&chunk)?;
             }
             file.rewind()?;
@@ -349,6 +363,7 @@ impl Backups {
         let added_without_apps = changes.added.clone();
         changes.added.extend(apps.added);
         changes.kept.extend(apps.kept);
+        changes.replaced_apps = apps.replaced_apps;
         if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
                 StatusCode::PRECONDITION_REQUIRED,

@@ -3,7 +3,15 @@
 use api::{Message, message, v1};
 use axum::body::Body;
 use bytes::Bytes;
-use cluster::{AppAction, BackupAction, apps::AppChange, backup::Changes, state::versions::Release};
+use cluster::{
+    AppAction, BackupAction,
+    apps::{
+        AppChange,
+        backup::{is_lost, replacement_warnings},
+    },
+    backup::Changes,
+    state::versions::Release,
+};
 use tokio::sync::mpsc;
 
 use super::{
@@ -32,7 +40,7 @@ fn app_count_message(apps: usize) -> Option<Message> {
 }
 
 impl Backups {
-    /// Restores an archive's state records, and then each of its apps that this bramble does not have.
+    /// Restores an archive's state records, and then each of its apps that this bramble lacks or has lost.
     pub(super) async fn restore_archive(
         &self,
         user: &str,
@@ -45,12 +53,25 @@ impl Backups {
             .apps
             .into_iter()
             .partition(|app| self.apps.should_restore(app));
+        let stranded: Vec<_> = kept
+            .iter()
+            .filter_map(|name| self.apps.stranded_advice(name))
+            .collect();
+        let mut replaced_apps = wanted.clone();
+        replaced_apps.retain(|name| {
+            let state = self.bramble.state();
+            state.apps().get(name).is_some_and(|app| is_lost(&state, app))
+        });
         let kept = kept.iter().map(|name| message!("backup.app", "app {name}", name));
         let apps = Changes {
             added: app_count_message(wanted.len()).into_iter().collect(),
             kept: kept.collect(),
+            replaced_apps,
         };
         let mut restored = self.restore(user, file, key, confirmed, apps).await?;
+        restored
+            .warnings
+            .extend(stranded.into_iter().map(|advice| advice.sentence().into()));
         restored.skipped_apps = manifest.skipped;
         restored.skipped_apps.retain(|app| self.apps.should_restore(app));
         let (mut problems, mut done) = (Vec::new(), 0);
@@ -129,7 +150,7 @@ impl Backups {
         reader.start(&stream).await?;
         let mut warnings = self.apps.drop_unavailable_images(&mut app).await;
         warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
-        let displaces_volumes = self.bramble.state().apps().kept_for(&app.name).is_some();
+        let displaced = replacement_warnings(&self.bramble.state(), &app.name);
         let (name, exclusions) = (app.name.clone(), app.exclusions.clone());
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let feed = async move {
@@ -152,7 +173,7 @@ impl Backups {
         if matches!(feed_result, Err(BadBackup::Abandoned)) && self.apps.restoring().contains(&name) {
             // Keep the half-restored app if it has taken the place of retained volumes. Otherwise the next deployment
             // would silently start with empty volumes.
-            if displaces_volumes {
+            if !displaced.is_empty() {
                 let warning = message!(
                     "backup.app-left-waiting",
                     "App {name} is waiting for its volumes, which this backup lacks. Restore it from an earlier backup. The volumes that were kept for it are listed as an earlier copy.",
@@ -174,13 +195,7 @@ impl Backups {
                 .await;
             warnings.push(warning);
         }
-        if displaces_volumes {
-            warnings.push(message!(
-                "backup.volumes-set-aside",
-                "The volumes that were kept for app {name} are still available as an earlier copy.",
-                name
-            ));
-        }
+        warnings.extend(displaced);
         let emptied = exclusions.emptied.iter().map(|volume| format!("{name}/{volume}"));
         restored.empty_volumes.extend(emptied);
         restored.warnings.extend(warnings.into_iter().map(Into::into));

@@ -17,8 +17,8 @@ use cluster::{
     AccessAction, Action, AppAction, FunctionAction, NodeAction, SettingsAction, UpdateAction,
     access::namespaces::Namespace,
     apps::{
-        AppChange, Content, Fate, Images, Outline, Place, Step, orders::orders, place::Needs, plan, ports,
-        view,
+        AppChange, Content, Fate, Images, Outline, Place, Step, backup, orders::orders, place::Needs, plan,
+        ports, view,
     },
     leader::sync::desired,
     nodes::NodePhase,
@@ -243,6 +243,30 @@ fn restored_app_waits_for_its_data_instead_of_reusing_old_volumes() {
     leader.settle();
     assert_eq!([leader.tasks(1), leader.tasks(2)], [[Task::Await], [Task::Keep]]);
     assert_eq!(leader.state.apps().kept_for("shop"), None);
+}
+
+#[test]
+fn restore_replaces_an_app_only_after_its_pi_was_removed() {
+    let mut leader = Leader::with_standby();
+    assert_eq!(backup::stranded_advice(leader.nodes(), "shop"), None);
+    leader.mark(2, NodePhase::Down);
+    assert!(!backup::is_lost(&leader.state, leader.shop()));
+    assert_contains(
+        backup::stranded_advice(leader.nodes(), "shop").unwrap(),
+        "bramble replace pi-2",
+    );
+
+    leader.does(NodeAction::RemoveNode { id: pi(2) });
+    assert!(backup::is_lost(&leader.state, leader.shop()));
+    assert_eq!(
+        view::list(leader.nodes(), leader.wall()).apps[0].node,
+        "removed-0002"
+    );
+    let warnings = backup::replacement_warnings(&leader.state, "shop");
+    assert_contains(Message::join(" ", warnings), "is now an earlier copy");
+    leader.change(AppChange::Remove { volumes: false });
+    assert_eq!(leader.tasks(3), [Task::Keep]);
+    assert!(!backup::has_kept_volumes(&leader.state, "shop"));
 }
 
 #[test]

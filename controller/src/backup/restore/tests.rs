@@ -72,15 +72,15 @@ fn backup_with_unknown_records_needs_a_newer_version() {
 #[test]
 fn restore_is_refused_without_enough_free_disk_space() {
     let mb = |mb: u64| mb << 20;
-    assert!(check_free_space(Some(mb(10)), mb(20)).is_ok());
-    let error = check_free_space(Some(mb(10)), mb(19)).unwrap_err().to_string();
-    assert!(error.contains("20 MB needed, 19 MB free"), "{error}");
+    assert!(check_free_space(Some(mb(10)), mb(276)).is_ok());
+    let error = check_free_space(Some(mb(10)), mb(275)).unwrap_err().to_string();
+    assert!(error.contains("276 MB needed, 275 MB free"), "{error}");
     assert!(
         check_free_space(None, mb(1023)).is_err(),
         "it may be a large file"
     );
     assert!(
-        check_free_space(Some(u64::MAX), 2 * MAX_BYTES).is_ok(),
+        check_free_space(Some(u64::MAX), 2 * MAX_BYTES + mb(256)).is_ok(),
         "an oversized file is refused because of its size"
     );
 }
@@ -125,4 +125,7 @@ fn confirmation_prompt_lists_added_and_unchanged_items() {
         .collect();
     let prompt = confirmation_prompt(&changes);
     assert!(prompt.ends_with("the user 11 and 2 more."), "{prompt}");
+    changes.replaced_apps = vec!["wiki".to_owned()];
+    let prompt = confirmation_prompt(&changes);
+    assert!(prompt.contains("whose Pi was removed: wiki."), "{prompt}");
 }
