@@ -152,6 +152,17 @@ impl Subject {
             ),
             _ => None,
         };
+        let reaches_gateway = match (&docker, self.id) {
+            (Some(DockerTest::Ran { .. }), Some(id)) => {
+                Box::pin(self_test::reaches_gateway(
+                    self.docker.as_deref(),
+                    &self.builtin_dir,
+                    id,
+                ))
+                .await
+            }
+            _ => None,
+        };
         let (machine, stressed_for) = self.test_power(machine).await;
         let light = match &self.light {
             Some(light) => {
@@ -173,6 +184,7 @@ impl Subject {
             peers,
             docker,
             calls,
+            reaches_gateway,
             light,
             settings_problems: self
                 .settings_problems

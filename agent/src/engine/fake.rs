@@ -32,6 +32,8 @@ pub struct FakeEngine {
     pub images: Vec<HeldImage>,
     /// The value reported in [`EngineFacts`].
     pub is_open: bool,
+    /// Simulates a firewall between the replicas and the gateway.
+    pub is_gateway_blocked: bool,
 }
 
 impl FakeEngine {
@@ -182,6 +184,10 @@ impl Engine for SharedFakeEngine {
             is_open: engine.is_open,
             ..EngineFacts::default()
         })
+    }
+
+    async fn is_gateway_blocked(&self) -> bool {
+        self.lock().is_gateway_blocked
     }
 
     async fn list(&self) -> Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError> {

@@ -84,6 +84,11 @@ pub trait Engine: Send + Sync + 'static {
         async { Ok(()) }
     }
 
+    /// Returns whether the host's firewall keeps replicas from the gateway. This is slow after the firewall has changed.
+    fn is_gateway_blocked(&self) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
     /// Returns when a function was last assigned to the recycled sandbox at `address`.
     fn address_reused_at(&self, _address: IpAddr) -> Option<Instant> {
         None

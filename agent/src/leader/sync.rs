@@ -399,7 +399,7 @@ impl SyncLoop {
         let calls = activities.map(|(id, activity)| (id, activity.started));
         let vitals = NodeVitals {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
-            ..self.vitals(report.engine_facts.warnings)
+            ..self.vitals(report.engine_facts.warnings, report.is_gateway_blocked)
         };
         let brief = self.synced_with == Some(to.id) && Instant::now() < self.brief_until;
         SyncRequest {
@@ -447,7 +447,7 @@ impl SyncLoop {
     }
 
     /// Combines the machine's vitals with the warnings from the controller and the engine.
-    fn vitals(&self, warnings: BTreeSet<Message>) -> NodeVitals {
+    fn vitals(&self, warnings: BTreeSet<Message>, is_gateway_blocked: bool) -> NodeVitals {
         let warnings = warnings.into_iter().map(bounded::message).collect();
         let mut vitals = self.inputs.vitals.borrow().clone();
         let NameStatus {
@@ -462,6 +462,9 @@ impl SyncLoop {
         vitals
             .problems
             .extend(name_warnings.into_iter().chain(settings_warnings));
+        vitals
+            .problems
+            .extend(is_gateway_blocked.then(hardware::doctor::gateway_blocked));
         vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);

@@ -41,6 +41,8 @@ pub(crate) struct Report {
     pub(crate) images: Option<Arc<ImageList>>,
     pub(crate) engine_facts: EngineFacts,
     pub(crate) engine: EngineHealth,
+    /// Whether the host's firewall keeps replicas from the gateway.
+    pub(crate) is_gateway_blocked: bool,
     /// The called replicas that cannot be loaded soon.
     pub(crate) blocked: BTreeSet<ReplicaId>,
 }

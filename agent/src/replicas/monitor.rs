@@ -33,6 +33,9 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest delay before a failed request to the engine is repeated.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
+/// The time between checks of the host's firewall.
+const FIREWALL_INTERVAL: Duration = Duration::from_secs(30);
+
 pub(super) struct Monitor<E> {
     engine: Arc<E>,
     replicas: SharedReplicas,
@@ -143,6 +146,19 @@ impl<E: Engine> Monitor<E> {
                 _ = request.send(Arc::clone(&images));
             }
             report.send_if_modified(|report| report.images.replace(images) != report.images);
+        }
+    }
+
+    /// Reports whether the host's firewall blocks the gateway. Never returns.
+    pub(super) async fn watch_firewall(&self, report: &watch::Sender<Report>) {
+        let mut status = self.status.subscribe();
+        loop {
+            _ = status.wait_for(|status| matches!(status, Some(Ok(_)))).await;
+            let is_blocked = self.engine.is_gateway_blocked().await;
+            report.send_if_modified(|report| {
+                std::mem::replace(&mut report.is_gateway_blocked, is_blocked) != is_blocked
+            });
+            sleep(FIREWALL_INTERVAL).await;
         }
     }
 

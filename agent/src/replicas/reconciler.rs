@@ -138,6 +138,7 @@ impl<E: Engine> Reconciler<E> {
             () = monitor.watch_health() => {}
             () = monitor.watch_replicas(&outputs.bridge) => {}
             () = monitor.watch_images(list_requests, &outputs.report) => {}
+            () = monitor.watch_firewall(&outputs.report) => {}
             () = self.run_passes() => {}
         }
         self.tasks.values().for_each(|(_, task)| task.abort());
@@ -376,6 +377,7 @@ impl<E: Engine> Reconciler<E> {
             images: last.images.clone(),
             engine_facts,
             engine: replicas.engine,
+            is_gateway_blocked: last.is_gateway_blocked,
             blocked: replicas.plan.blocked.keys().copied().collect(),
         }
     }

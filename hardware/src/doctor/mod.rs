@@ -15,7 +15,7 @@ use std::{fmt, net::Ipv4Addr, path::Path, time::Duration};
 use api::{Memory, Timestamp, nodes::sensors::Sensors};
 
 use crate::{Board, CardSpeed, History, Readings, System, files};
-pub use verdicts::report;
+pub use verdicts::{gateway_blocked, report};
 
 /// The measurements from a self-test.
 #[derive(Clone, Debug)]
@@ -42,6 +42,8 @@ pub struct Facts {
     pub docker: Option<DockerTest>,
     /// The result of calling a function, or `None` if no container ran.
     pub calls: Option<Result<CallTimes, RedactedText>>,
+    /// Whether a container could connect to the gateway, or `None` if that was not tested.
+    pub reaches_gateway: Option<bool>,
     /// The state of the status lights.
     pub light: LightTest,
     /// The errors in the node's settings.

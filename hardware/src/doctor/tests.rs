@@ -89,6 +89,7 @@ fn healthy() -> Facts {
             cold_start_us: 180_000,
             warm_call_us: 900,
         })),
+        reaches_gateway: Some(true),
         settings_problems: Vec::new(),
         is_leader: false,
         peers: vec![PeerTest {
@@ -185,7 +186,7 @@ fn each_fault_affects_only_the_related_check() {
             &[(Clock, Warning)],
         ),
         (
-            |f| (f.docker, f.calls) = (None, None),
+            |f| (f.docker, f.calls, f.reaches_gateway) = (None, None, None),
             &[(Docker, NotApplicable), (MemoryLimits, NotApplicable)],
         ),
         (
@@ -329,4 +330,14 @@ fn self_test_report_omits_private_data() {
         assert!(!everything.contains(private), "{private}: {everything}");
     }
     assert!(everything.contains("connection refused"));
+}
+
+#[test]
+fn blocked_gateway_fails_the_self_test() {
+    let facts = Facts {
+        reaches_gateway: Some(false),
+        ..healthy()
+    };
+    assert_eq!(not_passed(&facts), [(Docker, Failed)]);
+    assert!(report(&facts).to_string().contains("firewall"));
 }

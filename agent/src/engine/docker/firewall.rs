@@ -1,5 +1,5 @@
-//! Installs the firewall rules that restrict outgoing traffic from closed networks. The rules go in this node's own
-//! chain, and are installed with the same iptables programs that Docker uses. [`super::rules`] generates them.
+//! Installs the firewall rules that admit functions to the gateway and restrict closed networks. The rules go in this
+//! node's own chain, and are installed with the same iptables programs that Docker uses. [`super::rules`] generates them.
 
 use std::{env, fs, io, net::IpAddr, process::Stdio, time::Duration};
 
@@ -228,6 +228,19 @@ fn check_bridge_filter() -> Result<(), Message> {
         ));
     }
     Ok(())
+}
+
+/// Lists the rules of all programs in all tables. Skips the tools that are not installed.
+pub(super) async fn list_all_backends() -> String {
+    let list = |program: &'static str, arguments: &'static [&'static str]| async move {
+        run(PROBE_TIMEOUT, program, arguments, "")
+            .await
+            .unwrap_or_default()
+    };
+    let current = list("iptables-nft-save", &[]).await;
+    let legacy = list("iptables-legacy-save", &[]).await;
+    let native = list("nft", &["--stateless", "list", "ruleset"]).await;
+    [current, legacy, native].concat()
 }
 
 async fn list(table: &str) -> Result<String, Message> {

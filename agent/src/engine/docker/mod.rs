@@ -11,6 +11,7 @@
 //! | `create`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
 //! | `network`, `rules`, `firewall`, `netlink` | open and closed networks |
+//! | `host_firewall` | other programs' rules that block the gateway |
 //! | `sleep`, `freezer` | idle containers |
 //! | `health_check` | an image's `HEALTHCHECK` |
 //! | `logs`, `output`, `log_shares` | reading, keeping and throttling container output |
@@ -34,6 +35,7 @@ mod firewall;
 mod freezer;
 mod health_check;
 mod host;
+mod host_firewall;
 mod images;
 pub mod labels;
 mod listing;
@@ -89,6 +91,7 @@ use ending::ExitCache;
 pub use firewall::FirewallGap;
 use freezer::Freezer;
 pub use host::{DockerHost, LeftoversError, remove_leftovers};
+use host_firewall::HostFirewall;
 use images::Images;
 pub(crate) use images::build::DockerImageBuilder;
 pub use images::image_store::DockerImageStore;
@@ -156,6 +159,7 @@ pub struct DockerEngine {
     output: Feeds,
     networks: AsyncMutex<Networks>,
     closed_interfaces: ClosedInterfaces,
+    host_firewall: AsyncMutex<HostFirewall>,
     changed: Arc<Notify>,
     images_changed: Arc<Notify>,
 }
@@ -192,6 +196,7 @@ impl DockerEngine {
             networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
             sandboxes: Sandboxes::new(config.sandboxes_dir.clone(), changed.clone()),
             closed_interfaces: closed,
+            host_firewall: AsyncMutex::default(),
             config,
             connection: Mutex::default(),
             listing: Listing::default(),
@@ -387,6 +392,10 @@ impl Engine for DockerEngine {
             )),
             _ => Ok(()),
         }
+    }
+
+    async fn is_gateway_blocked(&self) -> bool {
+        Box::pin(self.check_host_firewall()).await
     }
 
     fn address_reused_at(&self, address: IpAddr) -> Option<Instant> {

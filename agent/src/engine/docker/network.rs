@@ -7,12 +7,12 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
     sync::Arc,
     time::Duration,
 };
 
-use api::{Message, NodeId, ReplicaId, access::namespaces::Egress, message};
+use api::{Message, NodeId, ReplicaId, access::namespaces::Egress, apps::LINK_PORT, message};
 use bollard::{
     Docker,
     errors::Error,
@@ -28,7 +28,7 @@ use super::{
     client::ignore_statuses,
     firewall::{Firewall, FirewallGap, HostCache},
     labels,
-    rules::{HostNetwork, anti_spoofing_rules, app_links, rules},
+    rules::{GATEWAY_PORT, HostNetwork, admit, anti_spoofing_rules, app_links, rules},
 };
 use crate::engine::{EngineError, ObservedReplica};
 
@@ -244,8 +244,11 @@ impl Networks {
     /// Creates the open network if necessary, and returns its bridge address.
     pub(super) async fn ensure_open(&mut self, docker: &Docker) -> Result<Option<IpAddr>, Error> {
         let network = self.ensure(docker, &Egress::ALL, self.addresses.clone()).await?;
-        self.open_interface = network.as_ref().and_then(interface);
+        let previous = std::mem::replace(&mut self.open_interface, network.as_ref().and_then(interface));
         self.addresses = network.and_then(|network| network.ipam);
+        if previous.is_some() && previous != self.open_interface {
+            Box::pin(self.check()).await;
+        }
         Ok(self.gateway())
     }
 
@@ -287,7 +290,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Ensures that the rules of the closed networks are installed.
+    /// Ensures that the rules of all networks are installed.
     ///
     /// # Errors
     /// Returns the cause of the failure and its fix.
@@ -303,16 +306,17 @@ impl Networks {
             host.check(self.closed.keys())
                 .inspect_err(|_| self.host = HostCache::default())?;
         }
-        let mut rules = rules(&self.closed, &host);
-        if let Some((nat, gateway)) = self.nat.as_mut().zip(host.gateway) {
-            let (allow, redirects) = app_links(gateway, self.open_interface.iter().chain(self.closed.keys()));
-            if !rules.is_empty() {
-                rules.insert(0, allow);
+        let mut all = anti_spoofing_rules(&self.apps, &host);
+        if let Some(gateway) = host.gateway {
+            let interfaces: Vec<_> = self.open_interface.iter().chain(self.closed.keys()).collect();
+            all.extend(admit(&interfaces, gateway, GATEWAY_PORT));
+            if let Some(nat) = &mut self.nat {
+                all.extend(admit(&interfaces, gateway, LINK_PORT));
+                nat.set(app_links(&interfaces, gateway)).await?;
             }
-            nat.set(redirects).await?;
         }
-        let rules = [anti_spoofing_rules(&self.apps, &host), rules].concat();
-        self.firewall.set(rules).await?;
+        all.extend(rules(&self.closed, &host));
+        self.firewall.set(all).await?;
         self.confirmed_at = Some(Instant::now());
         Ok(())
     }
@@ -339,7 +343,7 @@ impl Networks {
                 self.closed.remove(&interface);
             }
         }
-        let is_due = self.has_restrictions() && self.checked_at.elapsed() >= CHECK_INTERVAL;
+        let is_due = self.checked_at.elapsed() >= CHECK_INTERVAL;
         if is_due || self.closed.len() < count_before {
             self.check().await;
         }
@@ -350,7 +354,7 @@ impl Networks {
     }
 
     /// Installs the rules, and logs a failure instead of returning it.
-    async fn check(&mut self) {
+    pub(super) async fn check(&mut self) {
         // A listing can miss an address while interfaces come and go, so it is not kept indefinitely.
         self.host = HostCache::default();
         let problem = self.enforce().await.err().filter(|_| self.has_restrictions());
@@ -364,10 +368,7 @@ impl Networks {
 
     /// Returns the bridge address of the open network.
     pub(super) fn gateway(&self) -> Option<IpAddr> {
-        let configs = self.addresses.iter().flat_map(|ipam| &ipam.config).flatten();
-        let mut gateways =
-            configs.filter_map(|config| config.gateway.as_ref()?.split('/').next()?.parse().ok());
-        gateways.find(IpAddr::is_ipv4)
+        self.addresses.as_ref().and_then(bridge_address).map(IpAddr::V4)
     }
 
     /// Returns the network for this egress. Creates it if necessary, with these addresses if possible.
@@ -435,8 +436,14 @@ impl Networks {
     }
 }
 
+/// Returns the host's address on a network.
+pub(super) fn bridge_address(addresses: &Ipam) -> Option<Ipv4Addr> {
+    let mut configs = addresses.config.iter().flatten();
+    configs.find_map(|config| config.gateway.as_ref()?.split('/').next()?.parse().ok())
+}
+
 /// Returns the networks with this name.
-async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
+pub(super) async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
     // Docker's name filter also matches substrings, so the results are filtered again below.
     let filters = HashMap::from([("name", vec![name])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();

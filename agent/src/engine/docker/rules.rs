@@ -1,4 +1,4 @@
-//! Generates the firewall rules for closed networks, and merges them with other programs' rules, without I/O.
+//! Generates the firewall rules for the node's networks, and merges them with other programs' rules, without I/O.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -8,7 +8,7 @@ use api::{
 };
 
 /// The port on which functions reach the gateway.
-const GATEWAY_PORT: u16 = 8080;
+pub(super) const GATEWAY_PORT: u16 = 8080;
 
 /// The details of the host's network that the firewall rules depend on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,13 @@ pub(super) struct HostNetwork {
     pub(super) networks: Vec<(String, Network)>,
 }
 
+/// Returns the rules that admit `interfaces` to one of the gateway's ports, even if the host drops incoming connections
+/// by default. They must precede [`rules`].
+pub(super) fn admit(interfaces: &[&String], gateway: IpAddr, port: u16) -> Vec<String> {
+    let accept = |interface| format!("-i {interface} -d {gateway} -p tcp --dport {port} -j ACCEPT");
+    interfaces.iter().map(accept).collect()
+}
+
 /// Returns the rules for packets from containers. `closed` maps each closed network's interface to its allowed
 /// destinations. Packets that pass are still subject to other programs' rules.
 pub(super) fn rules(closed: &BTreeMap<String, Egress>, host: &HostNetwork) -> Vec<String> {
@@ -29,9 +36,6 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, host: &HostNetwork) -> Ve
     }
     // Replies are always allowed. Outgoing connections are checked per packet, even if they predate the rules.
     let mut rules = vec!["-m conntrack --ctdir REPLY -j RETURN".to_owned()];
-    if let Some(gateway) = host.gateway {
-        rules.push(format!("-d {gateway} -p tcp --dport {GATEWAY_PORT} -j RETURN"));
-    }
     let own = host.networks.iter().map(|(_, network)| *network);
     let own = own.filter(|own| !LOCAL_NETWORKS.iter().any(|local| local.contains(*own)));
     let local: Vec<_> = LOCAL_NETWORKS.into_iter().chain(own).filter(is_ipv4).collect();
@@ -105,19 +109,12 @@ fn table(listed: &str) -> &str {
         .unwrap_or("*filter")
 }
 
-/// Returns the rules that connect functions to apps: one `filter` rule that lets closed networks reach `LINK_PORT`, and
-/// the `nat` rules that redirect connections from `interfaces` to that port.
-pub(super) fn app_links<'a>(
-    gateway: IpAddr,
-    interfaces: impl Iterator<Item = &'a String>,
-) -> (String, Vec<String>) {
+/// Returns the `nat` rules that redirect connections for apps from `interfaces` to [`LINK_PORT`].
+pub(super) fn app_links(interfaces: &[&String], gateway: IpAddr) -> Vec<String> {
     let redirect = |interface| {
         format!("-i {interface} -d 198.18.0.0/16 -p tcp -j DNAT --to-destination {gateway}:{LINK_PORT}")
     };
-    (
-        format!("-d {gateway} -p tcp --dport {LINK_PORT} -j RETURN"),
-        interfaces.map(redirect).collect(),
-    )
+    interfaces.iter().map(redirect).collect()
 }
 
 /// Returns the chains that must jump to this node's chain. In the `filter` table, `INPUT` handles packets for the node
@@ -177,13 +174,7 @@ mod tests {
     fn rules_for(egress: &str) -> Vec<String> {
         let closed = [("br-1".to_owned(), egress.parse().unwrap())].into();
         let mut rules = rules(&closed, &host_network());
-        assert_eq!(
-            rules.drain(..2).collect::<Vec<_>>(),
-            [
-                "-m conntrack --ctdir REPLY -j RETURN",
-                "-d 172.20.0.1 -p tcp --dport 8080 -j RETURN"
-            ]
-        );
+        assert_eq!(rules.remove(0), "-m conntrack --ctdir REPLY -j RETURN");
         rules
     }
 

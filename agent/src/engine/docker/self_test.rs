@@ -1,10 +1,22 @@
-//! Tests Docker with short-lived containers: one exits at once, one exceeds its memory limit, and one times a function.
+//! Tests Docker with short-lived containers: one exits at once, one exceeds its memory limit, one times a function, and
+//! one connects to the gateway.
 //!
-//! They use built-in images and have no network, so the test works offline.
+//! They use built-in images and contact no other machine, so the test works offline.
 
-use std::{collections::HashMap, env, error::Error as StdError, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    env,
+    error::Error as StdError,
+    hash::{BuildHasher, RandomState},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
-use api::{Memory, NodeId, ToMessage, functions::sandboxes::VACANT_MEMORY_LIMIT};
+use api::{
+    Memory, NodeId, ToMessage, access::namespaces::Egress, apps::LINK_PORT,
+    functions::sandboxes::VACANT_MEMORY_LIMIT,
+};
 use bollard::{
     Docker,
     errors::Error,
@@ -21,8 +33,10 @@ use tokio::time::{Instant, timeout};
 use super::{
     connect,
     ending::{KILLED, read_last_output},
+    host_firewall::is_listening,
     images::{BuiltinImages, card::python_binds, inspect},
-    labels,
+    labels, network,
+    rules::GATEWAY_PORT,
 };
 use crate::{
     engine::{EngineError, OOM_SCORE, Progress},
@@ -82,6 +96,18 @@ pub(crate) async fn time_calls(
     result.map_err(|error| root_cause(&error))?
 }
 
+/// Returns whether a container on the node's network can connect to the gateway's ports. Returns `None` if the node is
+/// not listening, or the container did not run.
+pub(crate) async fn reaches_gateway(address: Option<&str>, builtin_dir: &Path, node: NodeId) -> Option<bool> {
+    let mut tester = Tester::new(connect(address).await.ok()?, Some(node), FUNCTION, None);
+    // The node's periodic check may coincide with a self-test.
+    tester.name = format!("{}-{:x}", tester.name, RandomState::new().hash_one(()));
+    tester.network = network::name(node, &Egress::ALL);
+    let result = timeout(TEST_TIMEOUT, tester.reaches_gateway(builtin_dir)).await;
+    tester.remove().await;
+    result.ok()?
+}
+
 /// Returns the innermost cause. The outer errors name Docker's address, which may contain a password.
 fn root_cause(mut error: &dyn StdError) -> RedactedText {
     while let Some(source) = error.source() {
@@ -93,11 +119,12 @@ fn root_cause(mut error: &dyn StdError) -> RedactedText {
 struct Tester {
     docker: Docker,
     node: Option<NodeId>,
-    /// The container's name. It is the same in every test, so that an interrupted test's container is replaced.
+    /// The container's name. By default it is the same in every test, so that an interrupted test's container is replaced.
     name: String,
     /// The built-in function that provides the image.
     function: &'static str,
     image: String,
+    network: String,
     /// The mounts, if the image is slim.
     binds: Option<Vec<String>>,
 }
@@ -112,6 +139,7 @@ impl Tester {
             name: format!("bramble-self-test-{owner}"),
             function,
             image: format!("{prefix}{function}:latest"),
+            network: "none".to_owned(),
             binds,
         }
     }
@@ -131,6 +159,27 @@ impl Tester {
             (Ok(_), ..) if !output.is_empty() => Err(RedactedText::new(&output)),
             (other, ..) => Err(unexpected(other)),
         }
+    }
+
+    async fn reaches_gateway(&self, builtin_dir: &Path) -> Option<bool> {
+        let found = network::find_by_name(&self.docker, &self.network).await.ok()?;
+        let gateway = network::bridge_address(found.first()?.ipam.as_ref()?)?;
+        if !is_listening(gateway, GATEWAY_PORT) {
+            return None;
+        }
+        self.ensure_image(builtin_dir).await.ok()?;
+        let link_port = is_listening(gateway, LINK_PORT).then_some(LINK_PORT);
+        for port in std::iter::once(GATEWAY_PORT).chain(link_port) {
+            let url = format!("http://{gateway}:{port}/healthz");
+            let command = ["echo", url.as_str(), "|", "/usr/bin/functions", "run", "curl"];
+            self.exit_code(&command).await.ok()?;
+            // Only a failure to connect counts, because the port for apps does not speak HTTP.
+            let output = read_last_output(&self.docker, &self.name, None).await;
+            if output.contains(&format!("{gateway} port {port}")) {
+                return Some(false);
+            }
+        }
+        Some(true)
     }
 
     async fn test(&self, builtin_dir: &Path, available: Memory) -> DockerTest {
@@ -205,7 +254,7 @@ impl Tester {
                 .map(|node| HashMap::from([(labels::NODE.to_owned(), node.to_string())])),
             host_config: Some(HostConfig {
                 binds: self.binds.clone(),
-                network_mode: Some("none".to_owned()),
+                network_mode: Some(self.network.clone()),
                 memory: limit,
                 memory_swap: limit,
                 oom_score_adj: Some(OOM_SCORE.into()),

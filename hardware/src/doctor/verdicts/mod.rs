@@ -15,6 +15,7 @@ use api::{
 
 use super::{CardTest, DockerTest, Facts};
 use crate::{Code, Warning, WarningContext, warnings};
+pub use services::gateway_blocked;
 
 /// A function that records the findings for one tested part, such as the card or the clock.
 type Describe = fn(&Facts, &mut Findings);

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use api::{Message, message};
+use api::{
+    Message, message,
+    nodes::sensors::{Severity, Warning},
+    problems::ProblemKind,
+};
 
 use super::Findings;
 use crate::{
@@ -213,6 +217,17 @@ pub(super) fn docker(facts: &Facts, findings: &mut Findings) {
             restart_docker(),
         ),
     }
+    match facts.reaches_gateway {
+        None => {}
+        Some(true) => findings.pass(message!(
+            "doctor.gateway-reached",
+            "A container reached the gateway."
+        )),
+        Some(false) => {
+            let warning = gateway_blocked();
+            findings.fail(warning.sentence, warning.cure);
+        }
+    }
     match &facts.calls {
         None => {}
         Some(Ok(times)) => findings.pass(message!(
@@ -233,6 +248,24 @@ pub(super) fn docker(facts: &Facts, findings: &mut Findings) {
             ),
         ),
     }
+}
+
+/// Returns the warning about a firewall between functions and the gateway.
+pub fn gateway_blocked() -> Warning {
+    let sentence = message!(
+        "doctor.gateway-blocked",
+        "A firewall on this Pi keeps functions from reaching the gateway, which they need for key-value data, other functions and apps."
+    );
+    let fix = message!(
+        "doctor.gateway-blocked-fix",
+        "In this Pi's firewall (nftables, firewalld, ufw or iptables), allow TCP ports 8080 and 8079 from the interfaces whose names start with `br-`."
+    );
+    Warning::new(
+        ProblemKind::GatewayBlocked.as_str(),
+        Severity::Serious,
+        sentence,
+        fix,
+    )
 }
 
 fn container_failed(error: &RedactedText) -> Message {

@@ -188,13 +188,13 @@ impl Fixture {
         .await;
     }
 
-    /// Waits until all of Bramble's firewall rules are gone. Docker may take a moment to release a network.
+    /// Waits until the rules of all closed networks are gone. Docker may take a moment to release a network.
     async fn wait_for_no_rules(&self) {
         wait::Wait::up_to(TIMEOUT)
             .until_async("the rules to be removed", async || {
                 self.engine.list().await.unwrap();
                 let rules = run("iptables-save");
-                if rules.contains("BRAMBLE") {
+                if rules.contains("--ctdir REPLY") {
                     Err(rules)
                 } else {
                     Ok(())
@@ -265,6 +265,20 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
         assert!(reaches(open, open_too.ip(), open_too.port()).await);
         assert!(!reaches(internet_only, internet_only_too.ip(), internet_only_too.port()).await);
         assert!(!reaches(internet_only, open.ip(), open.port()).await);
+
+        // A host that turns away incoming connections, as with ufw, still admits functions to the gateway.
+        run("iptables -A INPUT -p tcp --syn -j REJECT --reject-with tcp-reset");
+        for function in [open, isolated] {
+            assert!(reaches(function, "gateway", GATEWAY_PORT).await, "{function}");
+        }
+        assert!(!reaches(open, "gateway", PORT).await);
+        assert!(!reaches(open, node, GATEWAY_PORT).await);
+        for (change, is_blocked) in [("-I", true), ("-D", false)] {
+            run(&format!(
+                "iptables {change} INPUT -p tcp --dport {GATEWAY_PORT} -j REJECT --reject-with tcp-reset"
+            ));
+            assert_eq!(fixture.engine.is_gateway_blocked().await, is_blocked);
+        }
     });
 }
 
