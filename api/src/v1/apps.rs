@@ -164,6 +164,10 @@ pub struct AppStandby {
     pub copied_at: Option<String>,
     /// The age of the latest standby copy, in seconds.
     pub age_seconds: Option<u64>,
+    /// The time until the copy can take over, while the app may still be running on its unreachable node. Omitted in
+    /// the list of apps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_seconds: Option<u64>,
 }
 
 /// An earlier copy of an app's volumes.

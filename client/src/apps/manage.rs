@@ -222,7 +222,10 @@ pub(super) async fn standby(
 
 pub(super) async fn recover(RecoverArgs { app, yes }: RecoverArgs, out: &Out) -> Result<(), Failure> {
     let name = &app.name;
-    let current: App = app.target.connect(None).await?.get(&path(name)).await?;
+    let api = app.target.connect(None).await?;
+    let current: App = api.get(&path(name)).await?;
+    let wait_seconds = |app: &App| app.standby.as_ref().and_then(|standby| standby.wait_seconds);
+    let wait = wait_seconds(&current);
     let copy = current
         .standby
         .and_then(|standby| Some((standby.node, standby.age_seconds?)));
@@ -236,6 +239,13 @@ pub(super) async fn recover(RecoverArgs { app, yes }: RecoverArgs, out: &Out) ->
         return Err(Failure::usage(format!(
             "the standby copy on {node} is {minutes} min old, and lacks all later changes; add --yes to continue from it"
         )));
+    }
+    if let Some(seconds) = wait {
+        out.note(format!(
+            "Waiting {seconds} s, because the app may still be running on {}.",
+            current.node
+        ));
+        watch(&api, name, out, |app| wait_seconds(app).is_none()).await?;
     }
     let api = app.send(Method::POST, "/recover", &()).await?;
     up::wait(&api, name, out).await

@@ -8,6 +8,7 @@
 //! | `action`, `apply` | the changes, and their transitions |
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies, and how long they are kept |
+//! | [`lease`] | apps whose node cannot reach a leader |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`names`] | addresses on the local network |
@@ -22,6 +23,7 @@ mod action;
 mod apply;
 pub mod backup;
 pub mod copies;
+pub mod lease;
 pub mod names;
 pub mod orders;
 pub mod place;
@@ -416,6 +418,8 @@ pub struct AppReports {
     /// When each node's lease was last renewed by sending it orders. Entries for removed nodes are kept, because
     /// removing a node does not end its lease.
     leases: BTreeMap<NodeId, Moment>,
+    /// Set during a loss of quorum, when reports may be missing.
+    pub no_leader: Option<lease::NoLeader>,
 }
 
 impl AppReports {
@@ -424,6 +428,7 @@ impl AppReports {
             reports: BTreeMap::new(),
             elected_at: now,
             leases: BTreeMap::new(),
+            no_leader: None,
         }
     }
 

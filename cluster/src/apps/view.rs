@@ -44,8 +44,14 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         .node(app.home.node)
         .is_some_and(|node| node.phase == NodePhase::Up);
     let report = nodes.apps.copy(&app.home);
-    let services = services(nodes, name, app, report.filter(|_| is_up));
-    let (status, sentence) = status(nodes, app, report, &services);
+    let mut services = services(nodes, name, app, report.filter(|_| is_up));
+    let inferred = super::lease::status(nodes, name, app);
+    if matches!(inferred, Some((AppPhase::Running, _))) {
+        for service in &mut services {
+            service.status = ServicePhase::Running;
+        }
+    }
+    let (status, sentence) = inferred.unwrap_or_else(|| status(nodes, app, report, &services));
     let usage = |name: &String| report.and_then(|report| report.volumes.get(name));
     let unused = unused(app, report);
     // The node's report also includes volumes that only an image declares.
@@ -71,6 +77,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
             every_minutes: standby.every_minutes,
             copied_at: at.map(Timestamp::to_rfc3339),
             age_seconds: at.map(|at| now.since(at).as_secs()),
+            wait_seconds: None,
         }
     });
     // Stop showing a failed move after `RETRY_AFTER`. The admin has nothing to fix, and the activity list still records

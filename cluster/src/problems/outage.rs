@@ -12,7 +12,7 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Problem,
+    Onset, Problem, Survey, bounded,
     tracker::{CLEAR_AFTER, FORGET_AFTER},
 };
 use crate::{
@@ -28,6 +28,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(20);
 /// How long to wait before reporting a loss of quorum after a power cut, and during a planned restart.
 const AFTER_POWER_CUT: Duration = Duration::from_mins(2);
 const DURING_RESTART: Duration = Duration::from_mins(10);
+
+/// The portal's page for recovering the bramble.
+const RECOVERY_PAGE: &str = "/ui/recover";
 
 /// A loss of quorum, as one controller saw it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,6 +63,22 @@ impl Outage {
             problem: problem(state, witness, standstill),
             announced: false,
         }
+    }
+
+    /// Names the interrupted apps in the alert. The listed problem omits them, because every user can see it.
+    #[must_use]
+    pub fn with_apps(mut self, stopped: &[(&str, Message)]) -> Self {
+        let names = Vec::from_iter(stopped.iter().map(|(name, _)| *name)).join(", ");
+        if !names.is_empty() {
+            let apps = message!(
+                "quorum.stopped-apps",
+                "These apps are not running, or will stop within a minute: {names}.",
+                names
+            );
+            let text = &mut self.problem.details.text;
+            *text = bounded(Message::join(" ", [text.clone(), apps]));
+        }
+        self
     }
 
     /// Whether the outage has already been recorded, or belongs to another bramble.
@@ -154,10 +173,24 @@ pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Probl
     let texts = [
         message!("problems.no-leader", "The bramble has lost its quorum"),
         Message::join(" ", [text].into_iter().chain(missing)),
-        message!(
-            "problems.no-leader-fix",
-            "Check the Pis' power and network. If the missing Pis cannot be repaired, run `bramble recover`."
-        ),
+        fix(),
     ];
-    Problem::new("no-leader", Severity::Serious, "/ui/", texts)
+    Problem::new("no-leader", Severity::Serious, RECOVERY_PAGE, texts)
+}
+
+/// Lists the apps that a loss of quorum interrupts. This replaces their usual problems, whose fixes need a leader.
+pub fn add_stopped_apps(survey: &mut Survey, stopped: Vec<(&str, Message)>) {
+    for (name, text) in stopped {
+        let id = format!("app-stopped:{name}");
+        let title = message!("problems.app-stopped", "The app {name} is not running", name);
+        let problem = Problem::new(&id, Severity::Serious, RECOVERY_PAGE, [title, text, fix()]);
+        survey.found.insert(id, (problem, Onset::ListOnly));
+    }
+}
+
+fn fix() -> Message {
+    message!(
+        "problems.no-leader-fix",
+        "Switch the missing Pis on, and check their network. If they cannot be repaired, recover the bramble in the portal or with `bramble recover`."
+    )
 }

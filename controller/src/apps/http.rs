@@ -83,7 +83,12 @@ impl Apps {
 
     pub(super) fn view(&self, name: &str) -> Result<v1::App, ApiError> {
         self.inspect(name, |nodes, app| {
-            Ok(view::app(nodes, name, app, self.bramble.clock.wall()))
+            let mut view = view::app(nodes, name, app, self.bramble.clock.wall());
+            if let Some(standby) = &mut view.standby {
+                let wait = cluster::apps::lease::wait(nodes, app, self.bramble.clock.now());
+                standby.wait_seconds = wait.map(|wait| wait.as_secs() + 1);
+            }
+            Ok(view)
         })
     }
 

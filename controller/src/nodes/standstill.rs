@@ -11,6 +11,7 @@ use std::time::Duration;
 use api::NodeId;
 use cluster::{
     Moment,
+    apps::lease::NoLeader,
     nodes::standstill::{SILENCE_THRESHOLD, Standstill, StandstillWatch, silent_voters},
 };
 use futures_util::future::join_all;
@@ -68,6 +69,7 @@ fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<DetectedStand
 /// Checks for a standstill until `stop` is cancelled.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut watch = StandstillWatch::new(bramble.clock.now());
+    let mut had_leader = false;
     while stop
         .run_until_cancelled(tick::next(CHECK_INTERVAL))
         .await
@@ -76,6 +78,10 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         let detected = check(bramble, &mut watch);
         let now = bramble.clock.now();
         bramble.memory().set_standstill(detected.is_some(), now);
+        had_leader =
+            had_leader || bramble.is_leader_with_quorum() || bramble.standstill.last_leader().is_some();
+        let restarted = (!had_leader).then_some(bramble.id);
+        bramble.memory().apps.no_leader = detected.is_some().then_some(NoLeader { restarted });
         bramble.standstill.publish(detected);
     }
 }

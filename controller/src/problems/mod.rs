@@ -121,6 +121,8 @@ impl Problems {
         if let Some(detected) = bramble.standstill.current() {
             let problem = cluster::problems::outage::problem(&state, bramble.id, &detected.standstill);
             survey.add(problem, Onset::ListOnly);
+            let no_leader = bramble.memory().apps.no_leader.unwrap_or_default();
+            cluster::problems::outage::add_stopped_apps(&mut survey, no_leader.stopped_apps(&state));
         }
         current(&state, survey, &self.local().tracker)
     }

@@ -149,12 +149,14 @@ impl Witness<'_> {
         };
         let now = bramble.clock.now();
         if self.outage.is_none() && now.since(detected.since) >= delay(&bramble.state(), self.had_leader) {
-            self.outage = Some(Outage::new(
+            let no_leader = bramble.memory().apps.no_leader.unwrap_or_default();
+            let outage = Outage::new(
                 &bramble.state(),
                 bramble.id,
                 &detected.standstill,
                 bramble.clock.wall(),
-            ));
+            );
+            self.outage = Some(outage.with_apps(&no_leader.stopped_apps(&bramble.displayed_state())));
             if bramble.state().problems().receiver.is_some() {
                 self.save().await;
             }

@@ -3,6 +3,7 @@
 import { send } from "../api.js";
 import { notify, say } from "../dom.js";
 import { attempt, follower } from "../form.js";
+import { isStill } from "../live.js";
 import { sure } from "../sure.js";
 import { LANGUAGE, t } from "../texts.js";
 import { chosenPlace, offerPlaces, placesOn } from "./choices.js";
@@ -63,6 +64,10 @@ export function standbyForm(path, refresh) {
     say(byId("standby-state"), `${describe(standby)} ${transfer?.is_move === false ? transfer.sentence.text : ""}`);
     say(byId("rescue-age"), describe(standby));
     byId("end-standby").hidden = !standby;
-    byId("rescue").hidden = status !== "offline" || typeof standby?.age_seconds !== "number";
+    const wait = standby?.wait_seconds;
+    byId("recover").disabled = Boolean(wait);
+    say(byId("rescue-wait"), wait ? t("recover.app_wait", { node, seconds: wait }) : "");
+    // Without a leader, the banner offers the step that must come first.
+    byId("rescue").hidden = isStill() || status !== "offline" || typeof standby?.age_seconds !== "number";
   };
 }

@@ -3,6 +3,7 @@
 
 mod decisions;
 mod harness;
+mod lease;
 mod model;
 mod names;
 mod standby_copies;
