@@ -22,8 +22,8 @@ const QUARTER: u64 = CARD_RESERVE / 4;
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
 
 /// The space that a transfer leaves free in addition to any reserve. It covers the data that is written between two
-/// checks, so that a transfer gives up before an app is affected.
-const TRANSFER_MARGIN: u64 = 8 << 20;
+/// checks and while an abandoned copy is deleted, so that no app is affected.
+const TRANSFER_MARGIN: u64 = 32 << 20;
 
 /// Checks that a volume copy of `total` bytes fits on a disk that has `free` bytes after receiving `written` of them.
 /// The copy may turn out to be larger than `total`.
@@ -125,12 +125,12 @@ mod tests {
             check_copy(total << 20, written << 20, free << 20, is_on_card)
         };
         let refusal = check(860, 0, 800, true).unwrap_err().to_string();
-        assert!(refusal.contains("1124 MiB and only 800 MiB"), "{refusal}");
+        assert!(refusal.contains("1148 MiB and only 800 MiB"), "{refusal}");
         assert!(check(700, 0, 800, true).is_err());
         assert!(check(700, 0, 800, false).is_ok());
         // The volumes have grown since they were measured.
-        assert!(check(100, 500, 264, true).is_ok());
-        assert!(check(100, 501, 263, true).is_err() && !is_reached(263 << 20, true, false));
+        assert!(check(100, 500, 288, true).is_ok());
+        assert!(check(100, 501, 287, true).is_err() && !is_reached(287 << 20, true, false));
         assert!(check(100, 793, 7, false).is_err());
     }
 

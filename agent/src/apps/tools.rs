@@ -94,11 +94,18 @@ impl Storage {
             .next()
             .unwrap_or("killed")
             .to_owned();
-        Err(EngineError::Refused(message!(
+        // A disk with free bytes can still run out of inodes.
+        let is_full = error.contains("No space left on device");
+        let reason = message!(
             "apps.tool-failed",
             "failed to read or write the volumes: {error}",
             error
-        )))
+        );
+        Err(if is_full {
+            EngineError::NoRoom(reason)
+        } else {
+            EngineError::Refused(reason)
+        })
     }
 }
 
