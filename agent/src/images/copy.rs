@@ -69,6 +69,8 @@ pub enum Refused {
     NotHeld,
     /// The start of the node's archive differs from the bytes already received.
     PrefixMismatch,
+    /// The archive does not fit on the receiving node.
+    NoRoom(Message),
     /// The node is unreachable, or its engine failed.
     Failed(Message),
 }
@@ -241,6 +243,7 @@ async fn feed_all(
                         continue;
                     }
                     Err(Refused::PrefixMismatch) => return Err(FeedError::PrefixMismatch),
+                    Err(Refused::NoRoom(reason)) => return Err(FeedError::GaveUp(reason)),
                     Err(Refused::NotHeld) => message!("images.copy-gone", "the node no longer has it"),
                     Err(Refused::Failed(reason)) => reason,
                 }

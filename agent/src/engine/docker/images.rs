@@ -2,6 +2,7 @@
 
 pub(super) mod build;
 pub(super) mod card;
+mod image_disk;
 pub(super) mod image_index;
 pub(super) mod image_store;
 mod marks;
@@ -40,6 +41,7 @@ use crate::{
     },
 };
 use api::{Platform, ToMessage, functions::source::Runtime, leader::sync::DesiredReplica, message};
+use image_disk::ImageDisk;
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
@@ -184,7 +186,9 @@ impl Images {
             (None, None) if inspect(docker, image).await?.is_some() => {}
             (None, None) => {
                 let best = platforms.first().map(ToString::to_string).unwrap_or_default();
-                pull(docker, image, &best, progress).await?;
+                let disk = ImageDisk::of(docker).await;
+                let pulling = Box::pin(pull(docker, image, &best, progress));
+                disk.watch(pulling).await.map_err(EngineError::NoRoom)??;
             }
         }
         Ok(image.clone())

@@ -2,14 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
     sync::Arc,
     time::Duration,
 };
 
 use api::{
     Message, ToMessage,
-    functions::images::{HeldImage, ImageOrigin, Loaded, Reference, built_in, space_to_load},
+    functions::images::{HeldImage, ImageOrigin, Loaded, Reference, built_in},
     message,
 };
 use bollard::{
@@ -24,6 +23,7 @@ use transport::BoxError;
 
 use super::{
     super::client::{connect, docker_message, status},
+    image_disk::ImageDisk,
     image_index::ImageIndex,
     marks::{self, mark, untag},
 };
@@ -104,29 +104,9 @@ impl DockerImageStore {
         Ok(lines)
     }
 
-    /// Checks that Docker's disk has room for `bytes`. A disk that cannot be measured is assumed to have room.
-    pub(super) async fn check_room(&self, bytes: u64) -> Result<(), Message> {
-        let Some(disk) = self.disk().await else {
-            return Ok(());
-        };
-        room::check(bytes, 0, disk.free_bytes).map_err(|shortage| {
-            message!(
-                "images.load-no-space",
-                "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
-                needed = shortage.needed / 1_000_000,
-                free = shortage.free / 1_000_000
-            )
-        })
-    }
-
     /// Loads all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
         let archive = check_archive_magic(archive).await?;
-        if let Some(length) = length {
-            self.check_room(space_to_load(length))
-                .await
-                .map_err(LoadError::NoSpace)?;
-        }
         let engine = |error: Error| {
             LoadError::Engine(message!(
                 "images.load-rejected",
@@ -138,8 +118,11 @@ impl DockerImageStore {
             .docker()
             .await
             .map_err(|error| LoadError::Engine(error.message()))?;
+        let disk = ImageDisk::of(&docker).await;
+        disk.check_load(length.unwrap_or(0)).map_err(LoadError::NoSpace)?;
         let before = self.image_index.list(&docker).await.map_err(engine)?;
-        let lines = self.load(&docker, archive).await.map_err(load_failed)?;
+        let loaded = disk.watch(Box::pin(self.load(&docker, archive))).await;
+        let lines = loaded.map_err(LoadError::NoSpace)?.map_err(load_failed)?;
         let (names, ids) = parse_load_output(&lines);
         if let Some(name) = names.iter().find(|name| built_in(name).is_some()) {
             _ = untag(&docker, name).await;
@@ -271,10 +254,10 @@ impl ImageStore for DockerImageStore {
                 .find(&docker, need)
                 .await
                 .map_err(|error| error.to_string())?;
-            Ok(found.map(|held| {
-                let archive = Self::archive(&docker, &held.id);
-                (held, archive)
-            }))
+            let Some(held) = found else { return Ok(None) };
+            ImageDisk::of(&docker).await.check_export(held.size_bytes)?;
+            let archive = Self::archive(&docker, &held.id);
+            Ok(Some((held, archive)))
         })
     }
 
@@ -293,8 +276,7 @@ impl ImageStore for DockerImageStore {
     fn disk(&self) -> BoxFuture<'_, Option<Disk>> {
         Box::pin(async move {
             let docker = connect(self.address.as_deref()).await.ok()?;
-            let root = docker.info().await.ok()?.docker_root_dir?;
-            let found = room::Space::at(Path::new(&root)).ok()?;
+            let found = ImageDisk::of(&docker).await.space()?;
             Some(Disk {
                 total_bytes: found.total,
                 free_bytes: found.free,

@@ -14,7 +14,9 @@ use tracing::{info, warn};
 
 use super::{
     super::client::{docker_message, is_unreachable, pull_failed},
-    Images, PullProgress, inspect,
+    Images, PullProgress,
+    image_disk::{Fitting, ImageDisk},
+    inspect,
     marks::mark,
 };
 use crate::{
@@ -100,9 +102,10 @@ impl Images {
         progress: &Progress,
     ) -> Result<HeldImage, EngineError> {
         let image = requested.image;
-        self.check_room(docker, requested).await?;
+        let disk = ImageDisk::of(docker).await;
+        self.check_room(docker, &disk, requested).await?;
         let from_registry = requested.facts.source == ImageSource::Registry;
-        let holders = self.sources.holders_of(need);
+        let holders = Fitting(self.sources.holders_of(need), disk.clone());
         let has_no_holders = copy::Holders::current(&holders).is_empty();
         let mut copy_error = None;
         if !has_no_holders || !from_registry {
@@ -111,7 +114,8 @@ impl Images {
                 "copying {image} from another Pi",
                 image
             ));
-            match self.copy(docker, need, image, &holders, progress).await {
+            let copying = Box::pin(self.copy(docker, need, image, &holders, progress));
+            match disk.watch(copying).await.map_err(EngineError::NoRoom)? {
                 Ok(held) => return Ok(held),
                 Err(error) if !from_registry => return Err(error),
                 Err(error) => {
@@ -121,9 +125,10 @@ impl Images {
                 }
             }
         }
-        let id = self
-            .pull(docker, requested, progress)
+        let id = disk
+            .watch(Box::pin(self.pull(docker, requested, progress)))
             .await
+            .map_err(EngineError::NoRoom)?
             .map_err(|error| match (error, copy_error) {
                 (EngineError::Refused(pull_error), Some(copy_error)) => EngineError::Refused(message!(
                     "images.pull-and-copy-failed",
@@ -139,12 +144,17 @@ impl Images {
         self.by_id(docker, &id).await
     }
 
-    /// Refuses a download that would fill the card and then fail. Another version of the same image may already provide
-    /// most of the layers, so the size of that download is unknown and it is allowed.
-    async fn check_room(&self, docker: &Docker, requested: &RequestedImage<'_>) -> Result<(), EngineError> {
+    /// Refuses a download that would not fit. Another version of the same image may already provide most of the layers
+    /// for a pull, whose size is then unknown.
+    async fn check_room(
+        &self,
+        docker: &Docker,
+        disk: &ImageDisk,
+        requested: &RequestedImage<'_>,
+    ) -> Result<(), EngineError> {
         let variant = requested.facts.variant_for(requested.platforms);
         let bytes = variant.map_or(0, |(_, variant)| variant.size_bytes);
-        let Err(shortage) = self.image_store.check_room(bytes).await else {
+        let Err(shortage) = disk.check_load(bytes) else {
             return Ok(());
         };
         let held = self
@@ -156,7 +166,10 @@ impl Images {
         let mut names = held
             .iter()
             .flat_map(|image| image.names.iter().chain(&image.digests));
-        if names.any(|name| is_same_repository(name, requested.image)) {
+        if requested.facts.source == ImageSource::Registry
+            && disk.check_load(0).is_ok()
+            && names.any(|name| is_same_repository(name, requested.image))
+        {
             return Ok(());
         }
         Err(EngineError::NoRoom(shortage))
@@ -329,7 +342,7 @@ fn failed(what: Message, error: Error) -> EngineError {
 fn copy_failed(image: &str, error: Error) -> EngineError {
     let text = docker_message(&error).unwrap_or_default().to_owned();
     if text.contains("no space left") {
-        return EngineError::Refused(message!(
+        return EngineError::NoRoom(message!(
             "images.card-full",
             "there is no space for image `{image}`: this Pi's card is full",
             image
