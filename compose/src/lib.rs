@@ -32,8 +32,10 @@ mod values;
 mod variables;
 mod yaml;
 
+use std::collections::BTreeSet;
+
 use api::{
-    apps::{Model, Project},
+    apps::{Model, Project, names::WebPort},
     v1::AppCheck,
 };
 
@@ -47,6 +49,8 @@ pub struct Reading {
     pub check: AppCheck,
     /// The parsed app, or `None` if `check.accepted` is false.
     pub model: Option<Model>,
+    /// The TCP ports that the file binds to a loopback address. They are not part of the model.
+    pub loopback_ports: BTreeSet<WebPort>,
 }
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
@@ -64,10 +68,15 @@ pub fn read_from_folder(
     let mut reader = reader::Reader::new(project);
     reader.leads_outside = leads_outside;
     let model = app::read(&mut reader, name);
+    let loopback_ports = std::mem::take(&mut reader.loopback_ports);
     let mut check = reader.finish();
     let model = model.filter(|_| check.accepted);
     check.differences = model.as_ref().map(differences::of).unwrap_or_default();
-    Reading { check, model }
+    Reading {
+        check,
+        model,
+        loopback_ports,
+    }
 }
 
 /// Returns the variables in the text of a `.env` file.

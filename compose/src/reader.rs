@@ -35,6 +35,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) missing: BTreeSet<String>,
     /// The keys of the top-level volumes, secrets and configs that a service uses.
     pub(crate) used: BTreeSet<String>,
+    pub(crate) loopback_ports: BTreeSet<api::apps::names::WebPort>,
     /// Whether a relative path leaves the project's folder through a link.
     pub(crate) leads_outside: &'a dyn Fn(&str) -> bool,
     spent: usize,
@@ -48,6 +49,7 @@ impl<'a> Reader<'a> {
             check: AppCheck::default(),
             values: project.variables.clone(),
             variables: BTreeMap::new(),
+            loopback_ports: BTreeSet::new(),
             missing: BTreeSet::new(),
             used: BTreeSet::new(),
             leads_outside: &|_| false,

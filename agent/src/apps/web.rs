@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::apps::{Protocol, names::web_port, sync::Orders};
+use api::apps::{Protocol, sync::Orders};
 use gateway::Body;
 use http::{Method, Request, Response, StatusCode};
 use http_body::Body as _;
@@ -72,11 +72,10 @@ impl Apps {
 
     fn web_target(&self, app: &str) -> Option<Target> {
         let orders = self.0.orders();
-        let services = orders.routes.get(app)?.services.iter();
-        let (service, port) = web_port(app, services.map(|(name, service)| (name, &service.ports)))?;
+        let port = orders.routes.get(app)?.web_target(app)?;
         Some(Target {
             app: app.to_owned(),
-            service: service.to_owned(),
+            service: port.service,
             protocol: Protocol::Tcp,
             port: port.target,
         })

@@ -17,7 +17,10 @@ use std::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Model, Port};
+use super::{
+    Model, Port,
+    names::{NameSettings, WebPort, web_target},
+};
 use crate::{
     Devices, Generation, NodeId, Reason, encoding::versioned::Versioned, functions::images::ImageFacts,
 };
@@ -203,6 +206,9 @@ pub struct Orders {
     /// 0.7.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub node_names: BTreeSet<String>,
+    /// Every extra name that an app has or had. These never lead to the portal.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub extra_names: BTreeSet<String>,
 }
 
 /// The leader's instruction to a node for one volume copy.
@@ -273,6 +279,17 @@ pub struct Route {
     pub namespaces: BTreeSet<String>,
     /// The app's services, by name.
     pub services: BTreeMap<String, ServiceRoute>,
+    /// The settings for the app's names.
+    #[serde(default, skip_serializing_if = "NameSettings::is_empty")]
+    pub names: NameSettings,
+}
+
+impl Route {
+    /// Returns the port that the names of `app` lead to.
+    pub fn web_target(&self, app: &str) -> Option<WebPort> {
+        let services = self.services.iter().map(|(name, service)| (name, &service.ports));
+        web_target(app, self.names.port.as_ref(), services)
+    }
 }
 
 /// The route to one service.

@@ -9,6 +9,7 @@ use crate::{
     Memory, Reason,
     apps::{
         Build, Port, Project,
+        names::{NameSettings, WebPort},
         sync::{Disk, ServicePhase},
     },
 };
@@ -46,6 +47,12 @@ pub struct App {
     /// The app's web interface, if one of its published ports is likely to serve web pages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web: Option<AppWeb>,
+    /// The settings for the app's names. If they lead to a port that is not published, `web` is omitted.
+    #[serde(default)]
+    pub names: NameSettings,
+    /// The URL for each name that leads to the app, starting with its `.local` name.
+    #[serde(default)]
+    pub urls: Vec<String>,
     /// The app's volumes.
     pub volumes: Vec<AppVolume>,
     /// Warnings, such as one about card wear.
@@ -78,6 +85,18 @@ pub struct AppWeb {
     pub port: u16,
     /// The web interface's URL, such as `http://grafana-home.local`, if the app has a name on the local network.
     pub url: Option<String>,
+}
+
+/// Response to GET `/api/v1/apps/{name}/names`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AppNames {
+    /// The current settings.
+    #[serde(flatten)]
+    pub settings: NameSettings,
+    /// The published ports that can be chosen.
+    pub published_ports: BTreeSet<WebPort>,
+    /// The other ports that can be chosen. The Compose file binds them only to a loopback address.
+    pub loopback_ports: BTreeSet<WebPort>,
 }
 
 /// The phase of an app.

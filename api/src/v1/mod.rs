@@ -31,7 +31,7 @@ pub use app_updates::{
     UpdateQuestionKind,
 };
 pub use apps::{
-    App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
+    App, AppAccess, AppCheck, AppNames, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
     AppVolume, AppWeb, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
 };
 pub use backup::{

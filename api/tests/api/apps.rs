@@ -121,6 +121,7 @@ fn sync_response() -> AppSyncResponse {
     };
     let route = Route {
         node,
+        names: Default::default(),
         namespaces: ["openfaas-fn".to_owned()].into(),
         services: [("db".to_owned(), service)].into(),
     };
@@ -236,6 +237,17 @@ fn app_sync_response_with_node_names_matches_its_golden_file() {
         orders: Some(orders),
     };
     matches_golden("app-answer-node-names", &response);
+}
+
+#[test]
+fn app_sync_response_with_extra_names_matches_its_golden_file() {
+    let mut response = sync_response();
+    let orders = response.orders.as_mut().unwrap();
+    orders.copies.clear();
+    orders.extra_names = ["old.lan".to_owned(), "shop.lan".to_owned()].into();
+    let names = r#"{"port": {"service": "db", "target": 80}, "extra": ["shop.lan"]}"#;
+    orders.routes.get_mut("shop").unwrap().names = serde_json::from_str(names).unwrap();
+    matches_golden("app-answer-extra-names", &response);
 }
 
 #[test]

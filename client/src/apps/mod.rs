@@ -6,6 +6,7 @@ mod exec;
 mod files;
 mod logs;
 mod manage;
+mod names;
 mod previous;
 mod project;
 mod questions;
@@ -130,6 +131,12 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
         #[arg(long, conflicts_with = "namespaces")]
         none: bool,
     },
+    /// Show or change an app's names, and the port that they lead to
+    #[command(after_help = "Examples:
+  bramble app names shop
+  bramble app names shop --port web:80
+  bramble app names shop --add shop.home.arpa")]
+    Names(names::NamesArgs),
     /// Keep a recent copy of an app's volumes on a second node
     #[command(
         after_help = "Examples:\n  bramble app standby shop --every 30m\n  bramble app standby shop --off"
@@ -249,6 +256,7 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
                 app.name
             ))
         }
+        AppCommand::Names(args) => names::names(args, out).await,
         AppCommand::Standby(args) => manage::standby(args, out).await,
         AppCommand::Recover(args) => manage::recover(args, out).await,
         AppCommand::Volumes(args) => show::volumes(args, out).await,

@@ -69,7 +69,10 @@ fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
 
 /// Shows where to open the app, if it has a web interface.
 pub(super) fn address(app: &App, out: &Out) -> Result<(), Failure> {
-    let Some(web) = &app.web else { return Ok(()) };
+    let Some(web) = &app.web else {
+        let line = |url| out.line(table::plain(&format!("Open it at {url}.")));
+        return app.urls.first().map_or(Ok(()), line);
+    };
     out.line(table::plain(&match &web.url {
         Some(url) => format!("Open it at {url}, or on port {} of any node.", web.port),
         None => format!("Open it on port {} of any node.", web.port),
@@ -120,6 +123,7 @@ pub(super) async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
             app.web
                 .as_ref()
                 .and_then(|web| web.url.clone())
+                .or_else(|| app.urls.first().cloned())
                 .unwrap_or_default(),
             allowed.join(", "),
             standby,

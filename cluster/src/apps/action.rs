@@ -5,7 +5,7 @@ use std::{
     fmt,
 };
 
-use api::{Generation, Reason};
+use api::{Generation, Reason, apps::names::NameSettings};
 use serde::{Deserialize, Serialize};
 
 use super::{Images, Outline, Place, Step, update::Update};
@@ -83,6 +83,8 @@ pub enum AppChange {
     Start,
     /// Set the namespaces whose functions may connect to the app.
     Allow(BTreeSet<String>),
+    /// Replace the settings for the app's names.
+    Names(NameSettings),
     /// Remove the app.
     Remove {
         /// Whether to delete the app's volumes too.
@@ -180,7 +182,9 @@ impl FeatureAction for AppAction {
                 | AppChange::Standby { .. }
                 | AppChange::NoStandby
                 | AppChange::Recover { .. } => Release::V0_7,
-                AppChange::ThinCopy { .. } | AppChange::Update(Update::UseCopy { .. }) => Release::V0_9,
+                AppChange::Names(_)
+                | AppChange::ThinCopy { .. }
+                | AppChange::Update(Update::UseCopy { .. }) => Release::V0_9,
                 AppChange::Update(Update::Begin {
                     give_up,
                     long_running,

@@ -97,6 +97,7 @@ impl Change<'_> {
                     outline,
                     dropped_volumes: BTreeSet::new(),
                     exclusions: Default::default(),
+                    names: Default::default(),
                     images,
                     namespaces,
                     stopped,
@@ -246,6 +247,7 @@ impl Change<'_> {
                     name
                 ));
             }
+            AppChange::Names(names) => self.set_app_names(name, &mut app, names, &mut effects)?,
             AppChange::Remove { volumes } => {
                 self.remove_app(name, app, volumes);
                 return Ok(());

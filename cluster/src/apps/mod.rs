@@ -44,6 +44,7 @@ use api::{
     Devices, Generation, Memory, NodeId, Platform, Reason, Timestamp,
     apps::{
         Model, Port,
+        names::NameSettings,
         sync::{CopyReport, Disk, Report},
     },
     functions::images::{ImageFacts, built_in},
@@ -71,6 +72,9 @@ pub struct Apps {
     /// Whether copies are labelled and thinned out. Until then, commands have the same effects as in 0.8.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     labels_copies: bool,
+    /// Every extra name that an app has or had. None is ever removed, because browsers may keep the app's scripts.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    extra_names: BTreeSet<String>,
 }
 
 impl Apps {
@@ -116,6 +120,7 @@ impl Apps {
         Release::newest([
             Release::V0_7.when(self.have_existed),
             Release::V0_8.when(has_updates || has_exclusions),
+            Release::V0_9.when(self.has_name_settings()),
             Release::V0_9.when(self.labels_copies),
         ])
     }
@@ -199,6 +204,9 @@ pub struct App {
     pub images: Images,
     /// The namespaces whose functions may connect to the app.
     pub namespaces: BTreeSet<String>,
+    /// The settings for the app's names.
+    #[serde(default, skip_serializing_if = "NameSettings::is_empty")]
+    pub names: NameSettings,
     /// Whether an admin has stopped the app.
     pub stopped: bool,
     /// The copy of the volumes that the app runs on.

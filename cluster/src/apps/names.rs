@@ -1,15 +1,24 @@
 //! Derives the addresses of apps on the local network. The nodes publish and serve them.
 
+pub mod settings;
+
 use std::collections::BTreeSet;
 
 use api::{
     Message, NodeId,
-    apps::names::{local_name, web_port},
+    apps::{
+        Protocol,
+        names::{WebPort, local_name, web_target},
+    },
+    message,
     v1::AppWeb,
 };
 
 use super::{App, place::Nodes};
-use crate::state::State;
+use crate::state::{
+    State,
+    versions::{Release, nodes_before},
+};
 
 /// Returns the names of all nodes. No app can use these as its host name.
 pub(super) fn node_names(state: &State) -> BTreeSet<String> {
@@ -31,26 +40,94 @@ fn publisher(nodes: Nodes<'_>) -> Option<(&str, u16)> {
     candidates.find_map(published_by)
 }
 
-/// Returns the app's web interface, if it has one. Also returns an explanation if the interface has no `.local` name.
-pub(super) fn web(nodes: Nodes<'_>, name: &str, app: &App) -> (Option<AppWeb>, Option<Message>) {
+/// Returns the port that the app's names lead to, if `chosen` is the admin's choice.
+fn target(name: &str, app: &App, chosen: Option<&WebPort>) -> Option<WebPort> {
     let services = app.outline.services.iter();
-    let Some((service, port)) = web_port(name, services.map(|(service, outline)| (service, &outline.ports)))
-    else {
-        return (None, None);
-    };
-    let url = publisher(nodes).map(|(bramble, http_port)| {
-        let host = local_name(name, bramble, |host| node_names(nodes.state).contains(host));
-        host.map(|host| match http_port {
-            80 => format!("http://{host}.local"),
-            _ => format!("http://{host}.local:{http_port}"),
+    web_target(
+        name,
+        chosen,
+        services.map(|(service, outline)| (service, &outline.ports)),
+    )
+}
+
+/// Returns the app's published TCP ports, each with its number on the nodes.
+fn published(app: &App) -> impl Iterator<Item = (WebPort, u16)> {
+    app.outline.services.iter().flat_map(|(service, outline)| {
+        let ports = outline.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
+        ports.map(move |port| {
+            let (service, target) = (service.clone(), port.target);
+            (WebPort { service, target }, port.published)
         })
-    });
-    let web = AppWeb {
-        service: service.to_owned(),
-        port: port.published,
-        url: url.clone().and_then(Result::ok),
+    })
+}
+
+/// The addresses of an app's web interface.
+#[derive(Default)]
+pub(super) struct Addresses {
+    /// The web interface, if its port is published.
+    pub(super) web: Option<AppWeb>,
+    pub(super) urls: Vec<String>,
+    /// The reasons why a name is missing or does not work.
+    pub(super) warnings: Vec<Message>,
+}
+
+pub(super) fn addresses(nodes: Nodes<'_>, name: &str, app: &App) -> Addresses {
+    let mut found = Addresses::default();
+    let Some(port) = target(name, app, app.names.port.as_ref()) else {
+        if !app.names.is_empty() {
+            found.warnings.push(message!(
+                "apps.names-lead-nowhere",
+                "The app's names do not work, because their port no longer exists. Choose another one under Names in the app's settings, or with `bramble app names`."
+            ));
+        }
+        return found;
     };
-    (Some(web), url.and_then(Result::err))
+    let publisher = publisher(nodes);
+    let url = |host: &str| match publisher {
+        Some((_, 80)) | None => format!("http://{host}"),
+        Some((_, http_port)) => format!("http://{host}:{http_port}"),
+    };
+    if let Some((bramble, _)) = publisher {
+        match local_name(name, bramble, |host| node_names(nodes.state).contains(host)) {
+            Ok(host) => found.urls.push(url(&format!("{host}.local"))),
+            Err(warning) => found.warnings.push(warning),
+        }
+    }
+    found.web = published(app)
+        .find(|(other, _)| *other == port)
+        .map(|(_, number)| AppWeb {
+            service: port.service.clone(),
+            port: number,
+            url: found.urls.first().cloned(),
+        });
+    found
+        .urls
+        .extend(app.names.extra.iter().map(String::as_str).map(url));
+    if found.web.is_none() && found.urls.is_empty() {
+        found.warnings.push(message!(
+            "apps.names-missing",
+            "The app has no .local name at the moment. To reach its chosen port, give it an extra name."
+        ));
+    }
+    if !app.names.is_empty() {
+        found
+            .warnings
+            .extend(check_nodes(nodes.state).err().map(Message::sentence));
+    }
+    found
+}
+
+/// Checks that every node follows the settings for names. An older node would serve the portal at an app's name.
+fn check_nodes(state: &State) -> Result<(), Message> {
+    let outdated = nodes_before(state, Release::V0_9);
+    if outdated.is_empty() {
+        return Ok(());
+    }
+    Err(message!(
+        "apps.names-need-update",
+        "extra names and a chosen port need version 0.9 on every Pi; update {names}",
+        names = outdated.join(", ")
+    ))
 }
 
 /// Returns the app that uses the host name `name.local`.
@@ -61,5 +138,6 @@ pub fn owner<'a>(nodes: Nodes<'a>, name: &str) -> Option<&'a str> {
         .apps
         .iter()
         .find(|(app, _)| local_name(app, bramble, |_| false).is_ok_and(|host| host == name))?;
-    web(nodes, app_name, app).0?.url.map(|_| app_name)
+    target(app_name, app, app.names.port.as_ref())?;
+    (!node_names(nodes.state).contains(name)).then_some(app_name)
 }

@@ -92,6 +92,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
         .iter()
         .map(|(name, app)| (name.to_owned(), route(app)))
         .collect();
+    orders.extra_names.clone_from(&state.apps.extra_names);
     if !orders.routes.is_empty() {
         orders.node_names = super::names::node_names(state);
     }
@@ -133,6 +134,7 @@ fn route(app: &App) -> Route {
         node: app.home.node,
         namespaces: app.namespaces.clone(),
         services: services.collect(),
+        names: app.names.clone(),
     }
 }
 

@@ -94,6 +94,8 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
             .into_iter()
             .map(Reason::from),
     );
+    let addresses = super::names::addresses(nodes, name, app);
+    warnings.extend(addresses.warnings.into_iter().map(Reason::from));
     v1::App {
         name: name.to_owned(),
         status,
@@ -104,7 +106,9 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         namespaces: app.namespaces.clone(),
         services,
         warnings,
-        web: super::names::web(nodes, name, app).0,
+        web: addresses.web,
+        names: app.names.clone(),
+        urls: addresses.urls,
         volumes,
         transfer: app.transfer.as_ref().map(|pending| transfer(nodes, app, pending)),
         transfer_error: failure.map(|failure| failure.reason.clone()),
@@ -311,7 +315,6 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             reason
         ));
     }
-    warnings.extend(super::names::web(nodes, name, app).1);
     for (id, port) in nodes
         .apps
         .blocked_ports()

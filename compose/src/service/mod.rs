@@ -74,7 +74,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "links" => network::links(reader, scope, node, s),
             "networks" => network::memberships(reader, scope, node, s),
             "network_mode" => network::mode(reader, scope, node, s),
-            "ports" => s.ports = ports::read(reader, scope, node),
+            "ports" => s.ports = ports::read(reader, scope, name, node),
             // `expose` has no effect, because an app's services can already reach all of each other's ports.
             "expose" => _ = reader.strings(node),
 

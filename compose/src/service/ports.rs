@@ -4,7 +4,7 @@ use std::{net::IpAddr, ops::RangeInclusive};
 
 use api::{
     Message,
-    apps::{MAX_PORTS, Port, Protocol},
+    apps::{MAX_PORTS, Port, Protocol, names::WebPort},
     message,
 };
 
@@ -28,7 +28,7 @@ struct Entry<'a> {
     protocol: &'a str,
 }
 
-pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Port> {
+pub(super) fn read(reader: &mut Reader, scope: &mut Scope, service: &str, at: &Node) -> Vec<Port> {
     let mut ports = Vec::new();
     for item in reader.list(at) {
         let entry = if item.is_map() {
@@ -37,7 +37,7 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Por
             reader.parsed(item, "8000:80", |text| Some(parse_short_syntax(text)))
         };
         for mut port in entry
-            .and_then(|entry| expand(reader, item, &entry))
+            .and_then(|entry| expand(reader, service, item, &entry))
             .unwrap_or_default()
         {
             if port.is_reserved() {
@@ -100,7 +100,7 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
     Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
 }
 
-fn expand(reader: &mut Reader, at: &Node, entry: &Entry) -> Option<Vec<Port>> {
+fn expand(reader: &mut Reader, service: &str, at: &Node, entry: &Entry) -> Option<Vec<Port>> {
     let or = |text, default| if str::is_empty(text) { default } else { text };
     let protocol = match entry.protocol.to_ascii_lowercase().as_str() {
         "" | "tcp" => Some(Protocol::Tcp),
@@ -117,7 +117,16 @@ fn expand(reader: &mut Reader, at: &Node, entry: &Entry) -> Option<Vec<Port>> {
         return reader.invalid(at, "8000:80/udp");
     };
     if address.to_canonical().is_loopback() {
-        reader.change(at, message!("compose.loopback-port", "a port on the loopback address is not published; remove the address to publish it on every Pi"));
+        reader.change(at, message!("compose.loopback-port", "a port on the loopback address is not published; remove the address to publish it on every Pi, or, for a web interface, choose the port under Names in the app's settings or with `bramble app names`"));
+        if protocol == Protocol::Tcp {
+            let room = MAX_PORTS.saturating_sub(reader.loopback_ports.len());
+            reader
+                .loopback_ports
+                .extend(targets.take(room).map(|target| WebPort {
+                    service: service.to_owned(),
+                    target,
+                }));
+        }
         return None;
     }
     if targets.len() > MAX_PORTS {

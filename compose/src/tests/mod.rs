@@ -86,3 +86,12 @@ fn store_apps_require_only_a_password() {
         );
     }
 }
+
+#[test]
+fn loopback_ports_are_listed_but_not_published() {
+    let compose = web("ports: ['127.0.0.1:8000:80', '[::1]:81-82:81-82', '127.0.0.1:53:53/udp']");
+    let reading = read(Some("shop"), &project(&compose, &[]));
+    let listed = Vec::from_iter(reading.loopback_ports.iter().map(ToString::to_string));
+    assert_eq!(listed, ["web:80", "web:81", "web:82"]);
+    assert!(reading.model.unwrap().services["web"].ports.is_empty());
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message,
-    apps::{Definition, sync::COPY_PREFIX},
+    apps::{Definition, names::NameSettings, sync::COPY_PREFIX},
     backup::{EXCLUDE_HEADER, SIZE_HEADER},
     ids::DEFAULT_NAMESPACE,
     message, v1,
@@ -54,6 +54,9 @@ pub(crate) struct SavedApp {
     /// The volumes that are always excluded from backups, and those whose content this backup omits.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub(crate) exclusions: Exclusions,
+    /// The settings for the app's names. Backups before 0.9 lack them.
+    #[serde(default, skip_serializing_if = "NameSettings::is_empty")]
+    pub(crate) names: NameSettings,
 }
 
 impl Apps {
@@ -73,6 +76,7 @@ impl Apps {
                 on_disk: app.home.disk.is_some(),
                 images: app.images.clone(),
                 exclusions: app.exclusions.clone(),
+                names: app.names.clone(),
             })
         };
         state
@@ -195,6 +199,7 @@ impl Apps {
             on_disk,
             images,
             exclusions,
+            names,
         } = app;
         let stopped = stopped || !exclusions.emptied.is_empty();
         check_name(&name)?;
@@ -241,6 +246,7 @@ impl Apps {
         if errors.len() == places.len() {
             return Err(errors.swap_remove(0));
         }
+        self.store_names(user, &name, names).await?;
         let is_current = find(&self.bramble.state(), &name)?.exclusions == exclusions;
         if !is_current {
             let app = name.clone();

@@ -69,7 +69,10 @@ async fn check(Query(Named { name }): Query<Named>, body: Bytes) -> Result<Json<
 }
 
 /// Parses a Compose project on a blocking thread, because a large project takes a while on a Pi.
-async fn read(name: Option<String>, project: Project) -> Result<(compose::Reading, Project), ApiError> {
+pub(super) async fn read(
+    name: Option<String>,
+    project: Project,
+) -> Result<(compose::Reading, Project), ApiError> {
     let reading = tokio::task::spawn_blocking(move || (compose::read(name.as_deref(), &project), project));
     reading
         .await
@@ -122,6 +125,7 @@ async fn deploy(
     if request.keep_volumes {
         apps.check_volumes_stay(&name, &model)?;
     }
+    let reminder = apps.names_reminder(&name, &model);
     let mut images = images.unwrap_or_default();
     images.retain(|image, _| request.keep_images || pull_policy(&model, image) != PullPolicy::Always);
     let deployment = Deployment {
@@ -141,7 +145,7 @@ async fn deploy(
     } else {
         StatusCode::CREATED
     };
-    let notes = notes.into_iter().map(Into::into).collect();
+    let notes = notes.into_iter().chain(reminder).map(Into::into).collect();
     Ok((
         status,
         Json(v1::App {

@@ -8,6 +8,7 @@ mod deploy;
 mod exclusions;
 mod http;
 mod logs;
+mod names;
 mod orders;
 mod store;
 mod update;
@@ -76,6 +77,7 @@ impl Apps {
                 update::routes(),
                 exclusions::routes(),
                 logs::routes(),
+                names::routes(),
                 store::routes(),
                 volumes::routes(),
             ],

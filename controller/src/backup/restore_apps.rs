@@ -149,6 +149,7 @@ impl Backups {
         let stream = volumes_path(source);
         reader.start(&stream).await?;
         let mut warnings = self.apps.drop_unavailable_images(&mut app).await;
+        warnings.extend(self.apps.choose_restored_names(&mut app, source));
         warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
         let displaced = replacement_warnings(&self.bramble.state(), &app.name);
         let (name, exclusions) = (app.name.clone(), app.exclusions.clone());

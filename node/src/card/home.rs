@@ -280,7 +280,7 @@ impl NodeDirectory {
         let file = fs::read_to_string(self.app_names_file()).unwrap_or_default();
         let lines = checksum::check(&file).unwrap_or_default().lines();
         lines
-            .filter(|line| is_host_name(line))
+            .filter(|line| line.split('.').all(is_host_name))
             .map(str::to_owned)
             .collect()
     }

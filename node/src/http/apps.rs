@@ -19,7 +19,7 @@ use http::{
 use hyper::body::Incoming;
 use tokio::sync::{Mutex, watch};
 
-use crate::names::apps::{AppNames, NameTarget, label};
+use crate::names::apps::{AppNames, NameTarget};
 
 /// Recognises apps' names, and opens connections to the apps.
 #[derive(Clone, Debug)]
@@ -36,14 +36,23 @@ pub(crate) struct AppSession(Mutex<Option<WebClient>>);
 impl AppRequests {
     /// Looks up the app that a `Host` header refers to.
     pub(crate) fn find(&self, host: &[u8]) -> Option<NameTarget> {
-        let label = label(host)?;
-        self.names.borrow().find(&label)
+        self.names.borrow().find_host(host)
     }
 
     /// Looks up the app named in a request's URI or `Host` header.
     pub(crate) fn find_for_request<B>(&self, request: &Request<B>) -> Option<NameTarget> {
         let in_target = request.uri().host().and_then(|host| self.find(host.as_bytes()));
         in_target.or_else(|| self.find(request.headers().get(HOST)?.as_bytes()))
+    }
+
+    /// Refuses a request for the portal or the API if its host name, as a trusted proxy reported it, is an app's.
+    pub(crate) fn refuse_misdirected<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
+        self.find_for_request(request)?;
+        let reason = message!(
+            "http.app-name-misdirected",
+            "this name belongs to an app; configure your reverse proxy to keep the Host header"
+        );
+        Some(refusal(StatusCode::MISDIRECTED_REQUEST, &reason))
     }
 
     /// Responds to a request from `client`.
@@ -62,7 +71,7 @@ impl AppRequests {
         if session.is_none() && self.callers.is_confined(client.to_canonical()) {
             let reason = message!(
                 "http.app-name-restricted",
-                "a function with restricted network access cannot use an app's .local name; allow its namespace in the app's settings, and connect to SERVICE.APP"
+                "a function with restricted network access cannot use an app's name; allow its namespace in the app's settings, and connect to SERVICE.APP"
             );
             return refusal(StatusCode::FORBIDDEN, &reason);
         }

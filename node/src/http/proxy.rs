@@ -26,7 +26,7 @@ const FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix
 
 /// The prefix of the session cookie's name over HTTPS. Browsers do not let plain HTTP replace a `Secure` cookie, so
 /// using one name for both would make signing in over HTTP impossible.
-const SECURE: &str = "__Secure-";
+pub(super) const SECURE: &str = "__Secure-";
 
 /// The maximum size of a page or JavaScript module whose links are rewritten. All portal files are far smaller.
 const MAX_PAGE_BYTES: usize = 4 << 20;

@@ -295,6 +295,9 @@ impl RequestRouter {
                 None => response,
             };
         }
+        if let Some(response) = self.apps().and_then(|apps| apps.refuse_misdirected(&request)) {
+            return response;
+        }
         // Remove any visitor header that the client sent. Only nodes may set it, when they forward a visitor's request.
         request.headers_mut().remove(forward::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));

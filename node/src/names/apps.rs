@@ -8,7 +8,7 @@ use std::{
 
 use api::apps::{
     MAX_APPS,
-    names::{local_name, web_port},
+    names::{host_name, local_name},
     sync::Orders,
 };
 use gateway::Gateway;
@@ -27,13 +27,13 @@ const MAX_RETIRED: usize = 4 * MAX_APPS;
 pub(crate) enum NameTarget {
     /// The name belongs to this app.
     App(String),
-    /// The app was removed or renamed.
+    /// The app was removed, or no longer has this name or a port for it.
     Retired,
     /// The name may belong to an app, but this node has not reached a leader since it started.
     Pending,
 }
 
-/// The names of apps, without `.local`.
+/// The names of apps. Those on the local network are stored without `.local`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AppNames {
     /// Maps each name to its app.
@@ -44,16 +44,23 @@ pub(crate) struct AppNames {
     pending: Option<String>,
     /// The names of the bramble and its nodes, which always lead to the portal.
     reserved: BTreeSet<String>,
+    /// The current and former extra names. Only these contain dots.
+    extra: BTreeMap<String, NameTarget>,
 }
 
 impl AppNames {
     /// Creates the table at start-up, from the names that were `saved` earlier.
     pub(super) fn new(bramble: &str, saved: Vec<String>) -> Self {
+        let (extra, saved): (Vec<_>, Vec<_>) = saved.into_iter().partition(|name| name.contains('.'));
         Self {
             apps: BTreeMap::new(),
             retired: saved.into(),
             pending: Some(format!("-{bramble}")),
             reserved: BTreeSet::new(),
+            extra: extra
+                .into_iter()
+                .map(|name| (name, NameTarget::Pending))
+                .collect(),
         }
     }
 
@@ -73,10 +80,23 @@ impl AppNames {
             apps,
             pending,
             reserved,
+            extra: self.extra.clone(),
         }
     }
 
-    /// Returns the current names.
+    /// Updates the extra names. A name that the orders omit stays retired, because a recovery can lose recent changes.
+    fn update_extra(&mut self, orders: &Orders) {
+        let known = std::mem::take(&mut self.extra).into_keys();
+        let all = known.chain(orders.extra_names.iter().cloned());
+        self.extra = all.map(|name| (name, NameTarget::Retired)).collect();
+        for app in web_apps(orders) {
+            for name in &orders.routes[app].names.extra {
+                self.extra.insert(name.clone(), NameTarget::App(app.to_owned()));
+            }
+        }
+    }
+
+    /// Returns the current names on the local network.
     pub(crate) fn current(&self) -> impl Iterator<Item = &String> {
         self.apps.keys()
     }
@@ -84,11 +104,24 @@ impl AppNames {
     /// Returns the current and former app names. They are saved so that they do not lead to the portal after a restart.
     fn names_to_save(&self) -> Vec<String> {
         let names = self.apps.keys().chain(&self.retired);
-        names.take(MAX_RETIRED).cloned().collect()
+        names
+            .take(MAX_RETIRED)
+            .chain(self.extra.keys())
+            .cloned()
+            .collect()
+    }
+
+    /// Looks up a `Host` header. Returns `None` if the name does not belong to an app.
+    pub(crate) fn find_host(&self, host: &[u8]) -> Option<NameTarget> {
+        match label(host) {
+            Some(label) => self.find(&label),
+            None if self.extra.is_empty() => None,
+            None => self.extra.get(&host_name(str::from_utf8(host).ok()?)).cloned(),
+        }
     }
 
     /// Looks up a name returned by [`label`]. Returns `None` if the name does not belong to an app.
-    pub(crate) fn find(&self, label: &str) -> Option<NameTarget> {
+    fn find(&self, label: &str) -> Option<NameTarget> {
         if self.reserved.contains(label) {
             None
         } else if let Some(app) = self.apps.get(label) {
@@ -112,7 +145,7 @@ impl AppNames {
 /// every request.
 ///
 /// The `.local` suffix is optional, because Windows also looks up a bare name by mDNS.
-pub(crate) fn label(host: &[u8]) -> Option<String> {
+fn label(host: &[u8]) -> Option<String> {
     let host = host.split(|byte| *byte == b':').next()?;
     let host = host.strip_suffix(b".").unwrap_or(host);
     let mut parts = host.splitn(2, |byte| *byte == b'.');
@@ -125,10 +158,10 @@ pub(crate) fn label(host: &[u8]) -> Option<String> {
 
 /// Returns the apps that have a web port.
 fn web_apps(orders: &Orders) -> Vec<&str> {
-    let with_port = orders.routes.iter().filter(|(app, route)| {
-        let services = route.services.iter();
-        web_port(app, services.map(|(name, service)| (name, &service.ports))).is_some()
-    });
+    let with_port = orders
+        .routes
+        .iter()
+        .filter(|(app, route)| route.web_target(app).is_some());
     with_port.map(|(app, _)| app.as_str()).collect()
 }
 
@@ -157,7 +190,10 @@ pub(crate) async fn follow(
         let apps = latest.as_deref().map(web_apps).or(has_no_apps.then(Vec::new));
         let name = bramble.borrow_and_update().clone();
         channels.apps.send_if_modified(|table| {
-            let next = table.next(&name, nodes, apps);
+            let mut next = table.next(&name, nodes, apps);
+            if let Some(orders) = &latest {
+                next.update_extra(orders);
+            }
             let is_changed = next != *table;
             *table = next;
             is_changed
@@ -232,6 +268,36 @@ mod tests {
                 .find("shop-lab"),
             None
         );
+    }
+
+    #[test]
+    fn extra_name_is_exact_and_never_returns_to_the_portal() {
+        let route = serde_json::json!({
+            "node": api::NodeId::from_number(1),
+            "namespaces": [],
+            "services": {"web": {"address": "198.18.1.1", "ports": []}},
+            "names": {"port": {"service": "web", "target": 80}, "extra": ["shop.lan"]},
+        });
+        let mut table = AppNames::new("home", Vec::new());
+        table.update_extra(&Orders {
+            routes: [("shop".to_owned(), serde_json::from_value(route).unwrap())].into(),
+            extra_names: ["old.lan".to_owned(), "shop.lan".to_owned()].into(),
+            ..Orders::default()
+        });
+        assert_eq!(
+            table.find_host(b"Shop.LAN.:8080"),
+            Some(NameTarget::App("shop".to_owned()))
+        );
+        assert_eq!(table.find_host(b"old.lan"), Some(NameTarget::Retired));
+        for host in ["shop", "a.shop.lan", "shop.lan.example", "shop-home.lan"] {
+            assert_eq!(table.find_host(host.as_bytes()), None, "{host}");
+        }
+
+        let mut restarted = AppNames::new("home", table.names_to_save()).next("home", nodes(), None);
+        assert_eq!(restarted.find_host(b"shop.lan"), Some(NameTarget::Pending));
+        restarted.update_extra(&Orders::default());
+        assert_eq!(restarted.find_host(b"shop.lan"), Some(NameTarget::Retired));
+        assert_eq!(restarted.names_to_save(), table.names_to_save());
     }
 
     #[test]

@@ -16,10 +16,13 @@ export function appIcon(name) {
  * Returns the address of the app's web interface, if it has one that is running.
  * @param {import("./model.js").App} app
  */
-function webAddress({ web, services }) {
-  if (!web || !services.some(({ name, status }) => name === web.service && status === "running")) return undefined;
+function webAddress({ web, names, urls = [], services }) {
+  const service = (web ?? names?.port)?.service;
+  if (!services.some(({ name, status }) => name === service && status === "running")) return undefined;
   // A device that reached the portal in another way may be unable to resolve `.local` names.
-  return web.url && location.hostname.endsWith(".local") ? web.url : `http://${location.hostname}:${web.port}/`;
+  const isLocal = location.hostname.endsWith(".local");
+  if (!web) return urls.at(isLocal ? 0 : -1);
+  return web.url && isLocal ? web.url : `http://${location.hostname}:${web.port}/`;
 }
 
 /**

@@ -14,6 +14,7 @@ import { openButton } from "./launcher.js";
 import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
+import { namesForm } from "./names.js";
 import { takeNotes } from "./notes.js";
 import { standbyForm } from "./standby.js";
 import { updatesForm } from "./updates.js";
@@ -62,7 +63,7 @@ function show(app, notes) {
   const { node, namespaces, volumes, transfer_error: failure } = app;
   draw(byId("status"), [app.status], badge);
   say(byId("sentence"), app.sentence.text);
-  const urls = app.web?.url ? [app.web.url] : [];
+  const urls = app.urls ?? (app.web?.url ? [app.web.url] : []);
   byId("web").hidden = !urls.length;
   draw(byId("web-link"), urls, (href) => h("a", { href, target: "_blank", rel: "noreferrer" }, href));
   say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop")).classList.toggle("primary", isStopped(app));
@@ -86,7 +87,8 @@ export function start() {
   const broker = brokerForm(path);
   const open = openButton(name);
   byId("actions").prepend(open.element);
-  const parts = [open.update, logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
+  const parts = [open.update, logs.show, commandForm(path), moveForm(path, refresh), namesForm(path, refresh),
+    updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

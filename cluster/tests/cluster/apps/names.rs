@@ -1,17 +1,25 @@
 //! Apps' addresses: their names on the local network, and the ports that Bramble assigns.
 
 use api::{
-    NodeFacts,
-    apps::{Port, Protocol},
+    Message, NodeFacts,
+    apps::{
+        Port, Protocol,
+        names::{NameSettings, WebPort},
+    },
     leader::sync::SyncRequest,
     names::{LocalName, NameReport},
 };
 use cluster::{
-    SettingsAction,
-    apps::{Outline, ServiceOutline, names, orders::orders, ports, view},
+    AppAction, SettingsAction,
+    apps::{
+        AppChange, Outline, ServiceOutline,
+        names::{self, settings},
+        orders::orders,
+        ports, view,
+    },
 };
 
-use super::{Leader, card, facts, outline, pi};
+use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
 /// Returns an app that publishes these container ports on automatically assigned host ports.
 fn publishing(services: &[(&str, u16)]) -> Outline {
@@ -106,4 +114,76 @@ fn app_hostname_is_derived_from_the_bramble_name() {
     assert_eq!(url(&leader), None);
     assert!(shop(&leader).warnings[0].text.contains("belongs to a Pi"));
     assert!(orders(&leader.state, pi(1)).node_names.contains("shop-lab"));
+}
+
+fn db(target: u16) -> WebPort {
+    WebPort {
+        service: "db".to_owned(),
+        target,
+    }
+}
+
+fn naming(target: Option<u16>, extra: &[&str]) -> NameSettings {
+    NameSettings {
+        port: target.map(db),
+        extra: extra.iter().map(|name| (*name).to_owned()).collect(),
+    }
+}
+
+/// Checks settings for `shop`, whose Compose file binds port 80 to loopback.
+fn check(leader: &Leader, wanted: &NameSettings) -> Result<Vec<Message>, Message> {
+    settings::check(&leader.state, "shop", leader.shop(), wanted, &[db(80)].into())
+}
+
+#[test]
+fn loopback_port_is_reachable_only_while_an_admin_has_chosen_it() {
+    let mut leader = Leader::with_shop();
+    let target = |leader: &Leader| orders(&leader.state, pi(1)).routes["shop"].web_target("shop");
+    assert_eq!(target(&leader), None);
+    for wanted in [naming(Some(81), &[]), naming(None, &["shop.lan"])] {
+        assert_contains(check(&leader, &wanted).unwrap_err(), "db:80");
+    }
+    let wanted = naming(Some(80), &["shop.lan"]);
+    assert_contains(&check(&leader, &wanted).unwrap()[0], "Everyone on your network");
+    leader.change(AppChange::Names(wanted.clone()));
+    assert!(check(&leader, &wanted).unwrap().is_empty());
+
+    deploy(&mut leader, "shop", &[("db", 5432), ("web", 80)]);
+    assert_eq!(target(&leader), Some(db(80)));
+    let shop = view::app(leader.nodes(), "shop", leader.shop(), leader.wall());
+    assert_eq!((shop.web, shop.urls), (None, vec!["http://shop.lan".to_owned()]));
+
+    deploy(&mut leader, "shop", &[("web", 80)]);
+    assert_eq!(target(&leader), None);
+    assert_contains(leader.warnings(), "port no longer exists");
+
+    leader.change(AppChange::Remove { volumes: false });
+    assert!(orders(&leader.state, pi(1)).extra_names.contains("shop.lan"));
+    deploy(&mut leader, "shop", &[("db", 5432)]);
+    assert_eq!(target(&leader), None);
+}
+
+#[test]
+fn extra_name_belongs_to_one_app_and_needs_every_pi_updated() {
+    let mut leader = Leader::with_shop();
+    deploy(&mut leader, "blog", &[("web", 80)]);
+    leader.change(AppChange::Names(naming(Some(80), &["a.lan"])));
+    let mut both = naming(None, &["a.lan", "b.lan"]);
+    let action = AppAction::change("blog", AppChange::Names(both.clone()));
+    assert_contains(leader.refusal(action), "belongs to the app shop");
+    assert!(!leader.state.apps().extra_names().contains("b.lan"));
+    assert_eq!(
+        settings::drop_unavailable(&leader.state, "blog", &mut both).len(),
+        1
+    );
+    assert_eq!(both, naming(None, &["b.lan"]));
+
+    let version = "0.8.0".to_owned();
+    leader.admit(4, NodeFacts { version, ..facts(4) }, 4000);
+    assert_contains(leader.warnings(), "update pi-4");
+    assert_contains(
+        check(&leader, &naming(Some(80), &["b.lan"])).unwrap_err(),
+        "update pi-4",
+    );
+    assert!(check(&leader, &NameSettings::default()).unwrap().is_empty());
 }

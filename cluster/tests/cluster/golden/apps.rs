@@ -159,3 +159,28 @@ fn apps_match_their_golden_files() {
         ("delete-volumes", AppAction::DeleteVolumes { generation: copy(4) }),
     );
 }
+
+#[test]
+fn app_names_match_their_golden_files() {
+    let mut state = State::default();
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+        may_rename: false,
+    };
+    let admit = NodeAction::AdmitNode {
+        id: NodeId::from_number(1),
+        facts: facts(),
+        controller: false,
+        awaited: false,
+    };
+    for action in [found, admit] {
+        state.apply(Command::by_bramble(AT, action));
+    }
+    state.apply(Command::by_bramble(AT, put("shop", 3306, false)));
+    let names = r#"{"port": {"service": "db", "target": 80}, "extra": ["shop.lan"]}"#;
+    let change = AppChange::Names(serde_json::from_str(names).unwrap());
+    let command = Command::by_user("ada", AT, AppAction::change("shop", change));
+    matches_golden("command-app-names", &command);
+    state.apply(command).into_result().unwrap();
+    matches_golden("state-app-names", &state);
+}

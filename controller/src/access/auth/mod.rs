@@ -1,12 +1,13 @@
 //! Authenticates users by password, token or portal session.
 //!
 //! [`Auth`] combines the parts: `credentials` parses the request, `passwords` verifies passwords, `sessions` manages
-//! the portal's sessions, `key` protects them from apps, and `client` names the browser.
+//! the portal's sessions, `key` and `host` protect them from apps, and `client` names the browser.
 //!
 //! Each route declares the permission it needs, and `cluster::access::permissions` defines which roles have it.
 
 mod client;
 mod credentials;
+mod host;
 mod key;
 mod passwords;
 mod sessions;
@@ -39,6 +40,7 @@ use sessions::Sessions;
 pub(crate) use client::name as client_name;
 pub(crate) use credentials::is_same_origin;
 pub use credentials::{cookies, is_browser};
+pub(crate) use host::visited_host;
 pub use passwords::PasswordError;
 pub use sessions::SessionToken;
 

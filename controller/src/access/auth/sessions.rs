@@ -16,7 +16,7 @@ use http::HeaderMap;
 use parking_lot::Mutex;
 use raft::ProposeError;
 
-use super::{AuthError, client, key};
+use super::{AuthError, client, host, key};
 use crate::{http::SESSION_COOKIE, leader::Bramble};
 
 /// The maximum number of temporary sessions that this controller opens during a loss of quorum. The limit is high
@@ -35,6 +35,10 @@ pub(super) fn random() -> String {
 pub struct SessionToken(String);
 
 impl SessionToken {
+    fn new(headers: &HeaderMap) -> Self {
+        Self(key::bind(host::bind(&random(), headers), headers))
+    }
+
     /// Returns the `Set-Cookie` header that signs a browser in.
     pub fn cookie(&self) -> String {
         format!("{SESSION_COOKIE}={}; Path=/; HttpOnly; SameSite=Strict", self.0)
@@ -80,7 +84,7 @@ impl Sessions {
         if !unused.is_empty() {
             self.close(unused).await?;
         }
-        let token = SessionToken(key::bind(random(), headers));
+        let token = SessionToken::new(headers);
         let id = SessionId::from_token(&token.0);
         let outcome = self.propose(build_action(id, client)).await?;
         self.bramble
@@ -93,7 +97,7 @@ impl Sessions {
     /// Opens a temporary session that lasts until quorum is restored. Returns `None` if quorum has not been lost.
     pub(super) fn open_provisional(&self, user: String, headers: &HeaderMap) -> Option<SessionToken> {
         let started = self.bramble.standstill.current()?.since;
-        let token = SessionToken(key::bind(random(), headers));
+        let token = SessionToken::new(headers);
         let mut provisional = self.provisional.lock();
         provisional.retain(|_, (since, _)| *since == started);
         if provisional.len() >= MAX_PROVISIONAL {
@@ -109,6 +113,9 @@ impl Sessions {
         // Take a snapshot of the state before locking `memory()`. Otherwise a task waiting to write the state could
         // block this one while it holds the `memory()` lock.
         let state = self.bramble.state();
+        if host::is_exposed(token, state.apps().extra_names()) {
+            return Err(AuthError::Invalid);
+        }
         let id = SessionId::from_token(token);
         let is_leader = self.bramble.is_leader();
         let user = if is_leader {

@@ -3,13 +3,14 @@
 use std::net::IpAddr;
 
 use api::gateway::GatewaySettings;
+use controller::SESSION_COOKIE;
 use gateway::{OverHttps, remove_hop_by_hop};
 use http::{
     HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version,
-    header::{CONNECTION, EXPECT, HOST, UPGRADE},
+    header::{CONNECTION, COOKIE, EXPECT, HOST, UPGRADE},
 };
 
-use crate::http::proxy::is_forwarded_https;
+use crate::http::proxy::{SECURE, is_forwarded_https};
 
 /// Whether the request opens a WebSocket. Other protocol upgrades are ignored, because after an upgrade to HTTP/2,
 /// headers would reach the app unchecked.
@@ -32,6 +33,26 @@ fn is_from_proxy(name: &HeaderName) -> bool {
     let name = name.as_str().replace('_', "-");
     name.starts_with("x-forwarded-")
         || ["forwarded", "x-real-ip", "x-bramble-escapes"].contains(&name.as_str())
+}
+
+/// Removes the portal's cookies and session key, which a browser still has if the name once led to the portal.
+fn hide_session(headers: &mut HeaderMap) {
+    headers.remove("x-bramble-session-key");
+    let values = headers.get_all(COOKIE).into_iter();
+    let cookies = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
+    let (hidden, kept): (Vec<&[u8]>, Vec<&[u8]>) = cookies.partition(|cookie| {
+        let cookie = cookie.trim_ascii();
+        let name = cookie.strip_prefix(SECURE.as_bytes()).unwrap_or(cookie);
+        name.starts_with(SESSION_COOKIE.as_bytes())
+    });
+    if hidden.is_empty() {
+        return;
+    }
+    let kept: Vec<u8> = kept.join(&b';');
+    match HeaderValue::from_bytes(kept.trim_ascii()) {
+        Ok(kept) if !kept.is_empty() => headers.insert(COOKIE, kept),
+        _ => headers.remove(COOKIE),
+    };
 }
 
 /// Rewrites a request from `client` for the app. Only a trusted proxy may report a different client address.
@@ -60,6 +81,7 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
     // Remove hop-by-hop headers first. Otherwise, a client could name the headers added below in `Connection` to have
     // them removed.
     remove_hop_by_hop(headers);
+    hide_session(headers);
     let claimed: Vec<_> = headers
         .keys()
         .filter(|name| is_from_proxy(name))
@@ -154,6 +176,21 @@ mod tests {
             received("10.0.0.1", "/a?b", &CLIENT_HEADERS),
             expected("203.0.113.7", "shop.example", "https")
         );
+    }
+
+    #[test]
+    fn apps_do_not_receive_the_portals_cookies() {
+        let headers = [
+            (
+                "cookie",
+                "bramble_session=secret; a=1; __Secure-bramble_session=secret",
+            ),
+            ("cookie", "bramble_session_device=secret; b=2"),
+            ("x-bramble-session-key", "secret"),
+        ];
+        let lines = received("10.0.0.9", "/a?b", &headers);
+        assert_eq!(lines[0], "cookie: a=1; b=2");
+        assert!(!lines.concat().contains("secret"), "{lines:?}");
     }
 
     #[test]

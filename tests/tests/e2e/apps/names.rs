@@ -229,6 +229,29 @@ fn web_app_is_reachable_by_name_through_another_node() {
         assert!(text.contains("app shop is stopped"), "{path}: {text}");
     }
 
+    // A loopback port can be reached by name once the admin has chosen it.
+    let compose = SITE.replace("APP", "vault").replace("80:80", "127.0.0.1:8000:80");
+    bramble.change("PUT", "/api/v1/apps/blog", &json!({"compose": compose}));
+    assert_eq!(bramble.app("blog")["urls"], json!([]));
+    let unconfirmed = operator.run("app names blog --port web:80");
+    assert!(
+        unconfirmed.code != 0 && unconfirmed.err.contains("Everyone on your network"),
+        "{unconfirmed:?}"
+    );
+    operator.succeeds("app names blog --port web:80 --add blog.lan --yes");
+    visit("vault", &["http://blog-home.local:8080"]);
+    let second_pi = format!("http://{home}:8080/ui/");
+    let echoed = visit(
+        "vault",
+        &["-H", "Host: blog.lan", "-b", "bramble_session=a; b=c", &second_pi],
+    );
+    assert_eq!(echoed["cookie"], "b=c");
+    operator.succeeds("app names blog --auto-port");
+    bramble.wait("the loopback port to close", || {
+        curl(&["-H", "Host: blog.lan", &second_pi]).contains("no app has this name")
+    });
+    operator.succeeds("app names shop --add shop.lan --yes");
+
     // The backup must record the assigned ports. Otherwise the first app to be restored would get the lowest port.
     bramble.change("DELETE", "/api/v1/apps/blog?volumes=true", &Value::Null);
     post(&bramble, "/api/v1/apps/shop/start");
@@ -245,4 +268,5 @@ fn web_app_is_reachable_by_name_through_another_node() {
     assert!(restored.status.is_success(), "{}", restored.text());
     assert_eq!(bramble.app("shop")["web"]["port"], 30001);
     visit("shop", &["http://shop-home.local:8080"]);
+    visit("shop", &["-H", "Host: shop.lan", &second_pi]);
 }

@@ -32,6 +32,7 @@ services:
       WORD: ${WORD}
       PASSWORD: ${PASSWORD}
     secrets: [settings]
+    ports: ["127.0.0.1:8000:80"]
     volumes: ["data:/data"]
 volumes:
   data:
@@ -95,7 +96,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     wait_for_text(browser, "#findings li", "Refused");
     assert_accessible(browser);
     paste(browser, &COMPOSE.replace("    privileged: true\n", ""));
-    wait_for_text(browser, "#findings li", "settings.conf");
+    wait_for_text(browser, "#findings", "settings.conf");
     browser.run(
         "const dataTransfer = new DataTransfer();
         for (const [name, text] of arguments[0]) dataTransfer.items.add(new File([text], name));
@@ -150,6 +151,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     assert_eq!(admin.send("DELETE", "/api/v1/apps/diary/standby", "").status, 204);
 
     a_renamed_volume_needs_confirmation_and_can_be_deleted(&visit);
+    an_extra_name_ends_the_sessions_that_were_opened_there(&visit);
 
     browser.click("#tab-options");
     browser.click("#power");
@@ -173,6 +175,41 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     browser.click("dialog .bad");
     browser.wait("the deletion", "document.querySelector('#kept').hidden");
     a_browser_that_loses_its_key_signs_in_again(&visit);
+}
+
+fn an_extra_name_ends_the_sessions_that_were_opened_there(visit: &Visit) {
+    let browser = &visit.browser;
+    let with_key = Client::new(&visit.origin).with("x-bramble-session-key", "key");
+    let password = visit.demo.password.replace('%', "%25").replace('+', "%2B");
+    let signed_in = with_key
+        .clone()
+        .with("host", "diary.lan")
+        .with("content-type", "application/x-www-form-urlencoded")
+        .post("/ui/sign-in", format!("user=admin&password={password}"));
+    let left_behind = with_key.with(
+        "cookie",
+        signed_in.header("set-cookie").split(';').next().unwrap(),
+    );
+    visit
+        .demo
+        .wait("the session", || left_behind.get("/api/v1/apps").status == 200);
+
+    browser.wait(
+        "the ports",
+        "document.querySelector('#names [name=port]').length > 1",
+    );
+    browser.click("#tab-options");
+    browser.choose("#names [name=port]", "writer:80 (bound to 127.0.0.1)");
+    browser.fill("#names [name=extra]", "Diary.lan");
+    browser.click("#names button");
+    wait_for_text(browser, "dialog.confirm", "Everyone on your network");
+    browser.click("dialog .bad");
+    wait_for_text(browser, "#web", "http://diary.lan");
+    browser.wait("the dialog to close", "!document.querySelector('dialog.confirm')");
+    visit.demo.wait("the session to end", || {
+        left_behind.get("/api/v1/apps").status == 401
+    });
+    visit.assert_no_errors("naming an app", &[UNAVAILABLE[0], "status of 428"]);
 }
 
 fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
