@@ -32,6 +32,7 @@
 //! - [`backup`]: the contents of a backup, and restoring it
 //! - [`updates`]: rolling updates of Bramble itself
 //! - [`apps`]: Compose apps, their volumes and their moves
+//! - [`replacements`]: the guided replacement of a Pi or its card
 //! - [`leader`]: the leader's memory, its planning pass and the sync protocol
 //! - [`tasks`]: tasks, and who gets a copy
 //! - [`merges`]: moving work from one pupil to another, and work that ended lessons left behind
@@ -58,6 +59,7 @@ pub mod placement;
 pub mod problems;
 pub mod protection;
 pub mod queue;
+pub mod replacements;
 mod roles;
 pub mod runs;
 pub mod sealed;
@@ -92,6 +94,7 @@ pub use placement::plan::{Observed, Plan, plan};
 pub use problems::ProblemAction;
 pub use protection::ProtectionAction;
 pub use queue::QueueAction;
+pub use replacements::ReplacementAction;
 pub use settings::SettingsAction;
 pub use state::State;
 pub use state::action::Action;

@@ -16,6 +16,7 @@ mod namespaces;
 mod nodes;
 mod packages;
 mod queue;
+mod replacements;
 mod source;
 mod tasks;
 mod updates;
@@ -62,6 +63,10 @@ pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
 pub use queue::{
     CallCounts, CallSelection, CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, RetriedCalls,
     Trigger,
+};
+pub use replacements::{
+    Adopt, ReplacedApp, ReplacedFunction, Replacement, ReplacementCandidate, ReplacementStep, RescueKind,
+    RescueSource, RescueStatus,
 };
 pub use source::{
     EarlierFileSet, EarlierFiles, EarlierFilesCause, FilesSaved, FunctionSource, NewSource, SavedSource,

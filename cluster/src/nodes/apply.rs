@@ -238,7 +238,7 @@ impl Change<'_> {
         }
     }
 
-    /// Uncordoning also cancels a drain, or a pending shutdown or reboot.
+    /// Uncordoning also cancels a drain, a replacement, or a pending shutdown or reboot.
     pub(crate) fn cordon(&mut self, id: NodeId, cordoned: bool) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;
@@ -258,6 +258,7 @@ impl Change<'_> {
                 name
             )
         } else {
+            self.state.replacements.retain(|record| record.old != id);
             message!(
                 "nodes.uncordoned",
                 "{name} was uncordoned and accepts replicas again.",

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FunctionAction, KvAction,
     LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction,
-    ProgressAction, QueueAction, SettingsAction, TaskAction, UpdateAction,
+    ProgressAction, QueueAction, ReplacementAction, SettingsAction, TaskAction, UpdateAction,
     protection::ProtectionAction,
     roles::Requirement,
     state::{
@@ -122,6 +122,7 @@ actions! {
     Progress(ProgressAction),
     Protection(ProtectionAction),
     Queue(QueueAction),
+    Replacement(ReplacementAction),
     Settings(SettingsAction),
     Task(TaskAction),
     Update(UpdateAction),

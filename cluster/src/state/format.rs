@@ -38,6 +38,7 @@ impl State {
             Release::newest(self.lessons.values().map(|lesson| lesson.release())),
             Release::newest(self.tokens.values().map(|token| token.release())),
             Release::V0_9.when(!self.retained.is_empty() || self.exempts_handouts),
+            Release::V0_9.when(!self.replacements.is_empty()),
             self.apps.release(),
             self.settings.release(),
             Release::V0_7.when(self.mqtt.is_some()),

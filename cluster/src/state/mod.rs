@@ -41,6 +41,7 @@ use crate::{
     problems::Problems,
     protection::Retained,
     queue::{Queue, topics},
+    replacements::Replacement,
     settings::Settings,
     state::activity::Event,
     updates::Updates,
@@ -116,6 +117,8 @@ pub struct State {
     pub(crate) apps: Apps,
     #[serde(default, skip_serializing_if = "Problems::is_unused")]
     pub(crate) problems: Arc<Problems>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) replacements: Vec<Replacement>,
     #[serde(flatten)]
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,

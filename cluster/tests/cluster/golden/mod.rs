@@ -19,6 +19,7 @@ mod people;
 mod problems;
 mod progress;
 mod protection;
+mod replacements;
 mod settings;
 mod shares;
 mod states;

@@ -1,0 +1,202 @@
+//! Decides how each app of a replaced node can be saved.
+
+use std::collections::BTreeSet;
+
+use api::{
+    Message, NodeId, Reason, Timestamp, message,
+    v1::{self, AppPhase, RescueKind, RescueStatus},
+};
+
+use super::Replacement;
+use crate::{
+    apps::{App, Content, Fate, Location, place::Nodes, plan, view},
+    nodes::NodePhase,
+    state::State,
+    time::Moment,
+};
+
+pub(super) fn is_up(state: &State, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
+}
+
+/// Describes the app `name`, unless it has been removed.
+pub(super) fn describe(
+    nodes: Nodes<'_>,
+    record: &Replacement,
+    name: &str,
+    (now, wall): (Moment, Timestamp),
+) -> Option<v1::ReplacedApp> {
+    let app = nodes.state.apps().get(name)?;
+    let shown = view::app(nodes, name, app, wall);
+    let mut sources = sources(nodes, name, app, now, wall);
+    let (status, sentence) = status(nodes, record, app, &shown, !sources.is_empty());
+    let is_safe = matches!(status, RescueStatus::Waiting | RescueStatus::Ready);
+    if is_safe {
+        sources.clear();
+    }
+    let minutes = record.contents.apps.get(name).copied().flatten();
+    let renewal = record
+        .new
+        .zip(minutes)
+        .filter(|_| is_safe && app.standby.is_none());
+    Some(v1::ReplacedApp {
+        name: shown.name,
+        status,
+        sentence: sentence.into(),
+        transfer: shown.transfer.filter(|transfer| transfer.is_move),
+        sources,
+        renew_standby: renewal.map(|(new, every_minutes)| v1::NewStandby {
+            place: v1::AppPlace {
+                node: (app.home.node != new).then(|| nodes.state.node_name(new)),
+                disk: None,
+            },
+            every_minutes,
+        }),
+    })
+}
+
+fn status(
+    nodes: Nodes<'_>,
+    record: &Replacement,
+    app: &App,
+    shown: &v1::App,
+    has_sources: bool,
+) -> (RescueStatus, Message) {
+    let (home, sentence) = (app.home.node, shown.sentence.text.clone());
+    if home != record.old && nodes.state.node(home).is_some() {
+        return match (shown.status, app.exclusions.warning(&shown.name)) {
+            _ if app.content == Content::Restoring => (RescueStatus::Lost, sentence),
+            (_, Some(warning)) => (RescueStatus::Waiting, warning),
+            (AppPhase::Running | AppPhase::Stopped, None) => (RescueStatus::Ready, sentence),
+            _ => (RescueStatus::Waiting, sentence),
+        };
+    }
+    let is_online = is_up(nodes.state, home);
+    if is_online && app.moving().is_some() {
+        return (RescueStatus::Movable, sentence);
+    }
+    if home == record.old && app.home.disk.is_some() {
+        let text = message!(
+            "replace.app-on-disk",
+            "Its data is on a USB disk. Connect that disk to the Pi with the new card, and the app will continue there."
+        );
+        return (RescueStatus::OnDisk, text);
+    }
+    if !is_online {
+        let text = if has_sources {
+            message!(
+                "replace.app-lost",
+                "Its data is on the old card. If you continue from a copy, any changes since that copy are lost."
+            )
+        } else {
+            message!(
+                "replace.app-lost-without-copy",
+                "Its data is on the old card, and Bramble knows of no standby copy or backup. If you have a backup file, restore the app from it. Otherwise, remove the app and deploy it again without its data."
+            )
+        };
+        return (RescueStatus::Lost, text);
+    }
+    match check_move(nodes, app, shown) {
+        Ok(()) => (
+            RescueStatus::Movable,
+            message!("replace.app-movable", "It will move to another Pi with its data."),
+        ),
+        Err(reason) => (
+            RescueStatus::Stuck,
+            message!(
+                "replace.app-stuck",
+                "It cannot move automatically. {reason}",
+                reason = reason.sentence()
+            ),
+        ),
+    }
+}
+
+/// Checks that draining the app's node will move the app.
+fn check_move(nodes: Nodes<'_>, app: &App, shown: &v1::App) -> Result<(), Message> {
+    plan::check_source(nodes, app)?;
+    if !app.outline.devices.is_empty() {
+        return Err(message!("replace.app-has-devices", "it uses this Pi's devices"));
+    }
+    nodes.choose(nodes.needs(app), Some(app.home.node))?;
+    match (&app.failure, &shown.transfer_error) {
+        (Some(failure), Some(error)) if failure.is_move => Err(error.text.clone()),
+        _ => Ok(()),
+    }
+}
+
+/// Lists the known copies of an app's data, newest first.
+fn sources(nodes: Nodes<'_>, name: &str, app: &App, now: Moment, wall: Timestamp) -> Vec<v1::RescueSource> {
+    let source = |kind, title: Message, at: Timestamp| v1::RescueSource {
+        kind,
+        title: title.into(),
+        made_at: at.to_rfc3339(),
+        age_seconds: wall.since(at).as_secs(),
+        cannot_use: None,
+    };
+    let mut sources = Vec::new();
+    if let Some((copy, at)) = app.standby.as_ref().and_then(|standby| standby.copy.as_ref()) {
+        let node = nodes.state.node_name(copy.node);
+        let title = message!("replace.source-standby", "Standby copy on {node}", node);
+        sources.push(v1::RescueSource {
+            cannot_use: plan::recover(nodes, app, now).err().map(Reason::from),
+            ..source(RescueKind::Standby, title, *at)
+        });
+    }
+    let stick = nodes.state.sticks().and_then(|sticks| sticks.last.as_ref());
+    let stick = stick.filter(|last| last.missing_apps.iter().all(|missing| missing != name));
+    let backup = match (app.backed_up, stick) {
+        (Some(at), Some(last)) if last.at >= at => Some((
+            message!(
+                "replace.source-stick",
+                "Backup on the USB stick in {node}",
+                node = last.node
+            ),
+            last.at,
+        )),
+        (Some(at), _) => Some((message!("replace.source-file", "Latest backup file"), at)),
+        // Release 0.8 did not record which apps a backup contains.
+        (None, Some(last)) => Some((
+            message!(
+                "replace.source-unconfirmed",
+                "Backup on the USB stick in {node} (may not contain this app)",
+                node = last.node
+            ),
+            last.at,
+        )),
+        (None, None) => None,
+    };
+    sources.extend(backup.map(|(title, at)| source(RescueKind::Backup, title, at)));
+    sources.sort_by_key(|source| source.age_seconds);
+    sources
+}
+
+/// Returns warnings about the data that is given up together with the card of the node `old`.
+pub(super) fn losses(state: &State, old: NodeId) -> Vec<Message> {
+    let is_on_card = |copy: &Location| copy.node == old && copy.disk.is_none() && state.node(old).is_some();
+    let list = |names: BTreeSet<&str>| (!names.is_empty()).then(|| Vec::from_iter(names).join(", "));
+    let current = state.apps().iter().filter(|(_, app)| {
+        let standby = app.standby.as_ref().and_then(|standby| standby.copy.as_ref());
+        let needs_standby = !is_up(state, app.home.node) && standby.is_some_and(|(copy, _)| is_on_card(copy));
+        is_on_card(&app.home) || needs_standby
+    });
+    let current = list(current.map(|(name, _)| name).collect()).map(|apps| {
+        message!(
+            "replace.loses-data",
+            "The old card still holds data of these apps: {apps}. Bramble cannot read that card once it has been replaced.",
+            apps
+        )
+    });
+    let earlier = state
+        .apps()
+        .unused()
+        .filter(|copy| copy.fate != Fate::Discarded && is_on_card(&copy.location));
+    let earlier = list(earlier.map(|copy| copy.app.as_str()).collect()).map(|apps| {
+        message!(
+            "replace.loses-copies",
+            "Earlier copies of these apps will be lost with the old card: {apps}.",
+            apps
+        )
+    });
+    current.into_iter().chain(earlier).collect()
+}
