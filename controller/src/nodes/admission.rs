@@ -128,7 +128,7 @@ async fn admit_each<F: Future<Output = Result<(), ApiError>>>(
 }
 
 /// Admits a waiting node.
-async fn admit_node(
+pub(super) async fn admit_node(
     bramble: &Bramble,
     waiting_nodes: &WaitingNodes,
     user: &str,

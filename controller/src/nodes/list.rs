@@ -68,7 +68,7 @@ pub(crate) fn node_by_name(state: &cluster::State, name: &str) -> Result<NodeId,
     node_named(state, name).ok_or_else(|| unknown_node(name))
 }
 
-fn unknown_node(name: &str) -> ApiError {
+pub(super) fn unknown_node(name: &str) -> ApiError {
     ApiError::not_found(message!(
         "nodes.unknown-name",
         "node {name} not found in this bramble",

@@ -11,7 +11,7 @@ use axum::{
 use cluster::{Action, NodeAction, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
 use http::StatusCode;
 
-use super::{Nodes, list::find_node, members::remove_controller};
+use super::{Nodes, list::find_node, members::remove_controller, replacements::take_over};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, post, put, read_json},
     leader::Bramble,
@@ -111,8 +111,7 @@ pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> R
     let marked = Action::Node(NodeAction::MarkNode { id: old, phase });
     bramble.propose_and_log(marked).await;
     remove_controller(bramble, old).await?;
-    bramble.change(user, NodeAction::ReplaceNode { id, old }).await?;
-    Ok(())
+    take_over(bramble, user, old, id).await
 }
 
 async fn set_cordon(

@@ -14,6 +14,7 @@ pub(crate) mod meetings;
 mod members;
 mod power;
 mod recovery;
+mod replacements;
 mod reports;
 pub(crate) mod standstill;
 mod waiting_nodes;
@@ -74,6 +75,7 @@ impl Nodes {
             [
                 list::routes(),
                 manage::routes(),
+                replacements::routes(),
                 power::routes(),
                 controllers::routes(),
                 lights::routes(),

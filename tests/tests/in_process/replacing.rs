@@ -55,6 +55,68 @@ fn reflashed_node_regains_its_identity_after_admin_confirmation() {
     );
 }
 
+/// Waits until node 1 shows the replacement at `path` in this step.
+fn wait_for_step(nodes: &mut Nodes, path: &str, step: &str) -> Value {
+    nodes.wait(step, |nodes| {
+        let open = nodes.list(1, "/api/v1/replacements");
+        open.into_iter().find(|shown| shown["step"] == step)
+    });
+    nodes.request(1, "GET", path, &Value::Null).json()
+}
+
+#[test]
+fn guided_replacement_of_the_leader_survives_a_restart() {
+    let mut nodes = Nodes::new(3, KEY);
+    nodes.edit_settings(2, |card| card.replace(KEY, ""));
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    let old = name(&nodes.wait_for_up(0, 1)[0]);
+    let (path, node) = (
+        format!("/api/v1/replacements/{old}"),
+        format!("/api/v1/nodes/{old}"),
+    );
+    let adopt = format!("{path}/adopt");
+    let refusal = nodes.request(0, "POST", &path, &Value::Null).text();
+    assert!(refusal.contains("is the only Pi"), "{refusal}");
+
+    nodes.power_on(1);
+    let other = find_node(&nodes.wait_for_up(0, 2), "leader", false);
+    nodes.change(0, "PUT", &format!("{node}/devices"), &json!({"allow": ["gpio"]}));
+    nodes.change(0, "POST", &path, &Value::Null);
+    wait_for_step(&mut nodes, &path, "switch_off");
+    let too_early = json!({"id": other["id"], "confirmed": true});
+    assert_eq!(nodes.request(0, "POST", &adopt, &too_early).status, 409);
+    nodes.change(
+        0,
+        "POST",
+        &format!("{node}/power"),
+        &json!({"action": "shutdown"}),
+    );
+    wait_for_step(&mut nodes, &path, "adopt");
+    nodes.wait("the shutdown", |nodes| (!nodes.is_on(0)).then_some(()));
+
+    nodes.unplug(1);
+    nodes.power_on(1);
+    nodes.wait_for_up(1, 1);
+    nodes.power_on(2);
+    nodes.wait("the new Pi", |nodes| nodes.list(1, "/api/v1/waiting").pop());
+    let new = wait_for_step(&mut nodes, &path, "adopt")["candidates"][0].clone();
+    assert!(
+        new["same_board"] == false && new["fingerprint"].is_string(),
+        "{new}"
+    );
+    for _ in 0..2 {
+        nodes.change(1, "POST", &adopt, &json!({"id": new["id"]}));
+    }
+    wait_for_step(&mut nodes, &path, "done");
+    let adopted = nodes.request(1, "GET", &node, &Value::Null).json();
+    assert_eq!(adopted["id"], new["id"]);
+    assert_eq!(adopted["devices_allowed"], json!(["gpio"]));
+    assert_eq!(adopted["cordoned"], false);
+    nodes.change(1, "DELETE", &path, &Value::Null);
+    assert!(nodes.list(1, "/api/v1/replacements").is_empty());
+}
+
 #[test]
 fn reflashed_node_without_a_join_key_can_regain_its_identity() {
     let mut nodes = Nodes::new(2, KEY);
