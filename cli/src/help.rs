@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Run scripts, jobs and queued calls", &["run", "map", "job", "calls"]),
     ("Manage data, packages and images", &["secret", "kv", "earlier-files", "package", "image"]),
     ("Manage classes and accounts", &["class", "user", "namespace", "token", "password", "logout"]),
-    ("Look after the nodes", &["identify", "doctor", "reboot", "shutdown", "recover"]),
+    ("Look after the nodes", &["identify", "doctor", "reboot", "shutdown", "replace", "recover"]),
     ("Change settings", &["notifications", "name", "local-name", "time-zone", "clock", "lights", "https", "gateway", "sleep", "run-limit"]),
     ("Use Bramble on this computer", &["demo", "node", "completions", "version"]),
 ];

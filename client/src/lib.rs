@@ -90,6 +90,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
   bramble reboot pi-4b-7f2a
   bramble reboot --all")]
     Reboot(nodes::power::PowerArgs),
+    /// Replace a failed node or its card, step by step
+    Replace(nodes::replace::ReplaceArgs),
     /// Recover the bramble from one node after a permanent loss of quorum
     Recover(nodes::recover::RecoverArgs),
     /// Blink a node's status light to find the board
@@ -224,6 +226,7 @@ async fn dispatch(
         Command::Notifications(args) => problems::notifications::run(args, out).await,
         Command::Shutdown(args) => nodes::power::power(args, PowerAction::Shutdown, out).await,
         Command::Reboot(args) => nodes::power::power(args, PowerAction::Reboot, out).await,
+        Command::Replace(args) => nodes::replace::replace(args, out).await,
         Command::Recover(args) => nodes::recover::recover(args, out).await,
         Command::Identify(args) => nodes::lights::identify(args, out).await,
         Command::Doctor(args) => doctor::doctor(args, local_node, out).await,

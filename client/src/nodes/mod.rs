@@ -7,6 +7,7 @@ pub(super) mod manage;
 mod memory;
 pub(super) mod power;
 pub(super) mod recover;
+pub(super) mod replace;
 
 use api::{
     Devices,
@@ -42,7 +43,7 @@ pub(crate) enum NodesCommand {
     /// Give a node with a newly flashed card its previous name and settings
     #[command(
         after_help = "Example:\n  bramble nodes replace pi-4b-1c3d              for a node that has already \
-             joined with the join key"
+             joined with the join key\n\nIf the old card has apps, use `bramble replace` instead."
     )]
     Replace(NodeArgs),
     /// Show or set which of a node's devices (pins, buses, cameras) functions can use
@@ -174,6 +175,7 @@ pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure>
         NodesCommand::Replace(args) => {
             let api = args.target.connect(None).await?;
             post(&api, &format!("/api/v1/nodes/{}/replace", args.node)).await?;
+            replace::warn_about_lost_apps(&api, out).await;
             out.line(format!(
                 "{} has taken over the name and settings of the node it replaces.",
                 args.node
@@ -316,6 +318,9 @@ async fn admit(args: AdmitArgs, out: &Out) -> Result<(), Failure> {
     let node = pick(api.get("/api/v1/waiting").await?, name)?;
     let action = if args.replace { "replace" } else { "admit" };
     post(&api, &format!("/api/v1/waiting/{}/{action}", node.id)).await?;
+    if args.replace {
+        replace::warn_about_lost_apps(&api, out).await;
+    }
     out.line(match node.replaces.filter(|_| args.replace) {
         Some(old) => format!("Admitted: {} takes over as {old}.", node.name),
         None => format!("Admitted: {}.", node.name),

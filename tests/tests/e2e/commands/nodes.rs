@@ -365,5 +365,40 @@ fn reflashed_pi_is_recognised_and_can_replace_its_old_node() {
         operator.succeeds(&format!("nodes admit {candidate} --replace")),
         format!("Admitted: {candidate} takes over as {old}.\n")
     );
-    assert_eq!(leader_and_other(&wait_until_up(&table.pis[0], 2)), (leader, old));
+    assert_eq!(
+        leader_and_other(&wait_until_up(&table.pis[0], 2)),
+        (leader, old.clone())
+    );
+
+    // The guided command stops when it needs the new card, and continues from there.
+    table.pis[1].flash();
+    let status = format!("replace {old} --status");
+    wait_for("the node to be marked as down", || {
+        operator.succeeds(&status).contains("is offline").then_some(())
+    });
+    let started = operator.run(&format!("replace {old} --yes"));
+    assert!(
+        started.code == 1 && started.out.contains("Flash a new card"),
+        "{started:?}"
+    );
+    table.pis[1].power_on();
+    let advice = wait_for("the new card to be offered", || {
+        let shown = operator.succeeds(&status);
+        let (command, _) = shown
+            .split_once("  bramble ")?
+            .1
+            .split_once("    # the same board")?;
+        Some(command.to_owned())
+    });
+    let finished = operator.succeeds(&advice);
+    assert!(
+        finished.contains(&format!("{old} has been replaced.")),
+        "{finished}"
+    );
+    assert_fails(
+        &operator,
+        &format!("replace {old} --cancel"),
+        5,
+        "is not being replaced",
+    );
 }
