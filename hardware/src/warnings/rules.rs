@@ -69,7 +69,7 @@ fn power(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
     let fix = message!(
         "hardware.power-fix",
         "Use a dedicated power supply designed for this model, with a short, thick cable. Try \
-                 unplugging USB devices."
+                 unplugging USB devices. Then restart this Pi to clear the warning."
     );
     Some((code, sentence, fix))
 }
@@ -172,7 +172,7 @@ fn root(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
             sentence,
             message!(
                 "hardware.root-read-only-fix",
-                "Restart this Pi. If the problem returns, write the image to a new card."
+                "Download a backup before you restart this Pi. If the problem returns, write the image to a new card."
             ),
         )
     })
@@ -189,8 +189,7 @@ fn read_only(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
             sentence,
             message!(
                 "hardware.card-read-only-fix",
-                "Restart this Pi. If the problem returns, write the image to a new card; the bramble will \
-                 then run functions on it again."
+                "Download a backup before you restart this Pi. If the problem returns, write the image to a new card."
             ),
         )
     })
