@@ -40,6 +40,14 @@ fn publisher(nodes: Nodes<'_>) -> Option<(&str, u16)> {
     candidates.find_map(published_by)
 }
 
+/// Returns the portal's URL on the local network, if a node publishes the bramble's name.
+pub fn portal_url(nodes: Nodes<'_>) -> Option<String> {
+    publisher(nodes).map(|(name, port)| match port {
+        80 => format!("http://{name}.local"),
+        _ => format!("http://{name}.local:{port}"),
+    })
+}
+
 /// Returns the port that the app's names lead to, if `chosen` is the admin's choice.
 fn target(name: &str, app: &App, chosen: Option<&WebPort>) -> Option<WebPort> {
     let services = app.outline.services.iter();

@@ -6,8 +6,8 @@ use cluster::problems::Notice;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-/// The size limit for a message, which leaves room for the title within Discord's limit of 2,000 characters. ntfy
-/// allows 4,096 bytes.
+/// The size limit for a message, which leaves room for the title and a link within Discord's limit of 2,000
+/// characters. ntfy allows 4,096 bytes.
 const MAX_MESSAGE_BYTES: usize = 1500;
 
 /// One message: a group of alerts, a group of all-clears, or a test if there are no notices.
@@ -27,9 +27,20 @@ impl<'a> Notification<'a> {
         Self { id, notices }
     }
 
-    /// Returns the headers and body of the request.
-    pub(super) fn render(&self, format: NotificationFormat, bramble: &str) -> (HeaderMap, String) {
-        let (title, message) = (format!("[{bramble}] {}", self.title()), self.message());
+    /// Returns the headers and body of the request. `portal` is the portal's URL, if it is known.
+    pub(super) fn render(
+        &self,
+        format: NotificationFormat,
+        bramble: &str,
+        portal: Option<&str>,
+    ) -> (HeaderMap, String) {
+        let (title, mut message) = (format!("[{bramble}] {}", self.title()), self.message());
+        let url = portal
+            .zip(self.page())
+            .map(|(portal, page)| format!("{portal}{page}"));
+        if let Some(url) = &url {
+            message.extend(["\n", url.as_str()]);
+        }
         let is_serious = self
             .notices
             .iter()
@@ -42,13 +53,15 @@ impl<'a> Notification<'a> {
         };
         match format {
             NotificationFormat::Ntfy => {
-                let headers = headers(&[
+                let title = header_text(title);
+                let mut pairs = vec![
                     ("content-type", "text/plain; charset=utf-8"),
-                    ("title", &header_text(title)),
+                    ("title", title.as_str()),
                     ("tags", tag),
                     ("priority", priority),
-                ]);
-                (headers, message)
+                ];
+                pairs.extend(url.as_deref().map(|url| ("click", url)));
+                (headers(&pairs), message)
             }
             NotificationFormat::Webhook => {
                 let full_text = format!("{title}\n{message}");
@@ -67,6 +80,15 @@ impl<'a> Notification<'a> {
                 });
                 (headers(&[("content-type", "application/json")]), body.to_string())
             }
+        }
+    }
+
+    /// Returns the portal page that an alert leads to.
+    fn page(&self) -> Option<&str> {
+        match self.notices {
+            [one] if !one.resolved => Some(one.problem.details.link.as_str()),
+            [first, ..] if !first.resolved => Some("/ui/problems"),
+            _ => None,
         }
     }
 
@@ -118,6 +140,7 @@ fn entry(notice: &Notice) -> Value {
         "title": details.title,
         "text": details.text,
         "fix": details.fix,
+        "link": details.link,
         "time": notice.at.to_rfc3339(),
     })
 }
@@ -162,7 +185,7 @@ mod tests {
     fn webhook(notices: &[Notice]) -> Value {
         serde_json::from_str(
             &Notification::new(notices)
-                .render(NotificationFormat::Webhook, "Shed")
+                .render(NotificationFormat::Webhook, "Shed", Some("http://shed.local"))
                 .1,
         )
         .unwrap()
@@ -187,9 +210,15 @@ mod tests {
     #[test]
     fn ntfy_gets_plain_text_and_an_ascii_title() {
         let notices = alerts(1, "It is off.");
-        let render = |name| Notification::new(&notices).render(NotificationFormat::Ntfy, name);
+        let render = |name| {
+            Notification::new(&notices).render(NotificationFormat::Ntfy, name, Some("http://shed.local"))
+        };
         let (headers, body) = render("Shed");
-        assert_eq!(body, "pi-1 is offline. It is off. Plug it in.");
+        assert_eq!(
+            body,
+            "pi-1 is offline. It is off. Plug it in.\nhttp://shed.local/ui/"
+        );
+        assert_eq!(headers["click"], "http://shed.local/ui/");
         assert_eq!(headers["title"], "[Shed] pi-1 is offline");
         assert_eq!(headers["priority"], "high");
         assert!(

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use api::{Message, ToMessage, message};
 use bytes::Bytes;
-use cluster::sealed::Sealed;
+use cluster::{apps::names::portal_url, sealed::Sealed};
 use http::{HeaderMap, Method, Uri};
+use http_body_util::{BodyExt as _, Limited};
 use tokio::time::timeout;
 
 use super::{Problems, payload::Notification};
@@ -19,6 +20,9 @@ pub(crate) const URL_PURPOSE: &str = "an address for notifications";
 
 const MAX_URL_BYTES: usize = 2048;
 const TIME_LIMIT: Duration = Duration::from_secs(15);
+
+/// Healthchecks.io sends this body with status 200 if no check has the address.
+const UNKNOWN_CHECK: &[u8] = b"OK (not found)";
 
 /// Why a request was not accepted.
 #[derive(Debug)]
@@ -78,7 +82,11 @@ impl Problems {
             .receiver
             .clone()
             .ok_or_else(no_address)?;
-        let (headers, body) = notification.render(receiver.format, self.bramble.state().shown_name());
+        let (headers, body) = {
+            let state = self.bramble.state();
+            let portal = portal_url(self.bramble.memory().nodes(&state));
+            notification.render(receiver.format, state.shown_name(), portal.as_deref())
+        };
         request(Method::POST, self.decrypt(&receiver.url)?, headers, body.into()).await
     }
 
@@ -111,8 +119,19 @@ async fn request(method: Method, url: Uri, headers: HeaderMap, body: Bytes) -> R
         }
     };
     let status = response.status();
+    let retry_after = outbound::retry_after(response.headers());
     let reason = match status.as_u16() {
-        200..300 => return Ok(()),
+        200..300 => {
+            let body = timeout(TIME_LIMIT, Limited::new(response.into_body(), 64).collect()).await;
+            let body = body.ok().and_then(Result::ok);
+            if body.is_none_or(|body| body.to_bytes().trim_ascii() != UNKNOWN_CHECK) {
+                return Ok(());
+            }
+            message!(
+                "problems.unknown-check",
+                "the server has no check with this address; copy the check's ping URL again"
+            )
+        }
         300..400 => message!(
             "problems.redirected",
             "the server returned {status}; enter the address that it redirects to",
@@ -125,15 +144,30 @@ async fn request(method: Method, url: Uri, headers: HeaderMap, body: Bytes) -> R
             status
         ),
     };
-    Err(SendError {
-        reason,
-        retry_after: outbound::retry_after(response.headers()),
-    })
+    Err(SendError { reason, retry_after })
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    #[tokio::test]
+    async fn heartbeat_for_an_unknown_check_fails_despite_status_200() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = axum::Router::new()
+            .route("/known", axum::routing::get(|| async { "OK" }))
+            .route("/long", axum::routing::get(|| async { "OK".repeat(1000) }))
+            .fallback(|| async { "OK (not found)" });
+        tokio::spawn(async move { axum::serve(listener, server).await });
+        for (path, is_accepted) in [("known", true), ("long", true), ("unknown", false)] {
+            let url = format!("http://{address}/{path}").parse().unwrap();
+            let result = request(Method::GET, url, HeaderMap::new(), Bytes::new()).await;
+            assert_eq!(result.is_ok(), is_accepted, "{path}: {result:?}");
+        }
+    }
 
     #[test]
     fn invalid_address_error_does_not_quote_the_address() {
