@@ -255,6 +255,7 @@ impl Services {
                     phase: decision.phase,
                     reason: decision.reason.as_ref().map(reason),
                     restarts: *restarts,
+                    crashes: self.histories[*name].crashes.clone(),
                 };
                 ((*name).clone(), report)
             });
@@ -298,10 +299,14 @@ impl Services {
                 engine.start_service(&id, &model.services[name].image).await
             };
             let result = Box::pin(start).await.map_err(|error| error.message());
-            self.histories
-                .entry(name.clone())
-                .or_default()
-                .record_attempt(result, self.started.elapsed());
+            let history = self.histories.entry(name.clone()).or_default();
+            if step == Step::Restart
+                && let Some(container) = current.get(name.as_str())
+                && let Some(cause) = decisions[name].0.reason.clone()
+            {
+                history.record_exit(&model.services[name], container.state, cause);
+            }
+            history.record_attempt(result, self.started.elapsed());
         }
     }
 }

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     Message,
-    apps::{Condition, Restart, Service, sync::ServicePhase},
+    apps::{
+        Condition, Restart, Service,
+        sync::{Crashes, ServicePhase},
+    },
     message,
 };
 
@@ -26,6 +29,7 @@ pub(super) struct History {
     /// The number of consecutive failed starts or early exits.
     failures: u32,
     pub(super) restarts: u32,
+    pub(super) crashes: Option<Crashes>,
     /// The error from the last attempt to start the container.
     pub(super) error: Option<Message>,
 }
@@ -58,6 +62,18 @@ impl History {
         } else {
             self.restarts += u32::from(self.started.is_some());
             (self.started, self.ended) = (Some(now), None);
+        }
+    }
+
+    /// Records the exit that a restart follows. A service without ports that exits with 0 has not crashed, because
+    /// periodic jobs use their restart policy as a loop.
+    pub(super) fn record_exit(&mut self, service: &Service, state: ContainerState, reason: Message) {
+        if !matches!(state, ContainerState::Exited { code: 0, .. }) || !service.ports.is_empty() {
+            let earlier = self.crashes.as_ref().map_or(0, |crashes| crashes.count);
+            self.crashes = Some(Crashes {
+                count: earlier.saturating_add(1),
+                reason: reason.into(),
+            });
         }
     }
 
@@ -290,6 +306,15 @@ mod tests {
                 "{restart:?}"
             );
         }
+    }
+
+    #[test]
+    fn periodic_job_crashes_only_if_it_exits_with_an_error() {
+        let mut history = History::default();
+        for code in [0, 3, 0, 137] {
+            history.record_exit(&Service::default(), exited(code), "it exited".into());
+        }
+        assert_eq!(history.crashes.unwrap().count, 2);
     }
 
     #[test]

@@ -133,6 +133,18 @@ pub struct ServiceReport {
     pub reason: Option<Reason>,
     /// The number of restarts.
     pub restarts: u32,
+    /// The crashes after which the service was restarted. Versions before 0.9 omit this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crashes: Option<Crashes>,
+}
+
+/// A service's crashes since its app was deployed or its node started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Crashes {
+    /// The number of crashes.
+    pub count: u32,
+    /// The cause of the latest one.
+    pub reason: Reason,
 }
 
 /// The phase of a service.

@@ -8,7 +8,7 @@ use api::{
         Build, Condition, Definition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Project,
         Protocol, Restart, Service, Volume,
         sync::{
-            AppSyncResponse, CopyPhase, CopyReport, Disk, LogsRequest, Order, Orders, Report, Route,
+            AppSyncResponse, CopyPhase, CopyReport, Crashes, Disk, LogsRequest, Order, Orders, Report, Route,
             ServicePhase, ServiceReport, ServiceRoute, Task, VolumeUsage,
         },
     },
@@ -174,12 +174,31 @@ fn app_definition_with_a_host_folder_matches_its_golden_file() {
 }
 
 #[test]
+fn report_of_crashes_matches_its_golden_file() {
+    let reason = message!("example.exited", "it exited with code 3").into();
+    let service = ServiceReport {
+        crashes: Some(Crashes { count: 2, reason }),
+        ..ServiceReport::default()
+    };
+    let home = CopyReport {
+        services: [("db".to_owned(), service)].into(),
+        ..CopyReport::default()
+    };
+    let report = Report {
+        copies: [(copy(1), home)].into(),
+        ..Report::default()
+    };
+    matches_golden("app-report-crashes", &report);
+}
+
+#[test]
 fn app_messages_match_their_golden_files() {
     let reason = Some(message!("example.full", "the card is full").into());
     let service = ServiceReport {
         phase: ServicePhase::Failing,
         reason,
         restarts: 2,
+        crashes: None,
     };
     let usage = VolumeUsage {
         bytes: 5 << 30,

@@ -74,7 +74,7 @@ pub(in crate::apps) fn unexpected_exit(
         ServiceReport {
             phase: ServicePhase::Failing,
             reason: Some(reason().into()),
-            restarts: report.restarts,
+            ..report.clone()
         }
     })
 }

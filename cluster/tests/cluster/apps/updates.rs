@@ -377,8 +377,8 @@ fn service_restart_extends_the_trial_period_of_an_app_update() {
     let mut restarted = |leader: &mut Leader, restarts| {
         let service = ServiceReport {
             phase: ServicePhase::Running,
-            reason: None,
             restarts,
+            ..ServiceReport::default()
         };
         let copy = CopyReport {
             version: leader.shop().version,
