@@ -27,8 +27,8 @@ const PATH: &str = "/api/v1/problems";
   bramble problems
   bramble problems mute node-lost:pi-4b-7f2a
 
-The exit code is 1 if there is a problem that is not muted. To be told about problems, see
-`bramble notifications --help`.")]
+The exit code is 1 if there is a problem that is not muted; advice does not count. To be told
+about problems, see `bramble notifications --help`.")]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct ProblemsArgs {
     #[command(subcommand)]
@@ -111,7 +111,7 @@ async fn list(target: &Target, as_json: bool, out: &Out) -> Result<(), Failure> 
         if list.problems.is_empty() {
             out.line("No problems.")?;
         }
-        for problem in &list.problems {
+        for problem in list.problems.iter().chain(&list.advice) {
             print(problem, out)?;
         }
         for ListedProblem {
@@ -140,6 +140,8 @@ async fn list(target: &Target, as_json: bool, out: &Out) -> Result<(), Failure> 
 fn print(ListedProblem { details, since, .. }: &ListedProblem, out: &Out) -> Result<(), Failure> {
     let (label, tone) = if details.severity == Severity::Serious {
         ("Serious", Tone::Bad)
+    } else if details.is_advice() {
+        ("Advice", Tone::Fair)
     } else {
         ("Warning", Tone::Fair)
     };

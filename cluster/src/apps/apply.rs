@@ -97,6 +97,7 @@ impl Change<'_> {
                     outline,
                     dropped_volumes: BTreeSet::new(),
                     exclusions: Default::default(),
+                    backed_up: None,
                     names: Default::default(),
                     images,
                     namespaces,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::{
-    Message,
+    Message, Timestamp,
     apps::{Model, Port},
     message, v1,
 };
@@ -190,6 +190,14 @@ impl Change<'_> {
         };
         self.record(None, None, event);
         Ok(())
+    }
+
+    pub(crate) fn record_app_backup(&mut self, names: &[String], at: Timestamp) {
+        for name in names {
+            if let Some(app) = self.state.apps.apps.get_mut(name) {
+                Arc::make_mut(app).backed_up = Some(at);
+            }
+        }
     }
 
     pub(crate) fn restore_exclusions(&mut self, name: &str, exclusions: Exclusions) -> Result<(), Refusal> {

@@ -9,6 +9,7 @@
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies, and how long they are kept |
 //! | [`lease`] | apps whose node cannot reach a leader |
+//! | `crashes` | which apps keep crashing |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`names`] | addresses on the local network |
@@ -23,6 +24,7 @@ mod action;
 mod apply;
 pub mod backup;
 pub mod copies;
+mod crashes;
 pub mod lease;
 pub mod names;
 pub mod orders;
@@ -200,6 +202,9 @@ pub struct App {
     /// The app's volumes that are excluded from backups or were restored empty.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub exclusions: Exclusions,
+    /// When the latest known backup of the app's volumes was made. This is purely descriptive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up: Option<Timestamp>,
     /// The app's images that have been resolved so far, by name.
     pub images: Images,
     /// The namespaces whose functions may connect to the app.
@@ -426,6 +431,7 @@ pub struct AppReports {
     /// When each node's lease was last renewed by sending it orders. Entries for removed nodes are kept, because
     /// removing a node does not end its lease.
     leases: BTreeMap<NodeId, Moment>,
+    crashes: BTreeMap<String, crashes::CrashHistory>,
     /// Set during a loss of quorum, when reports may be missing.
     pub no_leader: Option<lease::NoLeader>,
 }
@@ -436,6 +442,7 @@ impl AppReports {
             reports: BTreeMap::new(),
             elected_at: now,
             leases: BTreeMap::new(),
+            crashes: BTreeMap::new(),
             no_leader: None,
         }
     }

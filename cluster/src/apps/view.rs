@@ -261,6 +261,24 @@ fn status(
             ),
         );
     }
+    let is_published = |service: &&v1::AppService| {
+        !service.ports.is_empty()
+            || app
+                .names
+                .port
+                .as_ref()
+                .is_some_and(|port| port.service == service.name)
+    };
+    if let Some(exited) = in_phase(ServicePhase::Completed).find(is_published) {
+        return (
+            AppPhase::Failing,
+            message!(
+                "apps.status-published-exited",
+                "Service {service} has exited, so nothing responds on its port. Stop and start the app, or give the service `restart: unless-stopped`.",
+                service = exited.name
+            ),
+        );
+    }
     let is_settled =
         |service: &v1::AppService| matches!(service.status, ServicePhase::Running | ServicePhase::Completed);
     if services.iter().all(is_settled) && report.is_some_and(|report| report.phase == CopyPhase::Present) {
@@ -278,6 +296,8 @@ fn status(
 
 fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) -> Vec<Reason> {
     let mut warnings = Vec::from_iter(app.exclusions.warning(name));
+    let crashes = nodes.apps.crashes(name).filter(|crashes| crashes.is_recurring());
+    warnings.extend(crashes.map(|crashes| crashes.sentence.clone()));
     let writes = volumes
         .iter()
         .filter_map(|volume| volume.daily_write_bytes)

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use api::{Message, NodeId, Revision, i18n};
+use api::{Message, NodeId, Revision, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -57,6 +57,13 @@ pub enum BackupAction {
         /// The exclusions.
         exclusions: Exclusions,
     },
+    /// Record that a backup holds the volumes of some apps.
+    RecordAppBackup {
+        /// The apps' names.
+        apps: Vec<String>,
+        /// When the backup was made.
+        at: Timestamp,
+    },
 }
 
 impl BackupAction {
@@ -100,6 +107,10 @@ impl FeatureAction for BackupAction {
                 excluded,
             } => change.exclude_volume(&app, &volume, excluded),
             Self::RestoreExclusions { app, exclusions } => change.restore_exclusions(&app, exclusions),
+            Self::RecordAppBackup { apps, at } => {
+                change.record_app_backup(&apps, at);
+                Ok(())
+            }
         }
     }
 
@@ -112,6 +123,7 @@ impl FeatureAction for BackupAction {
             Self::Restore { items, .. } => items.iter().map(Item::release).fold(Release::V0_6, Release::max),
             Self::NoteBackup { .. } => Release::V0_6,
             Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => Release::V0_8,
+            Self::RecordAppBackup { .. } => Release::V0_9,
         }
     }
 
@@ -122,7 +134,10 @@ impl FeatureAction for BackupAction {
     fn follows_revision(&self) -> Option<Revision> {
         match self {
             Self::Restore { revision, .. } => Some(*revision),
-            Self::NoteBackup { .. } | Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => None,
+            Self::NoteBackup { .. }
+            | Self::ExcludeVolume { .. }
+            | Self::RestoreExclusions { .. }
+            | Self::RecordAppBackup { .. } => None,
         }
     }
 }
@@ -136,6 +151,7 @@ impl fmt::Display for BackupAction {
                 write!(f, "set whether backups exclude {app}/{volume}")
             }
             Self::RestoreExclusions { app, .. } => write!(f, "restore the exclusions of app {app}"),
+            Self::RecordAppBackup { apps, .. } => write!(f, "record a backup of {} apps", apps.len()),
         }
     }
 }

@@ -62,6 +62,8 @@ pub struct Survey {
     pub(crate) found: BTreeMap<String, (Problem, Onset)>,
     /// The keys of problems that cannot be checked at the moment. Their status stays unchanged.
     pub(crate) unknown: BTreeSet<String>,
+    /// How long a problem must at least be absent before it counts as resolved, for those that tend to come and go.
+    pub(crate) clear_after: BTreeMap<String, Duration>,
 }
 
 impl Survey {
@@ -123,6 +125,7 @@ impl Tracker {
                     history.progress = 0.0;
                 }
                 let needed = CLEAR_AFTER[history.times_ended.min(CLEAR_AFTER.len() - 1)];
+                let needed = needed.max(survey.clear_after.get(key).copied().unwrap_or_default());
                 let remaining = needed.saturating_sub(history.absent_for);
                 if can_end.contains(key) && remaining <= GROUP_WITHIN {
                     ending.push((remaining, key));

@@ -89,12 +89,22 @@ pub(super) struct Selection {
     pub(super) footer: Option<Footer>,
     /// How long to wait before pausing any app, so that the client can cancel the download first.
     pub(super) grace: Duration,
+    /// Whether the backup counts only once a node reports that it is on a USB stick.
+    pub(super) is_for_stick: bool,
 }
 
 impl Selection {
     /// Whether the bramble has no apps.
     pub(super) fn is_empty(&self) -> bool {
         self.apps.is_empty()
+    }
+
+    /// Returns the apps whose volumes are all included, apart from those that every backup excludes.
+    pub(super) fn complete_apps(&self) -> Vec<String> {
+        let complete = self.apps.iter().filter(|app| {
+            !self.skipped.contains(&app.name) && app.exclusions.emptied.is_subset(&app.exclusions.always)
+        });
+        complete.map(|app| app.name.clone()).collect()
     }
 
     /// Returns the tar entry for `manifest.json`, the archive's first file.
@@ -190,6 +200,7 @@ impl Backups {
                 excluded: excluded.into_iter().collect(),
                 footer: None,
                 grace: Duration::ZERO,
+                is_for_stick: false,
             });
         }
         Err(ApiError::conflict(message!(

@@ -27,7 +27,7 @@ use super::{
 use crate::{
     leader::VaultError,
     packages::open_index,
-    problems::URL_PURPOSE,
+    problems::{URL_PURPOSE, record_app_backup},
     queue::located_calls,
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
@@ -150,6 +150,7 @@ impl Backups {
             records: records_in_parts,
         };
         let backups = self.clone();
+        let complete_apps = apps.complete_apps();
         let write = async move {
             send(&out.sender, head).await?;
             if has_apps {
@@ -175,7 +176,11 @@ impl Backups {
                 out.write(&parts.flush()).await?;
                 backups.write_apps(&mut apps, &mut out, at).await?;
             }
-            out.finish(apps.footer).await
+            out.finish(apps.footer).await?;
+            if !apps.is_for_stick {
+                record_app_backup(&backups.bramble, complete_apps, at).await;
+            }
+            Some(())
         };
         // Stops early if the receiver disconnects.
         tokio::spawn(write);

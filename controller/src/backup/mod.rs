@@ -53,6 +53,7 @@ pub(crate) struct Backups {
     packages: Packages,
     apps: Apps,
     tickets: download::Tickets,
+    unconfirmed: stick::Unconfirmed,
     /// The directory for the temporary copy of a backup that is being restored.
     dir: Arc<Path>,
 }
@@ -81,6 +82,7 @@ impl Backups {
             packages: packages.clone(),
             apps: apps.clone(),
             tickets: download::Tickets::default(),
+            unconfirmed: Arc::default(),
             dir: dir.into(),
         }
     }

@@ -1,6 +1,6 @@
 //! Restores apps and their volumes while the backup is uploaded.
 
-use api::{Message, message, v1};
+use api::{Message, Timestamp, message, v1};
 use axum::body::Body;
 use bytes::Bytes;
 use cluster::{
@@ -21,7 +21,7 @@ use super::{
     file::BadBackup,
     make::{BUFFERED_CHUNKS, chunk_stream},
 };
-use crate::{apps::SavedApp, http::ApiError};
+use crate::{apps::SavedApp, http::ApiError, problems::record_app_backup};
 
 /// Why an app was not restored.
 pub(super) enum Failure {
@@ -188,6 +188,9 @@ impl Backups {
         }
         feed_result?;
         outcome.map_err(Failure::App)?;
+        if let Some(made) = Timestamp::from_rfc3339(&restored.made).filter(|_| name == source) {
+            record_app_backup(&self.bramble, vec![name.clone()], made).await;
+        }
         if let Some(warning) = exclusions.warning(&name) {
             // Ignore a failure to record the event, because the app has already been restored.
             _ = self

@@ -1,9 +1,9 @@
 //! Serves the current backup to nodes that have a USB stick, if USB backups are enabled.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
-    Message, Reason,
+    Message, NodeId, Reason, Timestamp,
     backup::{AGE_TYPE, EXTENSION, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     text::unhex,
@@ -14,13 +14,14 @@ use axum::{
 };
 use cluster::{Action, BackupAction, State, state::versions::controllers_without};
 use http::{HeaderMap, Method, StatusCode, header};
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use super::{Backups, apps::Omissions, file::PassphraseKey, make::Key};
 use crate::{
     http::{ApiError, NodeRequest},
     leader::{Vault, VaultError},
-    problems::record_backup_result,
+    problems::{record_app_backup, record_backup_result},
 };
 
 /// The encryption context under which the USB backup key is stored in the state.
@@ -35,6 +36,9 @@ pub(super) const KEY_BYTES: usize = 32;
 /// request a backup every hour, and may read only its header.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
+/// The apps and the time of the backup that each node is saving.
+pub(super) type Unconfirmed = Arc<Mutex<BTreeMap<NodeId, (Vec<String>, Timestamp)>>>;
+
 /// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     let from = request.from;
@@ -45,14 +49,21 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
             .sticks_seen
             .insert(from, backups.bramble.clock.now());
         let headers = request.http.headers().clone();
-        return current_backup(&backups, headers).await.unwrap_or_else(|error| {
-            let (status, reason) = error.into_parts();
-            (status, Json(Reason::from(reason))).into_response()
-        });
+        return current_backup(&backups, from, headers)
+            .await
+            .unwrap_or_else(|error| {
+                let (status, reason) = error.into_parts();
+                (status, Json(Reason::from(reason))).into_response()
+            });
     }
     let Ok(report) = request.decode::<StickReport>().await else {
         return StatusCode::BAD_REQUEST.into_response();
     };
+    let sent = backups.unconfirmed.lock().remove(&from);
+    if let Some((mut apps, at)) = sent.filter(|_| report.saved) {
+        apps.retain(|app| !report.missing_apps.contains(app));
+        record_app_backup(&backups.bramble, apps, at).await;
+    }
     let state = backups.bramble.state();
     let text = describe_report(&state.node_name(from), &report);
     let failure = report.problem.is_some().then(|| text.clone());
@@ -73,7 +84,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
 
 /// Returns the current backup. Unavailable apps are skipped only if the requesting node keeps each app's last good
 /// backup. Nodes on version 0.7 do not.
-async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
+async fn current_backup(backups: &Backups, from: NodeId, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
     };
@@ -95,6 +106,9 @@ async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Respons
     let mut apps = select()?;
     apps.footer = unavailable.map(|_| Footer { missing_apps });
     apps.grace = GRACE_PERIOD;
+    apps.is_for_stick = true;
+    let contents = (apps.complete_apps(), backups.bramble.clock.wall());
+    backups.unconfirmed.lock().insert(from, contents);
     let has_apps = !apps.is_empty();
     let key = match age {
         Some(age) if has_apps && sent(header::ACCEPT, AGE_TYPE) => Key::Age(age),

@@ -19,7 +19,7 @@ use std::{
 
 use api::{Message, NodeId, Timestamp};
 use cluster::{
-    LeaderMemory, ProblemAction, State,
+    BackupAction, LeaderMemory, ProblemAction, State,
     problems::{Onset, Problem, Survey, Tracker, outage::OutageStatus},
     state::versions::{Release, nodes_before},
     views::problems::{Evidence, current},
@@ -146,6 +146,17 @@ pub(crate) async fn record_backup_result(bramble: &Bramble, node: NodeId, failur
     }
 }
 
+/// Records that a backup made at `at` holds the volumes of `apps`. Like [`may_record`], this waits until all nodes can
+/// read the entry.
+pub(crate) async fn record_app_backup(bramble: &Bramble, apps: Vec<String>, at: Timestamp) {
+    let is_updated = nodes_before(&bramble.state(), Release::V0_9).is_empty();
+    if !apps.is_empty() && is_updated && bramble.all_controllers_have(Release::V0_9) {
+        bramble
+            .propose_and_log(BackupAction::RecordAppBackup { apps, at }.into())
+            .await;
+    }
+}
+
 /// The leader task that records when problems start and end.
 struct Watch<'a>(&'a Problems);
 
@@ -156,6 +167,7 @@ impl LeaderTask for Watch<'_> {
         let (problems, bramble) = (self.0, &self.0.bramble);
         let action = {
             let (state, mut memory) = (bramble.state(), bramble.memory());
+            memory.apps.note_crashes(&state, bramble.clock.now());
             let survey = problems.survey(&state, &memory);
             let tracker = &mut problems.local().tracker;
             let action = tracker.observe(state.problems(), &survey, bramble.clock.now());

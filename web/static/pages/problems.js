@@ -11,7 +11,7 @@ import { t } from "../texts.js";
 
 /**
  * @typedef {{ id: string, kind: string, severity: string, title: string, text: string, fix: string, link: string,
- *   since?: string, active: boolean, always_muted?: boolean }} Problem
+ *   since?: string, active: boolean, always_muted?: boolean, isAdvice?: boolean }} Problem
  */
 
 const PATH = "/api/v1/problems";
@@ -35,6 +35,7 @@ function muteButton({ id }, label, method, body) {
 /** @param {Problem} problem */
 function linkLabel({ link }) {
   if (link.endsWith("/recover")) return t("recover.title");
+  if (link.startsWith("/ui/replace")) return t("problems.open_replace");
   if (link.startsWith("/ui/settings")) return t("problems.open_settings");
   if (link.startsWith("/ui/apps")) return t("problems.open_app");
   if (link.startsWith("/ui/functions")) return t("problems.open_function");
@@ -42,8 +43,9 @@ function linkLabel({ link }) {
 }
 
 /** @param {Problem} problem */
-function badge({ active, severity }) {
+function badge({ active, severity, isAdvice }) {
   if (!active) return [t("problems.inactive"), "rest"];
+  if (isAdvice) return [t("problems.advice"), "rest"];
   return severity === "serious" ? [t("problems.serious"), "bad"] : [t("problems.warning"), "warn"];
 }
 
@@ -68,6 +70,8 @@ function card(problem, isMuted) {
     update(now) {
       const [label, style] = badge(now);
       say(title, now.title);
+      link.setAttribute("href", now.link);
+      say(link, linkLabel(now));
       say(status, label).className = `status ${style}`;
       if (isMuted) say(note, now.always_muted ? t("problems.muted_always") : t("problems.muted_for_now"));
       else say(note, now.since ? ago(now.since) : "");
@@ -85,9 +89,9 @@ const [showProblems, showMuted] = ["problems", "muted"].map((name) => list(
 ));
 
 const refresh = poll(async () => {
-  const { problems, muted } = await get(PATH);
+  const { problems, advice = [], muted } = await get(PATH);
   say(byId("count"), problems.length ? t("problems.count", { count: problems.length }) : t("problems.none"));
-  showProblems(problems);
+  showProblems([...problems, ...advice.map((/** @type {Problem} */ entry) => ({ ...entry, isAdvice: true }))]);
   showMuted(muted);
   byId("muted-section").hidden = !muted.length;
 }, byId("error"));

@@ -1,5 +1,7 @@
 //! Finds the bramble's problems from the state and the nodes' reports, and lists them.
 
+mod apps;
+mod cards;
 mod nodes;
 mod protection;
 #[cfg(test)]
@@ -7,11 +9,11 @@ mod tests;
 mod upkeep;
 mod workloads;
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use api::{
     Message, NodeVitals, Timestamp,
-    problems::{ListedProblem, ProblemList},
+    problems::{ListedProblem, ProblemKind, ProblemList},
 };
 
 pub(super) use nodes::node_warnings;
@@ -24,6 +26,11 @@ use crate::{
     state::State,
     time::{CLOCK_IS_SET_FROM, Moment},
 };
+
+/// How long to wait before recording a failure, so that restarts and retries can fix it.
+const RECOVERY_TIME: Duration = Duration::from_secs(45);
+
+const BACKUP_PAGE: &str = "/ui/settings#backup";
 
 /// The inputs for detecting problems.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +59,16 @@ impl Evidence<'_> {
         workloads::check(self, &mut survey);
         protection::check(self, &mut survey);
         upkeep::check(self, &mut survey);
+        apps::check(self, &mut survey);
+        debug_assert!(
+            survey.found.values().all(|(problem, _)| {
+                problem.node.is_some()
+                    || ProblemKind::ALL
+                        .iter()
+                        .any(|kind| kind.as_str() == problem.details.kind)
+            }),
+            "only nodes may report problems that have no `ProblemKind`"
+        );
         survey
     }
 
@@ -79,7 +96,9 @@ impl Evidence<'_> {
 /// Returns the problems that the survey found, plus any recorded problems that cannot be checked at the moment. An
 /// expected condition counts only once it has lasted too long.
 pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem> {
-    let Survey { found, mut unknown } = survey;
+    let Survey {
+        found, mut unknown, ..
+    } = survey;
     let mut problems = Vec::new();
     for (key, (problem, onset)) in found {
         if matches!(onset, Onset::ExpectedFor(_)) && !tracker.is_due(&key) {
@@ -119,6 +138,8 @@ pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
         let mute = recorded.muted.get(&problem.key);
         let section = if mute.is_some() {
             &mut list.muted
+        } else if problem.details.is_advice() {
+            &mut list.advice
         } else {
             &mut list.problems
         };

@@ -6,19 +6,41 @@ use api::{
     Message, NodeId, message,
     nodes::{
         power::PowerAction,
-        sensors::{CONTROLLER_STOPPED, MEMORY_SHORT, Severity, Warning},
+        sensors::{CONTROLLER_STOPPED, Severity, Warning},
     },
+    problems::ProblemKind,
 };
 
-use super::Evidence;
+use super::{Evidence, cards};
 use crate::{
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase, autopilot::Progress},
     problems::{Onset, Problem, Survey},
+    state::State,
     views::engine::{self, DOCKER_DOWN},
 };
 
-const NO_SPARE: &str = "no-spare-controller";
+const NO_SPARE: &str = ProblemKind::NoSpareController.as_str();
+
+/// The problems that suggest a failing card.
+const CARD_FAULTS: [ProblemKind; 6] = [
+    ProblemKind::CardReadOnly,
+    ProblemKind::RootReadOnly,
+    ProblemKind::CardErrors,
+    ProblemKind::CardWorn,
+    ProblemKind::CardStalls,
+    ProblemKind::ControllerDamaged,
+];
+
+/// The problems that the alert about a read-only card also covers.
+const READ_ONLY_EFFECTS: [ProblemKind; 6] = [
+    ProblemKind::CardErrors,
+    ProblemKind::CardStalls,
+    ProblemKind::ControllerBehind,
+    ProblemKind::ControllerDamaged,
+    ProblemKind::ControllerStopped,
+    ProblemKind::DockerDown,
+];
 
 /// How long a serious problem must last before it is recorded. This ignores a restart of the program or a brief network
 /// fault.
@@ -50,7 +72,14 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
                 Severity::Warning => WARNING_DELAY,
                 Severity::Serious => SERIOUS_DELAY,
             };
-            survey.add(from_warning(*id, node, warning), Onset::After(delay));
+            let is_effect = cards::is_read_only(memory, *id)
+                && READ_ONLY_EFFECTS.iter().any(|kind| kind.as_str() == warning.code);
+            let onset = if is_effect {
+                Onset::ListOnly
+            } else {
+                Onset::After(delay)
+            };
+            survey.add(from_warning(state, *id, node, warning), onset);
         }
     }
     let is_silent = |id| {
@@ -87,17 +116,19 @@ fn onset_of_loss(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Option<Ons
     }
 }
 
-fn about_node(kind: &str, id: NodeId, node: &Node, severity: Severity, texts: [Message; 3]) -> Problem {
+fn about_node(
+    kind: &str,
+    id: NodeId,
+    node: &Node,
+    severity: Severity,
+    link: &str,
+    texts: [Message; 3],
+) -> Problem {
     let name = &node.facts.name;
     Problem {
         key: format!("{kind}:{id}"),
         node: Some(id),
-        ..Problem::new(
-            &format!("{kind}:{name}"),
-            severity,
-            &format!("/ui/#pi-{name}"),
-            texts,
-        )
+        ..Problem::new(&format!("{kind}:{name}"), severity, link, texts)
     }
 }
 
@@ -111,7 +142,7 @@ fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
         .state
         .apps()
         .iter()
-        .filter(|(_, app)| app.home.node == id && !app.stopped);
+        .filter(|(_, app)| app.home.node == id);
     let apps: Vec<_> = apps.map(|(name, _)| name).collect();
     if !apps.is_empty() {
         text.push(message!(
@@ -124,52 +155,74 @@ fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
             apps = apps.join(", ")
         ));
     }
-    let texts = [
-        message!("problems.node-lost", "{node} is offline", node = node.facts.name),
-        Message::join(" ", text),
+    let name = &node.facts.name;
+    let removal = apps.is_empty().then(|| {
         message!(
-            "problems.node-lost-fix",
-            "Check its power supply and network connection. If it will not return, remove it with `bramble nodes remove {node}`.",
-            node = node.facts.name
-        ),
+            "problems.node-lost-removal",
+            "If you no longer need it, remove it with `bramble nodes remove {name}`.",
+            name
+        )
+    });
+    let texts = [
+        message!("problems.node-lost", "{node} is offline", node = name),
+        Message::join(" ", text),
+        Message::join(" ", [cards::offline_fix(name)].into_iter().chain(removal)),
     ];
-    about_node("node-lost", id, node, Severity::Serious, texts)
+    about_node(
+        ProblemKind::NodeLost.as_str(),
+        id,
+        node,
+        Severity::Serious,
+        &cards::page(name),
+        texts,
+    )
 }
 
-/// Converts a node's warning to a problem. Mild and severe forms of a fault map to the same kind of problem, so a fault
-/// that gets worse is not reported as resolved.
-fn from_warning(id: NodeId, affected: &Node, warning: Warning) -> Problem {
-    let node = &affected.facts.name;
-    let (kind, title) = match warning.code.as_str() {
-        "power-low" | "power-dipped" => (
-            "power",
-            message!("problems.power", "{node} has a weak power supply", node),
+/// Converts a node's warning to a problem.
+fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) -> Problem {
+    let (node, code) = (&affected.facts.name, warning.code.as_str());
+    let kind = ProblemKind::of_warning(code);
+    let title = match kind {
+        Some(ProblemKind::Power) => message!("problems.power", "{node} has a weak power supply", node),
+        Some(ProblemKind::Heat) => message!("problems.heat", "{node} is running hot", node),
+        Some(ProblemKind::CardFull) => message!("problems.card-full", "{node} is running out of space", node),
+        Some(ProblemKind::Memory) => message!("problems.memory", "{node} is short of memory", node),
+        Some(ProblemKind::DockerDown) => {
+            message!("problems.docker-down", "Docker is not responding on {node}", node)
+        }
+        Some(ProblemKind::CardReadOnly | ProblemKind::RootReadOnly) => message!(
+            "problems.card-read-only",
+            "The card of {node} has become read-only",
+            node
         ),
-        "too-hot" | "hot" => ("heat", message!("problems.heat", "{node} is running hot", node)),
-        "disk-full" | "disk-nearly-full" => (
-            "card-full",
-            message!("problems.card-full", "{node} is running out of space", node),
+        Some(ProblemKind::GatewayBlocked) => message!(
+            "problems.gateway-blocked",
+            "Functions on {node} cannot reach the gateway",
+            node
         ),
-        "memory-low" | "memory-pressure" | MEMORY_SHORT => (
-            "memory",
-            message!("problems.memory", "{node} is short of memory", node),
-        ),
-        DOCKER_DOWN => (
-            DOCKER_DOWN,
-            message!("problems.docker-down", "Docker is not responding on {node}", node),
-        ),
-        code => (
-            code,
-            message!(
-                "problems.node-warning",
-                "{node} needs attention ({code})",
-                node,
-                code
-            ),
+        _ => message!(
+            "problems.node-warning",
+            "{node} needs attention ({code})",
+            node,
+            code
         ),
     };
-    let texts = [title, warning.sentence, warning.cure];
-    about_node(kind, id, affected, warning.severity, texts)
+    let (link, text, fix) = if kind.is_some_and(|kind| CARD_FAULTS.contains(&kind)) {
+        let apps = cards::endangered_apps(state, id);
+        let fix = if apps.is_some()
+            && matches!(kind, Some(ProblemKind::CardReadOnly | ProblemKind::RootReadOnly))
+        {
+            cards::read_only_fix(node)
+        } else {
+            Message::join(" ", [warning.cure, cards::replacement_hint(node)])
+        };
+        let text = Message::join(" ", [warning.sentence].into_iter().chain(apps));
+        (cards::page(node), text, fix)
+    } else {
+        (format!("/ui/#pi-{node}"), warning.sentence, warning.cure)
+    };
+    let kind = kind.map_or(code, |kind| kind.as_str());
+    about_node(kind, id, affected, warning.severity, &link, [title, text, fix])
 }
 
 fn check_controllers(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
@@ -238,8 +291,13 @@ pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &
             .count();
         warnings.insert(place, warning);
     }
-    // A stopped controller already has a warning that names the cause.
-    if memory.stuck.contains(&id) && warnings.iter().all(|warning| warning.code != CONTROLLER_STOPPED) {
+    // A stopped or stalled controller already has a warning that names the cause.
+    let causes = [CONTROLLER_STOPPED, ProblemKind::CardStalls.as_str()];
+    if memory.stuck.contains(&id)
+        && warnings
+            .iter()
+            .all(|warning| !causes.contains(&warning.code.as_str()))
+    {
         warnings.insert(0, Progress::warning());
     }
     warnings

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{ToMessage, message, nodes::sensors::Severity};
+use api::{ToMessage, message, nodes::sensors::Severity, problems::ProblemKind};
 
 use super::Evidence;
 use crate::{
@@ -27,7 +27,7 @@ pub(super) fn check(&Evidence { state, .. }: &Evidence<'_>, survey: &mut Survey)
                 "Correct or remove the key in the function's settings and in its stack file."
             ),
         ];
-        let id = format!("access-rule-ignored:{name}");
+        let id = ProblemKind::AccessRuleIgnored.id(name);
         let link = format!("/ui/functions/{}/{}", name.namespace(), name.name());
         let problem = Problem {
             // Without a function, only admins see the problem.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use api::{NodeId, Timestamp, ToMessage, message, nodes::sensors::Severity};
+use api::{NodeId, Timestamp, ToMessage, message, nodes::sensors::Severity, problems::ProblemKind};
 
-use super::Evidence;
+use super::{BACKUP_PAGE, Evidence};
 use crate::{
     problems::{BACKUP_FAILED, Onset, Problem, Survey},
     state::command::Actor,
@@ -25,20 +25,19 @@ const FAILED_STICK_INTERVAL: Duration = Duration::from_hours(25);
 
 const CERTIFICATE_NOTICE: Duration = Duration::from_hours(30 * 24);
 
-const BACKUP_PAGE: &str = "/ui/settings#backup";
-const OVERDUE: &str = "backup-overdue";
+const OVERDUE: &str = ProblemKind::BackupOverdue.as_str();
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     check_backups(evidence, survey);
     check_certificate(evidence, survey);
     for (id, title, error) in [
         (
-            "notifications-failing",
+            ProblemKind::NotificationsFailing.as_str(),
             message!("problems.receiver-failing", "Notifications cannot be sent"),
             evidence.receiver_error,
         ),
         (
-            "heartbeat-failing",
+            ProblemKind::HeartbeatFailing.as_str(),
             message!("problems.heartbeat-failing", "The heartbeat cannot be sent"),
             evidence.heartbeat_error,
         ),
@@ -185,7 +184,7 @@ fn check_certificate(evidence: &Evidence<'_>, survey: &mut Survey) {
         return;
     };
     let date = date(expires);
-    let id = format!("certificate-expiring:{date}");
+    let id = ProblemKind::CertificateExpiring.id(&date);
     if expires.since(evidence.wall) > CERTIFICATE_NOTICE {
         if !evidence.is_clock_set() {
             survey.unknown.insert(id);

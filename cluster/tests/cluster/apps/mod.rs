@@ -6,6 +6,7 @@ mod harness;
 mod lease;
 mod model;
 mod names;
+mod problems;
 mod standby_copies;
 mod updates;
 mod views;

@@ -55,6 +55,13 @@ fn backup_exclusions_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     }
     matches_golden("state-exclusions", &state);
+    let record = command(BackupAction::RecordAppBackup {
+        apps: vec!["shop".to_owned()],
+        at: Timestamp::from_millis(1_795_228_830_000),
+    });
+    matches_golden("command-record-app-backup", &record);
+    state.apply(record).into_result().unwrap();
+    matches_golden("state-app-backup", &state);
     assert_eq!(state.version(), 7);
     assert_eq!(orders(&state, id).copies[&home].task, Task::Keep);
 
