@@ -61,6 +61,8 @@ pub(crate) fn guide_for(module: &str) -> &'static str {
         "home" => FOR_PUPILS,
         "overview" => "/ui/help/getting-started/portal",
         "add_pi" => "/ui/help/operating/nodes#add-a-pi",
+        "replace" => "/ui/help/operating/nodes#replace-a-card",
+        "restore" => "/ui/help/operating/backup#restore-a-backup",
         "functions" | "function" => "/ui/help/getting-started/portal#run-a-function",
         "code" => "/ui/help/functions/writing",
         "store" => "/ui/help/functions",

@@ -43,6 +43,8 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/", get(pages::start))
         .route("/ui/overview", get(pages::overview))
         .route("/ui/add-pi", get(pages::add_pi))
+        .route("/ui/replace", get(pages::replace))
+        .route("/ui/restore", get(pages::restore))
         .route("/ui/functions", get(pages::functions))
         .route("/ui/functions/{namespace}/{name}", get(pages::function))
         .route("/ui/functions/{namespace}/{name}/code", get(pages::code))

@@ -293,6 +293,14 @@ page!(
     add_pi, AddPiPage, "add_pi.html", "overview"
 );
 page!(
+    /// The steps for replacing a node or its card.
+    replace, ReplacePage, "replace/pi.html", "overview"
+);
+page!(
+    /// The steps for restoring a backup to a new bramble.
+    restore, RestorePage, "replace/restore.html", "settings"
+);
+page!(
     /// All functions.
     functions, FunctionsPage, "functions.html", "functions"
 );

@@ -1,18 +1,13 @@
 // Backups: made, restored, and copied to a USB stick.
 
-import { $, h, notify, say } from "./dom.js";
-import { Refusal, get, json, send } from "./api.js";
+import { $, say } from "./dom.js";
+import { Refusal, get, send } from "./api.js";
+import { chosenPassphrase, downloadBackup, restoreBackup } from "./backup/transfer.js";
 import { attempt, sends } from "./form.js";
 import { loads } from "./setting.js";
 import { LANGUAGE, t } from "./texts.js";
 
 const SETTINGS = "/api/v1/backup/settings";
-
-/** The passphrase of a form that asks for it twice. */
-function chosen({ passphrase, again }) {
-  if (passphrase.value !== again.value) throw new Refusal(0, t("backup.differ"));
-  return passphrase.value;
-}
 
 async function look() {
   const { usb, last, images = [], volumes = [] } = await get(SETTINGS);
@@ -26,29 +21,22 @@ async function look() {
 }
 
 sends($("back-up"), async (fields) => {
-  const request = { passphrase: chosen(fields), skip_unavailable_apps: fields.skip.checked || undefined };
+  const request = { passphrase: chosenPassphrase(fields), skip_unavailable_apps: fields.skip.checked || undefined };
   // A lasting exclusion that no longer applies must not prevent the backup, so it is only named if another one is overridden.
   const boxes = [...$("back-up").querySelectorAll("[name=exclude]")];
   request.all_volumes = boxes.some((box) => box.defaultChecked && !box.checked);
   request.exclude_volumes = boxes.filter((box) => box.checked && (request.all_volumes || !box.defaultChecked)).map((box) => box.value);
-  const answer = await send("POST", "/api/v1/backup/downloads", request).catch((error) => {
+  const omissions = await downloadBackup(request).catch((error) => {
     if (error.id?.id === "backup.apps-unavailable") $("skip-apps").hidden = false;
     throw error;
   });
-  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [] } = await json(answer);
-  // The browser streams the file to disk, because volumes can be larger than its memory.
-  h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
   $("back-up").reset();
   $("skip-apps").hidden = true;
-  say($("skipped"), [
-    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
-    excluded.length && t("backup.excluded", { volumes: excluded.join(", ") }),
-  ].filter(Boolean).join(" "));
-  notify(t("backup.downloading", { name }));
+  say($("skipped"), omissions);
 });
 
 sends($("stick-backups"), async (fields) => {
-  await send("PUT", SETTINGS, { usb: true, passphrase: chosen(fields) });
+  await send("PUT", SETTINGS, { usb: true, passphrase: chosenPassphrase(fields) });
   $("stick-backups").reset();
   await look();
 });
@@ -74,23 +62,13 @@ sends($("restore"), async ({ file, passphrase, app, rename, pi, stopped }) => {
   const path = only ? `/api/v1/restore/apps/${encodeURIComponent(only)}?${query}` : `/api/v1/restore?confirmed=${told}`;
   tell(false);
   say($("restored"), t("backup.restoring"));
-  let done;
   try {
-    const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
-    done = await json(await send("POST", path, file.files[0], "application/json", headers));
+    say($("restored"), await restoreBackup(path, { file, passphrase }));
   } catch (error) {
     say($("restored"), "");
     tell(error.status === 428);
     throw error;
   }
-  const { bramble, added, kept, images, skipped_apps: skipped = [], warnings = [] } = done;
-  say($("restored"), [
-    added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
-    kept.length && t("backup.kept", { things: kept.join(", ") }),
-    images.length && t("backup.images", { images: images.join(", ") }),
-    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
-    ...warnings.map(({ text }) => text),
-  ].filter(Boolean).join(" "));
   $("restore").reset();
   await look();
 });

@@ -3,7 +3,7 @@
 import { drawing, h, list, say, set } from "./dom.js";
 import { send } from "./api.js";
 import { isStill } from "./live.js";
-import { bytes } from "./format.js";
+import { bytes, pageOfReplacement } from "./format.js";
 import { dots } from "./dots.js";
 import { about } from "./about.js";
 import { light } from "./light.js";
@@ -64,8 +64,9 @@ function bar(title) {
 }
 
 /** Has a node go on as the one that it was before its card was flashed anew; `words` say what stands in the way. */
-async function replace(name, words) {
+async function replace(name, old, words) {
   try {
+    if (await (await import("./replace/model.js")).guideIfNeeded(old)) return;
     await send("POST", `/api/v1/nodes/${encodeURIComponent(name)}/replace`);
   } catch (refusal) {
     say(words, refusal.message);
@@ -92,8 +93,9 @@ export function board({ node }) {
   const expand = h("button", { type: "button", class: "expand", onclick: () => setExpanded(!isExpanded) });
   const warnings = h("ul", { class: "warnings" });
   const offered = h("span");
-  const same = h("button", { onclick: () => replace(name.textContent, offered) });
+  const same = h("button", { onclick: () => replace(name.textContent, asked, offered) });
   const offer = h("p", { class: "offer", "data-needs": "change_nodes" }, offered, " ", same);
+  const replacement = h("a", { "data-needs": "change_nodes" }, t("replace.link"));
   const lit = light();
   const told = about();
   const managed = manage();
@@ -104,7 +106,7 @@ export function board({ node }) {
     h("div", { class: "gauges" }, load.element, memory.element, promised.element, heat),
     warnings,
     offer,
-    h("div", { class: "below" }, h("div", { class: "load" }, replicas, rest, none), h("div", { class: "extras" }, told.element, managed.element)));
+    h("div", { class: "below" }, h("div", { class: "load" }, replicas, rest, none, replacement), h("div", { class: "extras" }, told.element, managed.element)));
   const showDots = dots(replicas);
   const showWarnings = warningList(warnings);
   let asked;
@@ -136,6 +138,7 @@ export function board({ node }) {
       if (now.replaces !== asked) say(offered, t("pi.new_card", { name: now.replaces }));
       say(same, t("pi.restore_as", { name: now.replaces }));
       asked = now.replaces;
+      set(replacement, "href", pageOfReplacement(now.name)).hidden = now.phase !== "down" || isStill();
       leader.hidden = !now.leader;
       needed.hidden = !now.keep_on;
       lit.update(now);

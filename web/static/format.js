@@ -99,3 +99,6 @@ export const pageOf = ({ namespace, name }) =>
 
 /** Address of a Pi's board on the overview. */
 export const pageOfPi = (name) => `/ui/#pi-${encodeURIComponent(name)}`;
+
+/** Address of "Replace this Pi". */
+export const pageOfReplacement = (name) => `/ui/replace?node=${encodeURIComponent(name)}`;

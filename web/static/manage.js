@@ -7,6 +7,7 @@
 import { h, notify, say, set } from "./dom.js";
 import { send } from "./api.js";
 import { follower } from "./form.js";
+import { pageOfReplacement } from "./format.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
 
@@ -48,6 +49,7 @@ export function manage() {
   const cordoned = h("input", { name: "cordoned", type: "checkbox" });
   const allowed = devices();
   const problem = h("p", { class: "problem", role: "alert" });
+  const replace = h("a", { class: "button" }, t("replace.link"));
   const remove = h("button", { type: "button", class: "risky" }, t("pi.remove"));
   const form = h("form", null,
     h("label", { class: "field" }, t("pi.name"), name),
@@ -61,6 +63,7 @@ export function manage() {
     order(t("pi.drain"), t("pi.drain_question"), "/drain", undefined, (name) => t("pi.is_drained", { name })),
     order(t("pi.restart"), t("pi.restart_question"), "/power", { action: "reboot" }, (name) => t("pi.will_restart", { name })),
     order(t("pi.shut_down"), t("pi.shut_down_question"), "/power", { action: "shutdown" }, (name) => t("pi.will_shut_down", { name })),
+    replace,
     remove);
   const element = h("details", { class: "manage", "data-needs": "change_nodes" }, summary, form, orders);
   const names = follower(name, "value");
@@ -111,6 +114,7 @@ export function manage() {
     element,
     update(now) {
       node = now;
+      set(replace, "href", pageOfReplacement(now.name));
       names.hear(now.name);
       wishes.hear(now.wish);
       cordons.hear(now.cordoned);

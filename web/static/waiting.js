@@ -6,11 +6,12 @@ import { bytes } from "./format.js";
 import { on } from "./live.js";
 import { t } from "./texts.js";
 
-/** Does something about who waits, and says what stands in the way. */
-async function decide(path, body) {
+/** Does something about who waits, and says what stands in the way. `old` names the Pi that it would replace. */
+async function decide(path, body, old) {
   const problem = $("waiting-problem");
   problem.hidden = true;
   try {
+    if (old && await (await import("./replace/model.js")).guideIfNeeded(old)) return;
     await send("POST", path, body);
   } catch (refusal) {
     say(problem, refusal.message);
@@ -21,7 +22,8 @@ async function decide(path, body) {
 function knocker(node) {
   const change = { "data-needs": "change_nodes" };
   const admit = h("button", { ...change, class: "primary", onclick: () => decide(`/api/v1/waiting/${node.id}/admit`) }, t("overview.admit"));
-  const replace = h("button", { ...change, class: "primary", onclick: () => decide(`/api/v1/waiting/${node.id}/replace`) });
+  let old;
+  const replace = h("button", { ...change, class: "primary", onclick: () => decide(`/api/v1/waiting/${node.id}/replace`, undefined, old) });
   const refuse = h("button", { ...change, onclick: () => decide(`/api/v1/waiting/${node.id}/refuse`), "aria-label": t("overview.refuse_pi", { name: node.name }) }, t("overview.refuse"));
   let identifies = false;
   const identify = h("button", { ...change, class: "identify", onclick: () => decide(`/api/v1/waiting/${node.id}/identify`, { seconds: identifies ? 0 : 60 }) });
@@ -36,6 +38,7 @@ function knocker(node) {
       identifies = now.identifies;
       identify.hidden = now.removed;
       set(say(identify, identifies ? t("pi.stop") : t("pi.identify")), "aria-label", identifies ? t("pi.stop_identifying", { name: node.name }) : t("pi.identify_pi", { name: node.name }));
+      old = now.replaces;
       replace.hidden = !now.replaces;
       say(replace, t("overview.admit_as", { name: now.replaces }));
       set(say(admit, now.replaces ? t("overview.admit_as_new") : t("overview.admit")), "aria-label", now.replaces ? null : t("overview.admit_pi", { name: node.name }));

@@ -10,6 +10,7 @@ import { board, isAway, phaseOf, warningList } from "../board.js";
 import { byNode, drawn } from "../dots.js";
 import { watchMeetings } from "../meeting.js";
 import { showFunctions } from "../overview/functions.js";
+import { showUnfinished } from "../replace/unfinished.js";
 import { parts, t } from "../texts.js";
 
 /** With more Pis than this, the page loads the controls for searching and sorting them. */
@@ -68,6 +69,7 @@ function show() {
 }
 
 watchMeetings();
+showUnfinished();
 on("nodes", async (data) => {
   if (data.length > FEW) controls ??= import("../overview/many.js").then(({ manyPis }) => { arrange = manyPis(show); });
   if (may("change_nodes") && data.some((node) => node.apps)) appList ??= import("../overview/apps.js").then(({ watchApps }) => watchApps());

@@ -1,0 +1,49 @@
+// Downloads and restores backup files.
+
+import { Refusal, json, send } from "../api.js";
+import { h, notify } from "../dom.js";
+import { LANGUAGE, t } from "../texts.js";
+
+/**
+ * Returns the passphrase from a form that asks for it twice.
+ * @param {{ passphrase: HTMLInputElement, again: HTMLInputElement }} fields
+ */
+export function chosenPassphrase({ passphrase, again }) {
+  if (passphrase.value !== again.value) throw new Refusal(0, t("backup.differ"));
+  return passphrase.value;
+}
+
+/**
+ * Starts downloading a backup, and returns a description of anything that it omits.
+ * @param {object} request
+ */
+export async function downloadBackup(request) {
+  const response = await send("POST", "/api/v1/backup/downloads", request);
+  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [] } = await json(response);
+  // The browser streams the file to disk, because volumes can be larger than its memory.
+  h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
+  notify(t("backup.downloading", { name }));
+  return [
+    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
+    excluded.length && t("backup.excluded", { volumes: excluded.join(", ") }),
+  ].filter(Boolean).join(" ");
+}
+
+/**
+ * Uploads a backup to one of the restore routes, and returns a description of the result.
+ * @param {string} path
+ * @param {{ file: HTMLInputElement, passphrase: HTMLInputElement }} fields
+ */
+export async function restoreBackup(path, { file, passphrase }) {
+  const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
+  const response = await send("POST", path, file.files?.[0], "application/json", headers);
+  const { bramble, made, added, kept, images, skipped_apps: skipped = [], warnings = [] } = await json(response);
+  return [
+    added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
+    t("backup.made", { time: new Date(made).toLocaleString(LANGUAGE) }),
+    kept.length && t("backup.kept", { things: kept.join(", ") }),
+    images.length && t("backup.images", { images: images.join(", ") }),
+    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
+    ...warnings.map((/** @type {{ text: string }} */ { text }) => text),
+  ].filter(Boolean).join(" ");
+}
