@@ -33,6 +33,16 @@ pub fn test_images() -> PathBuf {
     String::from_utf8_lossy(&output.stdout).trim().into()
 }
 
+/// Waits for a host's Docker Engine, and writes the settings that use it.
+fn write_card(host: &Host) {
+    let engine = host.docker.as_ref().expect("every host has a Docker Engine");
+    engine.wait();
+    host.set_card(&format!(
+        "engine = \"docker\"\ndocker = \"{}\"\njoin_key = \"otter paper violet engine\"\n",
+        engine.address()
+    ));
+}
+
 /// A bramble whose hosts are identified by their index.
 #[derive(Debug)]
 pub struct Bramble {
@@ -57,12 +67,7 @@ impl Bramble {
     pub fn start_on(mut lan: Lan, prepare: impl Fn(&Host)) -> Option<Self> {
         lan.hosts.iter_mut().for_each(|host| host.start_docker(&[]));
         for host in &lan.hosts {
-            let engine = host.docker.as_ref()?;
-            engine.wait();
-            host.set_card(&format!(
-                "engine = \"docker\"\ndocker = \"{}\"\njoin_key = \"otter paper violet engine\"\n",
-                engine.address()
-            ));
+            write_card(host);
             prepare(host);
         }
         lan.hosts[0].power_on_alone();
@@ -70,6 +75,15 @@ impl Bramble {
         lan.hosts[1..].iter_mut().for_each(Host::power_on);
         lan.wait_for_controllers(if lan.hosts.len() < 3 { 1 } else { 3 }, TIMEOUT);
         Some(Self { lan })
+    }
+
+    /// Powers on another host with a new card, without waiting for it to join.
+    pub fn add_host(&mut self) {
+        self.lan.add(1, "");
+        let host = self.lan.hosts.last_mut().expect("added above");
+        host.start_docker(&[]);
+        write_card(host);
+        host.power_on();
     }
 
     /// Returns a host's Docker Engine.

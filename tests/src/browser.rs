@@ -1,9 +1,12 @@
 //! A blocking WebDriver client for headless Chromium, with a temporary profile. The headless shell needs a third of the
 //! CPU time of the full browser. [`engines`] starts Firefox and WebKit instead.
 //!
-//! When a wait fails, the error includes the page's text and the console.
+//! When a wait fails, the error includes the page's text and the console. Any other failure prints the page's text.
+//!
+//! Selectors are CSS. The methods that click, type or read visible text also accept XPath that starts with `//`.
 
 pub mod engines;
+mod labels;
 pub mod network;
 
 use std::{
@@ -136,6 +139,8 @@ pub struct Browser {
     driver: Child,
     clicks: Cell<u32>,
     is_watching_network: Cell<bool>,
+    /// Whether a failure message already includes the page's text.
+    has_described_page: Cell<bool>,
     /// The default time limit for waits on a page.
     pub timeout: Duration,
     /// The `steady_network` library that Chromium loads through `LD_PRELOAD`. `None` for other browsers.
@@ -247,6 +252,7 @@ impl Browser {
             driver,
             clicks: Cell::new(0),
             is_watching_network: Cell::new(false),
+            has_described_page: Cell::new(false),
             timeout: wait::LIMIT,
             steady_network,
         }
@@ -375,6 +381,7 @@ impl Browser {
     /// Describes the browser's address, page content and console messages.
     fn diagnostics(&self) -> String {
         let page_text = self.value("document.body.innerText");
+        self.has_described_page.set(true);
         format!(
             "at {}\n{}\nconsole: {:#?}",
             self.address(),
@@ -389,9 +396,14 @@ impl Browser {
 
     /// Waits for a visible element that matches `selector`, and returns the first.
     fn find(&self, selector: &str) -> Element {
+        let locator = if selector.starts_with("//") {
+            Locator::XPath(selector)
+        } else {
+            Locator::Css(selector)
+        };
         self.until(&format!("{selector} to be visible"), || {
             let found = self.runtime.block_on(async {
-                for element in self.client.find_all(Locator::Css(selector)).await? {
+                for element in self.client.find_all(locator).await? {
                     if element.is_displayed().await? {
                         return Ok::<_, CmdError>(Some(element));
                     }
@@ -533,6 +545,12 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
+        if thread::panicking() && !self.has_described_page.get() {
+            let script = r"return `at ${location}\n${document.body.innerText}`;";
+            if let Ok(Value::String(page)) = self.runtime.block_on(self.client.execute(script, Vec::new())) {
+                eprintln!("{page}");
+            }
+        }
         // Closing the session stops Chromium. The driver is not shared, so stop it too.
         _ = self.runtime.block_on(self.client.clone().close());
         _ = self.driver.kill();

@@ -35,6 +35,8 @@ pub const PAGES: &[Page] = &[
     page("overview", "/ui/", "document.querySelectorAll('.board').length === 4 && !!document.querySelector('.legend .dot')"),
     page("overview-manage", "/ui/#managed", "document.querySelectorAll('.manage:not([hidden])').length === 4 && [...document.querySelectorAll('.manage')].every((it) => it.open = true)"),
     page("add-pi", "/ui/add-pi", "document.querySelector('#members').textContent.includes('4') && document.querySelector('[name=country]').length > 100"),
+    page("replace", "/ui/replace", "document.querySelectorAll('#pis > li').length === 4"),
+    page("restore", "/ui/restore", "!!document.querySelector('#app-count').textContent"),
     page("functions", "/ui/functions?view=table", "document.querySelectorAll('#rows > tr').length >= 3"),
     page("functions-search", "/ui/functions?view=cards&search=sleep", "document.querySelectorAll('#list > li').length === 1"),
     page("function", "/ui/functions/openfaas-fn/env", "document.querySelectorAll('#where .dot.ready').length === 3"),

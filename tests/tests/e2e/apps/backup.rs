@@ -21,7 +21,7 @@ use tests::{
 
 use super::{Operator, deploy, has_docker, sign_in, start};
 
-const PASSPHRASE: &str = "otter paper violet engine";
+pub(super) const PASSPHRASE: &str = "otter paper violet engine";
 
 /// A backup made by Bramble 0.7. It holds the [`NOTES`] app, with a file `note` that contains `hello`.
 const EXAMPLE: &str = "../controller/tests/golden/backup-3.bramble";
@@ -160,7 +160,7 @@ fn write(root: &Path, file: &str, text: &str) {
 }
 
 /// Starts a host with the blank USB disk `sda`.
-fn start_with_disk() -> Option<Bramble> {
+pub(super) fn start_with_disk() -> Option<Bramble> {
     has_docker().then_some(())?;
     Bramble::start_with(1, |host| {
         let root = host.root();
@@ -281,7 +281,7 @@ fn poll_stick(root: &Path, stick: &str) -> Option<Vec<u8>> {
     Some(fs::read(file).unwrap())
 }
 
-fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
+pub(super) fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
     let root = bramble.lan.hosts[0].root();
     plug_in(&root, stick);
     bramble.wait("the stick to have a backup", || poll_stick(&root, stick))

@@ -1,5 +1,7 @@
 //! Slow app tests that take minutes: power cuts while an app is moved, a lost Pi, a full card, and draining a node.
 
+mod recovery;
+
 use std::{fs, process::Command};
 
 use serde_json::{Value, json};

@@ -2,10 +2,12 @@
 
 use serde_json::json;
 use tests::{
-    browser::Browser,
+    browser::{Browser, Screen},
     demo::wait_for,
     table::{KEY, PASSWORD, Pi, Table},
 };
+
+use super::pages::faults;
 
 /// Returns a script that checks whether `count` Pis are shown as up.
 fn boards(count: usize) -> String {
@@ -76,6 +78,47 @@ fn admin_admits_a_pi_again_after_its_sd_card_is_replaced() {
     browser.click("#waiting-list button.primary");
     browser.wait("both Pis again", &boards(2));
     assert_eq!(table.pis[0].nodes().len(), 2);
+
+    guided_replacement_resumes_and_adopts_another_board(&browser, &mut table, &name);
+}
+
+/// Replaces the second Pi, which is called `name` and has no join key.
+fn guided_replacement_resumes_and_adopts_another_board(browser: &Browser, table: &mut Table, name: &str) {
+    let function =
+        json!({"service": "pinned", "image": "bramble/env:latest", "constraints": [format!("node={name}")]});
+    assert_eq!(
+        table.pis[0]
+            .admin()
+            .post_json("/system/functions", &function)
+            .status,
+        202
+    );
+    browser.click(&format!("#pi-{name} .manage summary"));
+    browser.select("Replace this Pi");
+    browser.read("pinned");
+    browser.select("Start the replacement");
+    browser.wait_for_text("#step-title", "Switch off");
+
+    table.pis[1].flash();
+    table.pis[1].serial = "10000000000000ff".to_owned();
+    table.pis[1].power_on();
+    browser.select("Overview");
+    browser.select(&format!("Continue replacing {name}"));
+    let fingerprint = browser.text("#new-pis .fingerprint");
+    let shown = table.pis[1].client().get("/ui/").text();
+    assert!(shown.contains(&fingerprint), "{fingerprint} in {shown}");
+    browser.screen(Screen::phone(false));
+    assert_eq!(json!(faults(browser)), json!([]));
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    browser.screen(Screen::LAPTOP);
+
+    browser.select(&format!("Use as {name}"));
+    browser.read("has been replaced");
+    browser.read("Functions ready: 1 of 1");
+    browser.select("Finish");
+    browser.wait("the new Pi", &boards(2));
+    browser.read(name);
+    assert_eq!(table.pis[0].admin().get("/api/v1/replacements").json(), json!([]));
 }
 
 #[test]
