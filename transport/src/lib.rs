@@ -49,6 +49,6 @@ pub use identity::{Identity, IdentityError, NodeKey};
 pub use network::Network;
 pub use response_body::ResponseBody;
 pub use serial::{SerialHost, SerialPeer};
-pub use server::{Hosts, PeerId, PeerStatus, REMOVED, serve, serve_with};
+pub use server::{EPOCH_HEADER, Hosts, PeerId, PeerStatus, REMOVED, serve, serve_with};
 pub use stream::Stream;
 pub use system_roots::system_roots;

@@ -82,6 +82,10 @@ pub(crate) const SEND_BUFFER: usize = 128 << 10;
 /// proves that a member sent it.
 pub const REMOVED: StatusCode = StatusCode::GONE;
 
+/// The header of a [`REMOVED`] response that holds the bramble's epoch. It shows a former leader that it has missed a
+/// recovery.
+pub const EPOCH_HEADER: &str = "x-bramble-epoch";
+
 /// The membership status of a peer that has a valid certificate from this bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerStatus {
@@ -90,7 +94,10 @@ pub enum PeerStatus {
     /// The peer is not a known member, and is rejected without an explanation.
     Unknown,
     /// The peer was removed, and receives [`REMOVED`].
-    Removed,
+    Removed {
+        /// The bramble's current epoch.
+        epoch: u64,
+    },
 }
 
 impl From<bool> for PeerStatus {
@@ -432,14 +439,18 @@ where
     type Future = future::Either<MapOk<S::Future, WrapResponse<B>>, Ready<Result<Self::Response, S::Error>>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        let refused = match (self.admitted)(self.peer) {
+        let membership = (self.admitted)(self.peer);
+        let refused = match membership {
             PeerStatus::Member => None,
             PeerStatus::Unknown => Some(StatusCode::FORBIDDEN),
-            PeerStatus::Removed => Some(REMOVED),
+            PeerStatus::Removed { .. } => Some(REMOVED),
         };
         if let Some(status) = refused {
             let mut refusal = Response::new(Either::Right(Empty::new()));
             *refusal.status_mut() = status;
+            if let PeerStatus::Removed { epoch } = membership {
+                refusal.headers_mut().insert(EPOCH_HEADER, epoch.into());
+            }
             return future::Either::Right(future::ready(Ok(refusal)));
         }
         request.extensions_mut().insert(PeerId(self.peer));

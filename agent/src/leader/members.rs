@@ -194,7 +194,9 @@ impl Members {
         {
             PeerStatus::Member
         } else if controller.is_some_and(|controller| controller.has_removed(node)) {
-            PeerStatus::Removed
+            PeerStatus::Removed {
+                epoch: self.0.gateway.routes().revision.epoch,
+            }
         } else {
             PeerStatus::Unknown
         }

@@ -313,7 +313,7 @@ async fn a_restarted_agent_adopts_running_replicas() {
 #[tokio::test(start_paused = true)]
 async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     let world = World::with_r1().await;
-    world.leader.set_peer_status(PeerStatus::Removed);
+    world.leader.set_peer_status(PeerStatus::Removed { epoch: 1 });
     wait::until_async("the replicas to stop", async || {
         world.engine.lock().list().is_empty()
     })
@@ -332,7 +332,7 @@ async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
 async fn removed_controller_cannot_make_a_node_leave_the_bramble() {
     let (world, non_member) = World::with_r1_and_another_controller().await;
     // This controller was itself removed, but still has its certificate.
-    non_member.set_peer_status(PeerStatus::Removed);
+    non_member.set_peer_status(PeerStatus::Removed { epoch: 1 });
     // Makes the node try other controllers.
     world.leader.step_down();
     sleep(Duration::from_secs(3)).await;

@@ -54,7 +54,7 @@ async fn removed_peer_gets_status_410_with_an_empty_body() {
         id: identity.id(),
         address: socket.local_addr().unwrap(),
     };
-    let removed = |_: NodeId| PeerStatus::Removed;
+    let removed = |_: NodeId| PeerStatus::Removed { epoch: 7 };
     tokio::spawn(serve(
         socket,
         identity,
@@ -67,6 +67,7 @@ async fn removed_peer_gets_status_410_with_an_empty_body() {
     for _ in 0..2 {
         let response = client.request(peer, get("/who")).await.unwrap();
         assert_eq!(response.status(), REMOVED);
+        assert_eq!(response.headers()[transport::EPOCH_HEADER], "7");
         let body = response.into_body().collect().await.unwrap().to_bytes();
         assert!(body.is_empty(), "the body should be empty");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
