@@ -125,6 +125,9 @@ pub(super) trait Containers: Debug + Send + Sync + 'static {
 pub(super) trait Network {
     fn leader(&self) -> Option<NodeId>;
 
+    /// Returns the latest epoch that this node knows of. It increases when the bramble is recovered.
+    fn epoch(&self) -> u64;
+
     /// Whether the bramble has ever had an app.
     fn has_apps(&self) -> bool;
 

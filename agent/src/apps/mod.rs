@@ -124,6 +124,8 @@ struct Shared<H: Host = Pi> {
     orders: watch::Sender<Option<Arc<Orders>>>,
     /// Whether the leader has responded within the lease period.
     has_lease: watch::Sender<bool>,
+    /// The nodes that the leader must hear from before an app with a standby copy may start.
+    awaited: Mutex<Vec<String>>,
     /// The report for the leader. Each worker updates the entry for its own volume copy. Notifying this channel
     /// triggers an immediate sync.
     report: watch::Sender<Report>,
@@ -244,6 +246,7 @@ impl<H: Host> Shared<H> {
             engine: OnceLock::new(),
             orders: watch::Sender::default(),
             has_lease: watch::Sender::default(),
+            awaited: Mutex::default(),
             report: watch::Sender::default(),
             events: watch::Sender::default(),
             copies: Mutex::default(),

@@ -207,6 +207,10 @@ impl Network for Pi {
         self.members.leader()
     }
 
+    fn epoch(&self) -> u64 {
+        self.members.gateway().routes().revision.epoch
+    }
+
     fn has_apps(&self) -> bool {
         self.members.gateway().routes().apps
     }

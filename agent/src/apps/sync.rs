@@ -17,6 +17,7 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
     let mut reports = shared.report.subscribe();
     let mut digest = String::new();
     let mut renewed: Option<Instant> = None;
+    let mut lease_epoch = 0;
     loop {
         publish(
             &shared.has_lease,
@@ -41,14 +42,20 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             () = leader_changed => continue,
             _ = async { tokio::join!(sleep(MIN_INTERVAL), reports.changed()) }, if !must_renew => continue,
         };
-        let Some(response) = response else {
+        let epoch = shared.host.epoch();
+        let Some(response) = response.filter(|response| response.epoch.unwrap_or(epoch) >= epoch) else {
+            // The recovered bramble knows nothing of a lease from before, and may already run the app elsewhere.
+            if lease_epoch < epoch {
+                renewed = None;
+            }
             // Retry slowly if there are no apps, because only disks need reporting and an older leader may not have
             // this route.
             let has_apps = shared.host.has_apps();
             sleep(if has_apps { RETRY_DELAY / 4 } else { MAX_WAIT }).await;
             continue;
         };
-        renewed = Some(started);
+        (renewed, lease_epoch) = (Some(started), response.epoch.unwrap_or(epoch));
+        *shared.awaited.lock() = response.awaited;
         // Publish the orders before the lease, so that a new lease cannot start an app under stale orders.
         if let Some(orders) = response.orders.filter(|_| response.digest != digest) {
             shared.orders.send_replace(Some(Arc::new(orders)));

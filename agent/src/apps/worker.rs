@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 use api::{
     Generation, Message, Reason, ToMessage,
     apps::sync::{CopyPhase, CopyReport, Order, ServicePhase, ServiceReport, Task},
+    message,
 };
 use tokio::time::{sleep, timeout};
 
@@ -237,12 +238,43 @@ impl<H: Host> Worker<'_, H> {
     async fn serve(&mut self, order: &Order) -> Result<Duration, EngineError> {
         let (shared, storage) = (self.shared, self.storage);
         shared.update(storage, |report| report.phase = CopyPhase::Present);
+        if self.defer_start(order).await? {
+            return Ok(RETRY_DELAY);
+        }
         if let Some(reserve) = shared.host.reserve() {
             reserve.hold();
         }
         let pause = self.services.reconcile(shared, storage, order).await?;
         shared.update(storage, |report| report.reason = None);
         Ok(pause.unwrap_or(CHECK_INTERVAL).min(CHECK_INTERVAL))
+    }
+
+    /// Returns whether the app must not start yet because another node may have taken it over. If so, reports why.
+    async fn defer_start(&self, order: &Order) -> Result<bool, EngineError> {
+        let (shared, storage) = (self.shared, self.storage);
+        let nodes = shared.awaited.lock().join(", ");
+        if nodes.is_empty() || !matches!(order.task, Task::Run { leased: true }) {
+            return Ok(false);
+        }
+        let containers = storage.engine.app_containers(Some(storage.copy)).await?;
+        if containers.iter().any(|container| container.state.is_live()) {
+            return Ok(false);
+        }
+        let text = message!(
+            "apps.awaiting-nodes",
+            "waiting up to two minutes for {nodes}, in case the app has continued from its standby copy",
+            nodes
+        );
+        let waiting = ServiceReport {
+            reason: Some(reason(&text)),
+            ..ServiceReport::default()
+        };
+        let names = order.model.iter().flat_map(|model| model.services.keys());
+        shared.update(storage, |report| {
+            report.services = names.map(|name| (name.clone(), waiting.clone())).collect();
+            (report.version, report.reason) = (order.version, None);
+        });
+        Ok(true)
     }
 
     async fn stop(&mut self, is_urgent: bool) -> Result<(), EngineError> {

@@ -198,6 +198,13 @@ pub struct AppSyncResponse {
     pub digest: String,
     /// The leader's orders, or `None` if the node already has the current ones.
     pub orders: Option<Orders>,
+    /// The leader's epoch, unless it runs 0.8 or earlier. Nodes ignore a leader that has missed a recovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<u64>,
+    /// The names of the nodes that have yet to confirm that the leader missed no recovery. While there are any, apps
+    /// with a standby copy keep running, but do not start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<String>,
 }
 
 impl Versioned for AppSyncResponse {

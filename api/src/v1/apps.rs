@@ -72,6 +72,9 @@ pub struct App {
     pub question: Option<super::UpdateQuestion>,
     /// The app's standby copy, if one is configured.
     pub standby: Option<AppStandby>,
+    /// Set if a standby copy would make the app less available. Once it has one, this is also among the `warnings`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_warning: Option<Reason>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
 }

@@ -129,6 +129,7 @@ fn sync_response() -> AppSyncResponse {
     AppSyncResponse {
         digest: "0a1b".to_owned(),
         orders: Some(orders),
+        ..AppSyncResponse::default()
     }
 }
 
@@ -254,6 +255,7 @@ fn app_sync_response_with_node_names_matches_its_golden_file() {
     let response = AppSyncResponse {
         digest: "0a1b".to_owned(),
         orders: Some(orders),
+        ..AppSyncResponse::default()
     };
     matches_golden("app-answer-node-names", &response);
 }
@@ -284,4 +286,15 @@ fn unknown_app_instruction_defaults_to_keeping_the_volumes() {
         .unwrap()
         .task = Task::Keep;
     assert_eq!(decode::<AppSyncResponse>(newer.as_bytes()).unwrap(), expected);
+}
+
+#[test]
+fn app_sync_response_of_a_returning_leader_matches_its_golden_file() {
+    let response = AppSyncResponse {
+        digest: "0a1b".to_owned(),
+        orders: None,
+        epoch: Some(3),
+        awaited: vec!["window".to_owned()],
+    };
+    matches_golden("app-answer-awaited", &response);
 }

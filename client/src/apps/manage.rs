@@ -213,7 +213,12 @@ pub(super) async fn standby(
         place: place.into(),
         every_minutes: every,
     };
-    app.send(Method::PUT, "/standby", &standby).await?;
+    let api = app.send(Method::PUT, "/standby", &standby).await?;
+    // The change has succeeded, even if the warnings cannot be read.
+    let changed: Result<App, _> = api.get(&path(&app.name)).await;
+    if let Ok(changed) = changed {
+        super::show::warn(&changed, out);
+    }
     out.line(format!(
         "The standby copy of app {} will be updated every {every} min.",
         app.name

@@ -6,6 +6,7 @@
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `action`, `apply` | the changes, and their transitions |
+//! | [`availability`] | when a standby copy keeps an app from running |
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies, and how long they are kept |
 //! | [`lease`] | apps whose node cannot reach a leader |
@@ -22,6 +23,7 @@
 
 mod action;
 mod apply;
+pub mod availability;
 pub mod backup;
 pub mod copies;
 mod crashes;

@@ -96,6 +96,8 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     );
     let addresses = super::names::addresses(nodes, name, app);
     warnings.extend(addresses.warnings.into_iter().map(Reason::from));
+    let standby_warning = super::availability::warning(state, app).map(Reason::from);
+    warnings.extend(standby_warning.clone().filter(|_| app.standby.is_some()));
     v1::App {
         name: name.to_owned(),
         status,
@@ -116,6 +118,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         notes: Vec::new(),
         question: None,
         standby,
+        standby_warning,
         targets: targets(nodes, app),
     }
 }

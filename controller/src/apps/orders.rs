@@ -64,9 +64,19 @@ impl Apps {
         known_digest: &str,
     ) -> Result<AppSyncResponse, VaultError> {
         let mut orders = orders(state, node);
-        let digest = digest(&orders);
-        if digest == known_digest {
-            return Ok(AppSyncResponse { digest, orders: None });
+        let awaited = self
+            .bramble
+            .roll_call
+            .lock()
+            .awaited(state, self.bramble.clock.now());
+        let response = AppSyncResponse {
+            digest: digest(&orders),
+            orders: None,
+            epoch: Some(state.epoch()),
+            awaited: awaited.into_iter().map(|id| state.node_name(id)).collect(),
+        };
+        if response.digest == known_digest {
+            return Ok(response);
         }
         for order in orders
             .copies
@@ -82,8 +92,8 @@ impl Apps {
             }
         }
         Ok(AppSyncResponse {
-            digest,
             orders: Some(orders),
+            ..response
         })
     }
 }

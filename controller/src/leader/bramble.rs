@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, fmt, net::SocketAddr, ops::Deref, sync::Arc, ti
 use api::NodeId;
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, State,
+    apps::availability::RollCall,
     lessons::{drafts::PendingDrafts, progress::UnsavedProgress},
     nodes::{Node, standstill::silent_nodes},
     placement::autoscale,
@@ -53,6 +54,8 @@ pub(crate) struct Handles {
     pub(crate) clock: Clock,
     /// Tracks loss of quorum.
     pub(crate) standstill: StandstillMonitor,
+    /// Tracks whether this controller may have missed a recovery.
+    pub(crate) roll_call: Mutex<RollCall>,
     /// Cancelled when this controller stops, which ends all streaming responses.
     pub(crate) closing: CancellationToken,
     /// Wakes the reconciler when an invocation is waiting for a replica.
@@ -78,6 +81,7 @@ impl Bramble {
             id: raft.id(),
             clock,
             standstill: StandstillMonitor::new(clock.now()),
+            roll_call: Mutex::default(),
             closing: CancellationToken::new(),
             wake: Arc::default(),
             urgent: watch::Sender::default(),

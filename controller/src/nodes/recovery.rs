@@ -7,12 +7,16 @@
 //! After this controller has stopped, the node creates the new Raft store (`raft::recover_as_sole_voter`) and applies
 //! `cluster::Recovery`.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use api::{
-    Message, NodeId,
+    Generation, Message, NodeId,
     encoding::versioned::decode,
-    leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
+    leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH, Routes},
     message, v1,
 };
 use axum::{Extension, Json, body::Bytes, extract::State};
@@ -26,7 +30,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tracing::info;
-use transport::{Body, Client, Peer};
+use transport::{Body, Client, EPOCH_HEADER, Peer};
 
 use super::Nodes;
 use crate::{
@@ -224,24 +228,35 @@ impl Recoverer {
     }
 
     /// Lets this controller stand for election, unless a node reports a recovery that this controller missed. Returns
-    /// only if a previously unreachable node reports such a recovery while this controller is the leader. The
-    /// controller must then stop.
+    /// only if a previously unreachable node reports such a recovery afterwards. The controller must then stop.
     pub(crate) async fn stand(&self) {
+        let bramble = &self.bramble;
+        bramble.roll_call.lock().confirm([bramble.id]);
+        // A state that is newer than the node's routes has just been recovered here, after asking all nodes.
+        if (1..bramble.state().epoch()).contains(&self.gateway.routes().revision.epoch) {
+            bramble
+                .roll_call
+                .lock()
+                .confirm(bramble.state().nodes().keys().copied());
+        }
         let mut is_standing = false;
         loop {
-            let own_epoch = self.bramble.state().epoch();
-            let is_leader = self.bramble.is_leader();
+            let (own_epoch, now) = (bramble.state().epoch(), bramble.clock.now());
+            if bramble.raft.leadership().borrow().leader.is_some() {
+                bramble.roll_call.lock().begin(now);
+            }
+            let awaited = bramble.roll_call.lock().awaited(&bramble.state(), now);
             // Skip the check if this controller has no state yet, or has already passed the check and is not the
             // leader. It then cannot give other nodes outdated state.
-            let may_mislead = own_epoch > 0 && (is_leader || !is_standing);
-            let missed_recovery = may_mislead && self.known_epoch(&self.nodes_to_query()).await > own_epoch;
+            let may_mislead = own_epoch > 0 && (bramble.is_leader() || !is_standing || !awaited.is_empty());
+            let missed_recovery = may_mislead && self.has_missed_recovery(&awaited).await;
             match (missed_recovery, is_standing) {
                 (true, true) => {
                     info!("the bramble was recovered without this controller; stepping down");
                     return;
                 }
                 (false, false) => {
-                    self.bramble.raft.enable_elections().await;
+                    bramble.raft.enable_elections().await;
                     is_standing = true;
                 }
                 _ => {}
@@ -250,14 +265,38 @@ impl Recoverer {
         }
     }
 
+    /// Asks other nodes whether they know a later epoch than this controller.
+    async fn has_missed_recovery(&self, awaited: &BTreeSet<NodeId>) -> bool {
+        let epochs = self
+            .epochs(&self.nodes_to_query(awaited), KNOWN_ROUTES_PATH)
+            .await;
+        let routes = self.gateway.routes();
+        let epoch = epochs.values().copied().fold(routes.revision.epoch, u64::max);
+        if epoch <= self.bramble.state().epoch() {
+            self.bramble.roll_call.lock().confirm(epochs.into_keys());
+            return false;
+        }
+        // The node now stops its apps that have a standby copy, and rejects outdated leaders, even if it cannot reach
+        // the new one.
+        if epoch > routes.revision.epoch {
+            self.gateway.set_routes(Routes {
+                revision: Generation { epoch, number: 0 },
+                ..Routes::clone(&routes)
+            });
+        }
+        true
+    }
+
     /// Returns the nodes that may have seen a recovery. These are all other nodes or, while this controller leads with
-    /// a majority, only the nodes that are down. In a large bramble, it returns a random sample.
-    fn nodes_to_query(&self) -> Vec<Peer> {
-        let has_quorum = self.bramble.is_leader_with_quorum();
-        let mut nodes = self
-            .bramble
-            .other_nodes(|node| !has_quorum || node.phase == NodePhase::Down);
+    /// a majority, only those that are down or `awaited`. In a large bramble, it returns a random sample that starts
+    /// with the latter.
+    fn nodes_to_query(&self, awaited: &BTreeSet<NodeId>) -> Vec<Peer> {
+        let (state, has_quorum) = (self.bramble.state(), self.bramble.is_leader_with_quorum());
+        let is_down = |id| state.node(id).is_some_and(|node| node.phase == NodePhase::Down);
+        let mut nodes = self.bramble.other_nodes(|_| true);
+        nodes.retain(|node| !has_quorum || is_down(node.id) || awaited.contains(&node.id));
         fastrand::shuffle(&mut nodes);
+        nodes.sort_by_key(|node| !awaited.contains(&node.id));
         nodes.truncate(MAX_QUERIED_NODES);
         nodes
     }
@@ -272,16 +311,28 @@ impl Recoverer {
 
     /// Returns the latest epoch that any of these nodes reports at `path`, or `None` if none responds in time.
     async fn latest_epoch(&self, nodes: &[Peer], path: &str) -> Option<u64> {
+        self.epochs(nodes, path).await.into_values().max()
+    }
+
+    /// Returns the epoch of each node that responds in time.
+    async fn epochs(&self, nodes: &[Peer], path: &str) -> BTreeMap<NodeId, u64> {
         let requests = nodes
             .iter()
             .map(|node| timeout(EPOCH_TIMEOUT, self.epoch_of(*node, path)));
         let responses = join_all(requests).await.into_iter();
-        responses.filter_map(|response| response.ok()?).max()
+        responses
+            .zip(nodes)
+            .filter_map(|(epoch, node)| Some((node.id, epoch.ok()??)))
+            .collect()
     }
 
     async fn epoch_of(&self, node: Peer, path: &str) -> Option<u64> {
         let request = Request::get(path).body(Body::empty()).ok()?;
         let response = self.bulk.request(node, request).await.ok()?;
+        // If this node has been removed, the refusal has the epoch.
+        if let Some(epoch) = response.headers().get(EPOCH_HEADER) {
+            return epoch.to_str().ok()?.parse().ok();
+        }
         let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect();
         let body = body.await.ok()?.to_bytes();
         Some(decode::<LatestRoutes>(&body).ok()?.revision.epoch)

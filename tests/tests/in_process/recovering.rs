@@ -199,3 +199,25 @@ fn recovery_from_an_outdated_copy_points_to_the_newest_one() {
     assert_eq!(recover(&mut nodes, newest, DEFAULT_NAME).status, 202);
     wait_for_function(&mut nodes, outdated, "late");
 }
+
+#[test]
+fn an_old_leader_that_was_removed_after_a_recovery_stops_leading() {
+    let mut nodes = start_with_roles(2, (1, 2));
+    let [lost, survivor] = by_role(&mut nodes)[..] else {
+        panic!("two nodes")
+    };
+    let up = nodes.up(survivor);
+    let leader = up.iter().find(|node| node["leader"] == true).unwrap();
+    let path = format!("/api/v1/nodes/{}", name(leader));
+    nodes.unplug(lost);
+    nodes.advance(Duration::from_secs(10));
+    assert_eq!(recover(&mut nodes, survivor, DEFAULT_NAME).status, 202);
+    deploy(&mut nodes, survivor, "after");
+    nodes.wait_for_up(survivor, 1);
+    nodes.change(survivor, "DELETE", &path, &Value::Null);
+
+    nodes.power_on(lost);
+    nodes.wait("the old leader to ask for admission", |nodes| {
+        (!nodes.list(survivor, "/api/v1/waiting").is_empty()).then_some(())
+    });
+}

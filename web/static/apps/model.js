@@ -17,7 +17,7 @@ import { t } from "../texts.js";
 /** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null, wait_seconds?: number }} Standby */
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
- *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,
+ *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,
  *   names?: { port: WebPort | null, extra: string[] }, urls?: string[],
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */

@@ -1,7 +1,7 @@
 // An app's standby copy: setting it up, its age, and continuing from it.
 
 import { send } from "../api.js";
-import { notify, say } from "../dom.js";
+import { h, notify, say } from "../dom.js";
 import { attempt, follower } from "../form.js";
 import { isStill } from "../live.js";
 import { sure } from "../sure.js";
@@ -54,7 +54,8 @@ export function standbyForm(path, refresh) {
 
   /** @type {string | undefined} */
   let shown;
-  return ({ node, status, targets, standby, transfer }, disks) => {
+  const risk = byId("standby-warning").appendChild(h("li", null));
+  return ({ node, status, targets, standby, standby_warning: warning, transfer }, disks) => {
     const nodes = Object.keys(targets).filter((name) => !targets[name] || name === standby?.node);
     offerPlaces(place, placesOn(nodes, disks).filter((it) => it.node !== node));
     const current = standby && JSON.stringify({ node: standby.node, disk: standby.disk ?? undefined });
@@ -63,6 +64,8 @@ export function standbyForm(path, refresh) {
     if (standby) interval.hear(String(standby.every_minutes));
     say(byId("standby-state"), `${describe(standby)} ${transfer?.is_move === false ? transfer.sentence.text : ""}`);
     say(byId("rescue-age"), describe(standby));
+    say(risk, warning?.text);
+    byId("standby-warning").hidden = !warning;
     byId("end-standby").hidden = !standby;
     const wait = standby?.wait_seconds;
     byId("recover").disabled = Boolean(wait);

@@ -395,6 +395,10 @@ impl Network for Fake {
         Some(super::leader::ID)
     }
 
+    fn epoch(&self) -> u64 {
+        0
+    }
+
     fn has_apps(&self) -> bool {
         true
     }

@@ -292,7 +292,10 @@ impl Simulation {
         let mut orders = orders(state, from);
         let digest = digest(&orders);
         if digest == known_digest {
-            return Some(AppSyncResponse { digest, orders: None });
+            return Some(AppSyncResponse {
+                digest,
+                ..AppSyncResponse::default()
+            });
         }
         for order in orders.copies.values_mut() {
             order.model = order.task.needs_model().then(|| Arc::new(model(order.version)));
@@ -305,6 +308,7 @@ impl Simulation {
         Some(AppSyncResponse {
             digest,
             orders: Some(orders),
+            ..AppSyncResponse::default()
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Tests the leader's individual decisions about apps. Simulations of whole sequences of events are in
 //! `agent/src/apps/simulation`.
 
+mod availability;
 mod decisions;
 mod harness;
 mod lease;

@@ -105,6 +105,55 @@ fn standby_takes_over_only_after_the_isolated_node_stops_the_app() {
 }
 
 #[test]
+fn returning_leader_waits_and_then_sets_its_outdated_app_aside() {
+    let Some(mut bramble) = start(2) else { return };
+    bramble.push("tools");
+    deploy(&bramble, "files", FILES, 0);
+    bramble.exec("files", "echo copied >/data/note");
+    bramble.change("PUT", "/api/v1/apps/files/standby", &json!({"every_minutes": 60}));
+    bramble.wait("the standby copy", || {
+        bramble.app("files")["standby"]["age_seconds"].as_u64()
+    });
+    bramble.wait_for_status("files", "running");
+    bramble.exec("files", "echo later >/data/note");
+
+    bramble.lan.hosts[0].cut_power();
+    let name = json!({"bramble": api::settings::file::DEFAULT_NAME});
+    for (path, body) in [
+        ("/api/v1/recover", name),
+        ("/api/v1/apps/files/recover", Value::Null),
+    ] {
+        bramble.wait(path, || bramble.send("POST", path, &body).status.is_success());
+    }
+    assert_eq!(bramble.wait_for_status("files", "running"), 1);
+
+    bramble.lan.hosts[1].cut_power();
+    bramble.lan.hosts[0].restore_power();
+    bramble.wait("the app to wait for the other Pi", || {
+        bramble.app("files")["sentence"]
+            .to_string()
+            .contains("in case the app has continued")
+    });
+    assert_eq!(bramble.containers("files"), []);
+    assert_eq!(bramble.wait_for_status("files", "running"), 0);
+
+    bramble.lan.hosts[1].restore_power();
+    bramble.wait("the old volumes to become an earlier copy", || {
+        bramble.send("GET", "/api/v1/apps", &Value::Null).json()["kept"][0]["bytes"].as_u64()
+    });
+    assert_eq!(bramble.wait_for_status("files", "running"), 1);
+    bramble.wait("the outdated app to stop", || {
+        matches!(bramble.containers("files")[..], [(1, _)])
+    });
+    assert_eq!(bramble.exec("files", "cat /data/note"), "copied");
+    let (_, old) = bramble.copies("files").remove(0);
+    assert_eq!(
+        fs::read_to_string(old.join("volumes/data/note")).unwrap(),
+        "later\n"
+    );
+}
+
+#[test]
 fn draining_a_node_moves_its_app_to_another_node() {
     let Some(bramble) = start(2) else { return };
     bramble.push("tools");

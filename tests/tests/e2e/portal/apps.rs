@@ -142,6 +142,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     a_command_runs_and_files_are_edited(&visit);
 
     browser.click("#tab-options");
+    wait_for_text(browser, "#standby-warning", "less available");
     browser.click("#standby button");
     wait_for_text(browser, "#standby-state", "was made");
     assert_eq!(

@@ -1,0 +1,89 @@
+//! The cost of a standby copy in availability. So that it never runs twice, such an app needs a leader, and that leader
+//! must not have missed a recovery of the bramble.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::{Message, NodeId, message};
+
+use super::App;
+use crate::{state::State, time::Moment};
+
+/// How long a returning controller waits for the other nodes. After a power cut, they may take longer to boot.
+pub const ROLL_CALL_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Tracks which nodes have confirmed, since this controller started, that they know of no recovery.
+#[derive(Clone, Debug, Default)]
+pub struct RollCall {
+    /// When this controller first knew of a leader. No app could start before that.
+    since: Option<Moment>,
+    confirmed: BTreeSet<NodeId>,
+}
+
+impl RollCall {
+    /// Starts the time limit, unless it is already running.
+    pub fn begin(&mut self, now: Moment) {
+        self.since.get_or_insert(now);
+    }
+
+    /// Records that these nodes know of no later epoch than this controller's.
+    pub fn confirm(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.confirmed.extend(nodes);
+    }
+
+    /// Returns the nodes that must respond before an app with a standby copy may start: those that could have
+    /// recovered the bramble, or taken over an app.
+    pub fn awaited(&self, state: &State, now: Moment) -> BTreeSet<NodeId> {
+        let standbys = state.apps.iter().filter_map(|(_, app)| app.standby.as_ref());
+        let mut nodes: BTreeSet<_> = standbys.map(|standby| standby.place.node).collect();
+        if nodes.is_empty()
+            || self
+                .since
+                .is_some_and(|since| now.since(since) >= ROLL_CALL_TIMEOUT)
+        {
+            return BTreeSet::new();
+        }
+        nodes.extend(controllers(state));
+        &nodes - &self.confirmed
+    }
+}
+
+fn controllers(state: &State) -> impl Iterator<Item = NodeId> {
+    let controllers = state.nodes().iter().filter(|(_, node)| node.controller);
+    controllers.map(|(id, _)| *id)
+}
+
+/// Explains why a standby copy makes `app` less available, whether or not it has one yet. With fewer than three
+/// controllers, only the leader has a vote, so no node can succeed it.
+pub(super) fn warning(state: &State, app: &App) -> Option<Message> {
+    if state.nodes().len() < 2 || controllers(state).count() >= 3 {
+        return None;
+    }
+    let id = state.leader()?;
+    let leader = state.node_name(id);
+    let risk = if id == app.home.node {
+        message!(
+            "apps.standby-delays-start",
+            "A standby copy makes this app less available, because no other Pi can take over as leader. If {leader} restarts while the copy's Pi is off, the app starts about {seconds} seconds later. If {leader} fails, you must recover the bramble before you can use the copy.",
+            leader,
+            seconds = ROLL_CALL_TIMEOUT.as_secs()
+        )
+    } else {
+        message!(
+            "apps.standby-needs-leader",
+            "A standby copy makes this app less available, because no other Pi can take over as leader. If {leader} fails, the app stops until that Pi returns or you recover the bramble. Without a standby copy, it would keep running.",
+            leader
+        )
+    };
+    let fix = if state.nodes().len() < 3 {
+        message!(
+            "apps.standby-add-pi",
+            "Add a third Pi, or rely on backups instead."
+        )
+    } else {
+        message!(
+            "apps.standby-add-controllers",
+            "Keep three Pis online as controllers, or rely on backups instead."
+        )
+    };
+    Some(Message::join(" ", [risk, fix]))
+}
