@@ -8,6 +8,7 @@ mod lease;
 mod model;
 mod names;
 mod problems;
+mod replacements;
 mod standby_copies;
 mod updates;
 mod views;
