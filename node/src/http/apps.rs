@@ -45,9 +45,11 @@ impl AppRequests {
         in_target.or_else(|| self.find(request.headers().get(HOST)?.as_bytes()))
     }
 
-    /// Refuses a request for the portal or the API if its host name, as a trusted proxy reported it, is an app's.
+    /// Refuses a request for the portal or the API if its host name, as a trusted proxy reported it, is an extra name.
+    /// A `.local` name is accepted, because the proxy may itself be an app, or have a name that resembles an app's.
     pub(crate) fn refuse_misdirected<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        self.find_for_request(request)?;
+        let host = request.headers().get(HOST)?;
+        self.names.borrow().find_extra(host.as_bytes())?;
         let reason = message!(
             "http.app-name-misdirected",
             "this name belongs to an app; configure your reverse proxy to keep the Host header"

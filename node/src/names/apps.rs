@@ -115,9 +115,16 @@ impl AppNames {
     pub(crate) fn find_host(&self, host: &[u8]) -> Option<NameTarget> {
         match label(host) {
             Some(label) => self.find(&label),
-            None if self.extra.is_empty() => None,
-            None => self.extra.get(&host_name(str::from_utf8(host).ok()?)).cloned(),
+            None => self.find_extra(host),
         }
+    }
+
+    /// Looks up a `Host` header among the extra names.
+    pub(crate) fn find_extra(&self, host: &[u8]) -> Option<NameTarget> {
+        if self.extra.is_empty() {
+            return None;
+        }
+        self.extra.get(&host_name(str::from_utf8(host).ok()?)).cloned()
     }
 
     /// Looks up a name returned by [`label`]. Returns `None` if the name does not belong to an app.

@@ -268,5 +268,22 @@ fn web_app_is_reachable_by_name_through_another_node() {
     assert!(restored.status.is_success(), "{}", restored.text());
     assert_eq!(bramble.app("shop")["web"]["port"], 30001);
     visit("shop", &["http://shop-home.local:8080"]);
-    visit("shop", &["-H", "Host: shop.lan", &second_pi]);
+    let echoed = visit("shop", &["-H", "Host: shop.lan", &second_pi]);
+
+    // A proxy that replaces `Host` can serve the portal at any name except a current or former extra name.
+    let settings = json!({"trusted_proxies": [echoed["x-forwarded-for"]]});
+    bramble.change("PUT", "/api/v1/gateway", &settings);
+    let page = format!("{second_pi}sign-in");
+    for (name, expected) in [
+        ("shop.lan", "421"),
+        ("blog.lan:8443", "421"),
+        ("portal.lan", "200"),
+        ("shop-home.local:8443", "200"),
+    ] {
+        let header = format!("X-Forwarded-Host: {name}");
+        bramble.wait(&format!("status {expected} at {name}"), || {
+            let status = curl(&["-o", "/dev/null", "-w", "%{http_code}", "-H", &header, &page]);
+            (status == expected).then_some(()).ok_or(status)
+        });
+    }
 }
