@@ -105,6 +105,12 @@ impl Watch {
         self
     }
 
+    /// Forgets everything that a new leader would not know.
+    fn elect(&mut self) {
+        self.tracker = Tracker::default();
+        self.leader.memory = LeaderMemory::new(&self.leader.state, self.leader.now());
+    }
+
     fn run(&mut self, seconds: u64) -> &mut Self {
         self.spend(ServicePhase::Running, seconds)
     }
@@ -132,13 +138,27 @@ fn crash_loop_has_one_alert_and_one_all_clear_despite_an_election() {
         let mut watch = Watch::new(Leader::with_shop());
         (0..8).for_each(|_| watch.crash_after(seconds));
         assert_contains(watch.leader.warnings(), "it ran out of memory");
-        watch.tracker = Tracker::default();
-        watch.leader.memory = LeaderMemory::new(&watch.leader.state, watch.leader.now());
+        watch.elect();
         (0..8).for_each(|_| watch.crash_after(seconds));
         let id = format!("app-{kind}:shop");
         assert!(watch.run(1).listed(&id).is_some(), "{seconds}");
         assert_eq!(watch.changes, [format!("+{id}")], "{seconds}");
         assert_eq!(watch.run(1500).changes[1..], [format!("-{id}")], "{seconds}");
+    }
+}
+
+#[test]
+fn crash_loop_has_one_alert_whenever_the_leader_changes() {
+    for seconds in [25, 62] {
+        for before in 1..8 {
+            let mut watch = Watch::new(Leader::with_shop());
+            for crashes in [before, 6, 6] {
+                (0..crashes).for_each(|_| watch.crash_after(seconds));
+                watch.elect();
+            }
+            let changes = &watch.run(seconds).changes;
+            assert_eq!(changes.len(), 1, "{seconds} s, {before} crashes: {changes:?}");
+        }
     }
 }
 
@@ -187,6 +207,9 @@ fn exited_service_is_a_problem_only_if_it_publishes_a_port() {
         ["+app-stopped:shop"]
     );
     assert_contains(watch.listed("app-stopped:shop").unwrap().text, "db has exited");
+    watch.elect();
+    assert_eq!(watch.spend(ServicePhase::Completed, 600).changes.len(), 1);
+    assert_eq!(watch.run(120).changes[1..], ["-app-stopped:shop"]);
 }
 
 #[test]

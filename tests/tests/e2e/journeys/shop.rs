@@ -37,6 +37,7 @@ volumes:
 
 const IMPORT: &str = "import sqlite3, sys; sqlite3.connect('/data/shop.db').executescript(sys.stdin.read())";
 const PRODUCTS: u32 = 5001;
+const EXTRA_NAME: &str = "shop.home.arpa";
 
 pub(super) fn journey(target: &Target) {
     let owner = Operator::new();
@@ -44,6 +45,7 @@ pub(super) fn journey(target: &Target) {
     owner.write_file("compose.yaml", COMPOSE);
     owner.succeeds("app up --name shop --no-wait");
     target.wait_for_app("shop", "running");
+    owner.succeeds(&format!("app names shop --port web:80 --add {EXTRA_NAME} --yes"));
 
     let rows = (0..PRODUCTS).map(|id| format!("INSERT INTO products VALUES ({id});\n"));
     let dump = format!(
@@ -65,6 +67,16 @@ pub(super) fn journey(target: &Target) {
     assert_stock(target);
 
     recover_in_the_portal(target);
+
+    // Earlier copies are on the same card, so they do not count as a backup.
+    let is_backup_advised = || owner.run("problems").out.contains("shop has not been backed up");
+    target.wait("the advice to make a backup", is_backup_advised);
+    target.send(
+        "POST",
+        "/api/v1/backup",
+        &json!({"passphrase": "green-otter-paper-violet"}),
+    );
+    target.wait("the advice to end", || !is_backup_advised());
 
     // The updates copied the volumes with an internal image, which users must not be offered.
     let images = target.get("/api/v1/images").to_string();
@@ -123,9 +135,13 @@ fn recover_in_the_portal(target: &Target) {
     browser.assert_no_errors("recovering the shop's data", &[]);
 }
 
-/// Checks that the shop has all its products.
+/// Checks that the shop has all its products, at both of its names.
 pub(super) fn assert_stock(target: &Target) {
     expect_products(target, PRODUCTS);
+    target.wait("the shop at its extra name", || {
+        let response = target.visitor().with("host", EXTRA_NAME).try_send("GET", "/", "");
+        response.is_some_and(|response| response.text() == format!("{PRODUCTS} products"))
+    });
 }
 
 fn expect_products(target: &Target, count: u32) {

@@ -28,6 +28,18 @@ fn activity(bramble: &Bramble) -> String {
     bramble.send("GET", "/api/v1/activity", &Value::Null).text()
 }
 
+/// Waits until a backup is advised for exactly these apps.
+#[track_caller]
+pub(super) fn expect_backup_advice(bramble: &Bramble, apps: &[&str]) {
+    let expected = Vec::from_iter(apps.iter().map(|app| json!(format!("app-not-backed-up:{app}"))));
+    bramble.wait(&format!("advice to back up {apps:?}"), || {
+        let list = bramble.send("GET", "/api/v1/problems", &Value::Null).json();
+        let advice = list["advice"].as_array().into_iter().flatten();
+        let is_expected = advice.map(|entry| &entry["id"]).eq(&expected);
+        is_expected.then_some(()).ok_or(list)
+    });
+}
+
 #[test]
 fn backup_and_restore_can_handle_each_app_separately() {
     let Some(bramble) = start_with_disk() else { return };
@@ -40,6 +52,16 @@ fn backup_and_restore_can_handle_each_app_separately() {
     bramble.exec(
         "wiki",
         "echo old >/data/page; touch /media/.film; chown 999 /media",
+    );
+
+    expect_backup_advice(&bramble, &["notes", "wiki"]);
+    // The computer that runs the test may have real problems, and only those affect the exit code.
+    let listed = operator.run("problems");
+    assert!(listed.out.contains("Advice"), "{listed:?}");
+    assert_eq!(
+        listed.code == 0,
+        listed.out.contains("No problems."),
+        "{listed:?}"
     );
 
     let [first, second] = back_up_twice(&bramble, &operator);
@@ -57,6 +79,13 @@ fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
         "{mistyped:?}"
     );
     operator.succeeds("backup --always-exclude wiki/media");
+    operator.write_file("named.bramble", "an earlier backup");
+    let named = back_up("named.bramble --exclude notes/data");
+    assert!(
+        named.code == 0 && named.err.contains("replaces named.bramble"),
+        "{named:?}"
+    );
+    expect_backup_advice(bramble, &["notes"]);
     let names = [(". --all-volumes", false), (".", true)].map(|(options, excludes)| {
         let result = back_up(options);
         assert_eq!(
@@ -67,12 +96,7 @@ fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
         result.out.split(' ').nth(1).unwrap().to_owned()
     });
     assert_ne!(names[0], names[1]);
-    operator.write_file("named.bramble", "an earlier backup");
-    let named = back_up("named.bramble --exclude notes/data");
-    assert!(
-        named.code == 0 && named.err.contains("replaces named.bramble"),
-        "{named:?}"
-    );
+    expect_backup_advice(bramble, &[]);
     assert!(activity(bramble).contains("It excludes these volumes: notes/data, wiki/media."));
     names
 }
@@ -120,6 +144,7 @@ fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) 
     );
     bramble.wait_for_status("notes", "running");
     bramble.wait_for_status("wiki", "stopped");
+    expect_backup_advice(bramble, &[]);
     assert!(
         bramble.app("wiki")["warnings"]
             .to_string()
@@ -145,6 +170,9 @@ fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) 
 
 fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator) {
     let root = bramble.lan.hosts[0].root();
+    // Start with an app that has never been backed up.
+    remove_app(bramble);
+    deploy(bramble, "notes", NOTES, 0);
     // The file exceeds the socket buffers, so the export cannot finish until the stick is mounted.
     bramble.exec("notes", "head -c 100M /dev/zero >/data/large");
     let settings = json!({"usb": true, "passphrase": PASSPHRASE});
@@ -162,6 +190,7 @@ fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator)
         activity(bramble).contains("but without these apps: notes.")
     });
     assert!(activity(bramble).contains("left out these apps: notes (its Pi stopped sending"));
+    expect_backup_advice(bramble, &["notes"]);
     let settings = bramble
         .send("GET", "/api/v1/backup/settings", &Value::Null)
         .json();
