@@ -77,7 +77,8 @@ pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
         ),
         message!(
             "nodes.controller-lost-fix",
-            "Recover the bramble on another Pi, which may have a copy. If none has, reflash the card \
+            "Recover the bramble on another Pi, which may have a copy, and then select “Replace this Pi” \
+             for this one. If no Pi has a copy, reflash the card \
              and restore a backup in the portal or with `bramble restore`. The damaged data is in {path}.",
             path = directory.display()
         ),

@@ -23,13 +23,14 @@ use crate::{
 const NO_SPARE: &str = ProblemKind::NoSpareController.as_str();
 
 /// The problems that suggest a failing card.
-const CARD_FAULTS: [ProblemKind; 6] = [
+const CARD_FAULTS: [ProblemKind; 7] = [
     ProblemKind::CardReadOnly,
     ProblemKind::RootReadOnly,
     ProblemKind::CardErrors,
     ProblemKind::CardWorn,
     ProblemKind::CardStalls,
     ProblemKind::ControllerDamaged,
+    ProblemKind::ControllerLost,
 ];
 
 /// The problems that the alert about a read-only card also covers.
