@@ -134,6 +134,8 @@ impl Nodes {
 
     /// Creates groups of the given sizes. Each node has only its own group as peers.
     pub fn in_groups(groups: &[usize], card: &str) -> Self {
+        let (_, problems) = api::settings::file::read(card);
+        assert!(problems.is_empty(), "{problems:?}");
         let outside = runtime();
         let listener = outside.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let replica = listener.local_addr().unwrap();

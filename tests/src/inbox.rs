@@ -99,6 +99,18 @@ impl Inbox {
         self.received.lock().heartbeats
     }
 
+    /// Returns the problems in all notifications, each with its notification's `status`.
+    pub fn notices(&self) -> Vec<Value> {
+        let mut notices = Vec::new();
+        for message in &self.received.lock().messages {
+            for mut notice in message["problems"].as_array().cloned().unwrap_or_default() {
+                notice["status"] = message["status"].clone();
+                notices.push(notice);
+            }
+        }
+        notices
+    }
+
     /// Summarises each notification as its status and problem ids, such as `resolved node-lost:pi-1`. Hardware problems
     /// of the computer that runs the tests are omitted.
     pub fn messages(&self) -> Vec<String> {

@@ -12,6 +12,7 @@
 //! - [`reserved`]: addresses for the programs that a test starts
 //! - [`preload`]: replacements for system calls
 //! - [`inbox`]: a server that receives notifications
+//! - [`advice`]: an admin who follows the advice in problems and alerts
 //! - [`rogue`]: a server that impersonates a bramble
 //! - [`linearizable`]: clients of the key-value store, and a check of their results
 //! - [`loops`], [`plot`]: call loops that trigger autoscaling, and a chart of the result
@@ -21,6 +22,7 @@
 //! Each test may run in a separate process. Use `fixtures::lock` instead of a static `Mutex`, and [`reserved`] instead of a
 //! counter for ports.
 
+pub mod advice;
 pub mod apps;
 pub mod browser;
 pub mod capped;

@@ -25,7 +25,16 @@ fn key() -> PassphraseKey {
 
 /// Returns a backup file with this content.
 pub fn seal_backup(content: &[u8]) -> Vec<u8> {
-    let result = Sealer::begin(&key(), "name".to_owned(), "content".to_owned());
+    seal_backup_with(key().salt, *key().key, content)
+}
+
+/// Like [`seal_backup`], but with a key that the caller has derived from a passphrase and `salt`.
+pub fn seal_backup_with(salt: [u8; 16], key: [u8; 32], content: &[u8]) -> Vec<u8> {
+    let key = PassphraseKey {
+        salt,
+        key: key.into(),
+    };
+    let result = Sealer::begin(&key, "name".to_owned(), "content".to_owned());
     let (mut sealer, head) = result.expect("the system has random numbers");
     [head, sealer.add(content), sealer.finish()].concat()
 }

@@ -66,6 +66,11 @@ impl Nodes {
         self.nodes[node].engine.set_reachable(false);
     }
 
+    /// Sets whether a node's engine finds a firewall between its replicas and the gateway.
+    pub fn block_gateway(&self, node: usize, is_blocked: bool) {
+        self.nodes[node].engine.lock().is_gateway_blocked = is_blocked;
+    }
+
     /// Prevents a node's controller from restarting.
     pub fn break_controller(&self, node: usize) {
         let lock = self.nodes[node].folder.join("raft/lock");

@@ -80,7 +80,6 @@ fn first_program(folder: &Path) -> Program {
 /// addresses.
 pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeEngine) -> NodeConfig {
     let (settings, problems) = file::read(card);
-    assert!(problems.is_empty(), "{problems:?}");
     NodeConfig {
         invocations: None,
         state: folder.to_owned(),
@@ -92,7 +91,7 @@ pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeE
         peers: Vec::new(),
         network: Network::default(),
         multicast: false,
-        settings_problems: Vec::new(),
+        settings_problems: problems.iter().map(ToString::to_string).collect(),
         fast_start: true,
         plugs: None,
         virtual_board: Some(VirtualBoard {

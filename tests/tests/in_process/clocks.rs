@@ -15,17 +15,17 @@ use tests::{
 const PATH: &str = "/api/v1/clock";
 const UPTIME_MS: u64 = 200_000;
 
-fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     since_1970.as_millis().try_into().unwrap()
 }
 
-fn set_time_request(time_ms: u64) -> Value {
+pub(crate) fn set_time_request(time_ms: u64) -> Value {
     json!({"time": Timestamp::from_millis(time_ms).to_rfc3339()})
 }
 
 /// Makes a node's simulated machine report that it has not reached a time server.
-fn make_unsynchronised(nodes: &Nodes, node: usize, has_service: bool) {
+pub(crate) fn make_unsynchronised(nodes: &Nodes, node: usize, has_service: bool) {
     nodes.set_available_memory(node, 800);
     let machine = nodes.machine(node);
     fs::write(machine.join("proc/uptime"), "200.00 1.00\n").unwrap();
@@ -43,7 +43,7 @@ fn start(nodes: &mut Nodes, count: usize) {
 }
 
 /// Simulates `bramble-clock.service` handling a node's request, and returns the time that the service would have set.
-fn serve(nodes: &Nodes, node: usize) -> Option<u64> {
+pub(crate) fn serve(nodes: &Nodes, node: usize) -> Option<u64> {
     let folder = nodes.machine(node).join("run/bramble-clock");
     let request = fs::read_dir(folder.join("asked")).ok()?.next()?.unwrap();
     fs::write(folder.join("set"), "").unwrap();

@@ -8,6 +8,7 @@
 )]
 
 mod admission;
+mod advice;
 mod alerts;
 mod backup;
 mod building;

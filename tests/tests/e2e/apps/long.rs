@@ -5,7 +5,7 @@ mod recovery;
 use std::{fs, process::Command};
 
 use serde_json::{Value, json};
-use tests::apps::Bramble;
+use tests::{apps::Bramble, hosts::Host};
 
 use super::{FILES, deploy, has_docker, post, start, wait_for_one_copy};
 
@@ -165,8 +165,30 @@ fn draining_a_node_moves_its_app_to_another_node() {
     assert_eq!(bramble.exec("files", "cat /data/note"), "kept");
 }
 
+/// Gives a host a card of 1 GiB, before it starts.
+pub(super) fn small_card(host: &Host) {
+    // Docker and the node run in different mount namespaces, so mount the small card image in both.
+    let folder = host.folder().display();
+    let mount = format!("mountpoint -q {folder}/state || mount -o loop {folder}/card {folder}/state");
+    let format = format!("mkdir {folder}/state && mkfs.ext4 -q {folder}/card 1G && {mount}");
+    assert!(
+        Command::new("sh")
+            .args(["-c", &format])
+            .status()
+            .unwrap()
+            .success()
+    );
+    host.run(&mount);
+}
+
 /// Unmounts a folder when the test ends.
-struct Mounted(String);
+pub(super) struct Mounted(String);
+
+impl Mounted {
+    pub(super) fn card_of(host: &Host) -> Self {
+        Self(format!("{}/state", host.folder().display()))
+    }
+}
 
 impl Drop for Mounted {
     fn drop(&mut self) {
@@ -220,24 +242,10 @@ fn app_that_fills_the_sd_card_is_stopped_to_protect_the_controller() {
     if !has_docker() {
         return;
     }
-    // Docker and the node run in different mount namespaces, so mount the small card image in both.
-    let small_card = |host: &tests::hosts::Host| {
-        let folder = host.folder().display();
-        let mount = format!("mountpoint -q {folder}/state || mount -o loop {folder}/card {folder}/state");
-        let format = format!("mkdir {folder}/state && mkfs.ext4 -q {folder}/card 1G && {mount}");
-        assert!(
-            Command::new("sh")
-                .args(["-c", &format])
-                .status()
-                .unwrap()
-                .success()
-        );
-        host.run(&mount);
-    };
     let Some(bramble) = Bramble::start_with(2, small_card) else {
         return;
     };
-    let _cards = [0, 1].map(|host| Mounted(format!("{}/state", bramble.lan.hosts[host].folder().display())));
+    let _cards = [0, 1].map(|host| Mounted::card_of(&bramble.lan.hosts[host]));
     bramble.push("tools");
     outgrown_standby_copy_stops_no_app(&bramble);
     let hog = FILES.replace(

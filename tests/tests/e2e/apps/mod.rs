@@ -1,6 +1,7 @@
 //! Tests apps that run real server software. Each host has its own Docker Engine and network namespace.
 
 mod access;
+mod advice;
 mod backup;
 mod comparison;
 mod guestbook;

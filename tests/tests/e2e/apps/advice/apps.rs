@@ -1,0 +1,132 @@
+//! Apps that fail, and apps whose data is at risk.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use tests::{
+    advice::{Cleared, Owner, Row},
+    apps::Bramble,
+    hosts::Software,
+};
+
+use super::leave_free;
+use crate::apps::{
+    FILES, Operator, deploy, has_docker,
+    long::{Mounted, small_card},
+    sign_in, start_with_operator,
+};
+
+const APP: &str = "/api/v1/apps/files";
+
+fn start(row: Row) -> Option<(Owner<Bramble>, Operator)> {
+    let (bramble, operator) = start_with_operator()?;
+    Some((Owner::new(row, bramble), operator))
+}
+
+/// Starts hosts with small cards, and the app on the first one.
+fn start_on_small_cards(row: Row, hosts: usize) -> Option<(Owner<Bramble>, Vec<Mounted>)> {
+    let bramble = has_docker().then(|| Bramble::start_with(hosts, small_card))??;
+    let cards = bramble.lan.hosts.iter().map(Mounted::card_of).collect();
+    bramble.push("tools");
+    deploy(&bramble, "files", FILES, 0);
+    Some((Owner::new(row, bramble), cards))
+}
+
+/// Adds a setting to the app's service.
+fn files_with(setting: &str) -> String {
+    FILES.replace("    stop_signal", &format!("    {setting}\n    stop_signal"))
+}
+
+/// Deploys `compose` with a command that prints an error and runs `ending`, and finds that error in the logs.
+fn diagnose(row: Row, compose: &str, ending: &str) -> Option<Owner<Bramble>> {
+    let (mut owner, operator) = start(row)?;
+    let broken = compose.replace(
+        "[sleep, infinity]",
+        &format!("[sh, -c, 'echo wrong command; {ending}']"),
+    );
+    owner.request("PUT", APP, &json!({"compose": broken}));
+    owner.sees_problem();
+    owner.wait("the cause in the logs", |_| {
+        operator
+            .succeeds("app logs files")
+            .contains("wrong command")
+            .then_some(())
+    });
+    Some(owner)
+}
+
+pub(super) fn failing_service(row: Row) -> Option<Cleared> {
+    let mut owner = diagnose(row, FILES, "exit 3")?;
+    owner.request("PUT", APP, &json!({"compose": FILES}));
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn exited_published_service(row: Row) -> Option<Cleared> {
+    let helper =
+        "services:\n  helper: {image: 'debian-tools:test', command: [sleep, 1d], stop_signal: SIGKILL}";
+    let compose = files_with("ports: ['8000:80']").replace("services:", helper);
+    let mut owner = diagnose(row, &compose, "exit 0")?;
+    owner.request("PUT", APP, &json!({"compose": compose}));
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn repeated_crashes(row: Row) -> Option<Cleared> {
+    let mut owner = diagnose(row, &files_with("restart: unless-stopped"), "sleep 62; exit 3")?;
+    owner.request("POST", &format!("{APP}/stop"), &Value::Null);
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn no_room_for_an_update(row: Row) -> Option<Cleared> {
+    let (mut owner, _cards) = start_on_small_cards(row, 1)?;
+    let operator = Operator::new();
+    sign_in(&operator, &owner.pis, 0);
+    owner
+        .pis
+        .exec("files", "head -c 100000000 /dev/urandom >/data/large");
+    let docker = |arguments: &[&str]| owner.pis.engine(0).docker(arguments).unwrap();
+    let container = docker(&["create", "debian-tools:test"]);
+    docker(&["commit", "--change=ENV VERSION=2", &container, "files:2"]);
+    operator.write_file("compose.yaml", &FILES.replace("debian-tools:test", "files:2"));
+    operator.succeeds("app up --name files");
+    let copy = owner.wait("the earlier copy", |owner| {
+        let apps = owner.request("GET", "/api/v1/apps", &Value::Null);
+        apps["kept"][0]["id"].as_str().map(str::to_owned)
+    });
+    // The app keeps running, because its node holds another 64 MiB of the card's reserve in a file.
+    leave_free(&owner.pis.lan.hosts[0], 250);
+    owner.sees_problem();
+    operator.succeeds(&format!("app volumes --delete {copy}"));
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn no_room_for_a_standby(row: Row) -> Option<Cleared> {
+    let (mut owner, _cards) = start_on_small_cards(row, 2)?;
+    let standby = json!({"node": owner.pis.name(1), "every_minutes": 1});
+    owner.request("PUT", &format!("{APP}/standby"), &standby);
+    owner.wait("the first standby copy", |owner| {
+        owner.pis.app("files")["standby"]["age_seconds"].as_u64()
+    });
+    let ballast = leave_free(&owner.pis.lan.hosts[1], 200);
+    owner.sees_problem();
+    fs::remove_file(ballast).unwrap();
+    Some(owner.sees_it_clear())
+}
+
+/// No alert is due in the first hour.
+pub(super) fn no_backup_yet(row: Row) -> Option<Cleared> {
+    let (mut owner, operator) = start(row)?;
+    deploy(&owner.pis, "files", FILES, 0);
+    owner.sees_problem();
+    assert!(operator.succeeds("problems").contains(row.advice));
+    owner.downloads_backup();
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn app_name_in_use(row: Row) -> Option<Cleared> {
+    let (mut owner, _) = start(row)?;
+    let _device = owner.pis.lan.resolver(Software::Avahi, "files-bramble");
+    deploy(&owner.pis, "files", &files_with("ports: ['8000:80']"), 0);
+    owner.sees_problem();
+    owner.request("PUT", "/api/v1/local-name", &json!({"name": "shed"}));
+    Some(owner.sees_it_clear())
+}
