@@ -14,6 +14,7 @@ pub mod encoding;
 
 pub mod access;
 pub mod apps;
+pub mod backoff;
 pub mod backup;
 pub mod clocks;
 pub mod doctor;

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::{
     Message, MessageId, NodeId,
+    backoff::Backoff,
     leader::sync::PROBLEM_PREFIX,
     memory::{
         Obstacle,
@@ -36,7 +37,7 @@ const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
 
 /// The initial and maximum delay before asking the leader again whether the function can run. Asking again is
 /// necessary, because the leader may respond before it has tried to place a replica.
-const QUERY_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const QUERY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
 
 /// The time limit for the leader's response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -177,7 +178,7 @@ impl Inner {
 
     /// Waits until the leader reports why the function cannot run.
     async fn problem(&self, entry: &Entry) -> Message {
-        let (mut pause, mut next_pause) = (FIRST_QUERY_DELAY, QUERY_BACKOFF.0);
+        let (mut pause, mut next_pause) = (FIRST_QUERY_DELAY, QUERY_BACKOFF.first);
         loop {
             let since = Instant::now();
             sleep(pause).await;
@@ -191,7 +192,7 @@ impl Inner {
             if let Some((_, Some(problem))) = &*cached {
                 return problem.clone();
             }
-            (pause, next_pause) = (next_pause, (next_pause * 2).min(QUERY_BACKOFF.1));
+            (pause, next_pause) = (next_pause, QUERY_BACKOFF.after(next_pause));
         }
     }
 

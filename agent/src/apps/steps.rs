@@ -8,13 +8,14 @@ use api::{
         Condition, Restart, Service,
         sync::{Crashes, ServicePhase},
     },
+    backoff::Backoff,
     message,
 };
 
 use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
 
 /// The initial and maximum delay before a restart.
-const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// The restart backoff is reset once a container has run for this long.
 const STABLE_RUN: Duration = Duration::from_secs(60);
@@ -79,10 +80,7 @@ impl History {
 
     /// Returns the remaining delay before the next attempt.
     fn backoff(&self, now: Duration) -> Duration {
-        let pause = BACKOFF
-            .0
-            .saturating_mul(1 << self.failures.saturating_sub(1).min(8))
-            .min(BACKOFF.1);
+        let pause = BACKOFF.nth(self.failures.saturating_sub(1));
         self.ended
             .map_or(Duration::ZERO, |ended| (ended + pause).saturating_sub(now))
     }

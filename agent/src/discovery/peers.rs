@@ -12,6 +12,7 @@ use std::{
 
 use api::{
     NodeId,
+    backoff::Backoff,
     nodes::join::{Announcement, Sighting},
     settings::file::Peer,
 };
@@ -164,12 +165,8 @@ impl PeerEntry {
             }
             // Keep polling a missing node, because it may be switched on at any time, but poll less often the longer it
             // has been missing.
-            sleep(
-                pause
-                    .saturating_mul(1 << misses.saturating_sub(MAX_MISSES).min(8))
-                    .min(MAX_POLL_INTERVAL.max(pause)),
-            )
-            .await;
+            let backoff = Backoff::new(pause, MAX_POLL_INTERVAL.max(pause));
+            sleep(backoff.nth(misses.saturating_sub(MAX_MISSES))).await;
         }
     }
 

@@ -7,6 +7,7 @@ use std::{
 };
 
 use api::{
+    backoff::Backoff,
     encoding::versioned::{decode, encode},
     functions::source::{KeptFiles, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles},
     message,
@@ -166,15 +167,15 @@ async fn retry<F: Future<Output = Option<(StatusCode, KeptFiles)>>>(
     mut attempt: impl FnMut() -> F,
     longest: Duration,
 ) -> KeptFiles {
-    let mut pause = PAUSE;
+    let mut pause = Duration::ZERO;
     loop {
-        pause = pause.min(match attempt().await {
+        let max = match attempt().await {
             Some((StatusCode::SERVICE_UNAVAILABLE | StatusCode::INSUFFICIENT_STORAGE, _)) => longest,
             Some((_, kept)) => return kept,
             None => MAX_PAUSE,
-        });
+        };
+        pause = Backoff::new(PAUSE, max).after(pause);
         sleep(pause).await;
-        pause *= 2;
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use api::{Message, NodeId, message, text::hex};
+use api::{Message, NodeId, backoff::Backoff, message, text::hex};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use sha2::{Digest, Sha256};
@@ -28,7 +28,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_FAILURES: u32 = 8;
 
 /// The initial and maximum delay after a failure. The delay doubles each time.
-const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const RETRY_DELAYS: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// The delay before retrying a node that is busy sending the image to others.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
@@ -258,13 +258,7 @@ async fn feed_all(
             return Err(FeedError::GaveUp(reason));
         }
         info!(why = %reason, at = sent, "copying an image was interrupted");
-        sleep(
-            RETRY_DELAYS
-                .0
-                .saturating_mul(1 << failures.min(16))
-                .min(RETRY_DELAYS.1),
-        )
-        .await;
+        sleep(RETRY_DELAYS.nth(failures)).await;
     }
 }
 

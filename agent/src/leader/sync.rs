@@ -7,6 +7,7 @@ use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, NodeVitals,
+    backoff::Backoff,
     encoding::versioned,
     functions::images::Holdings,
     leader::{
@@ -48,7 +49,7 @@ use crate::{
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
-const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+const RETRY_DELAYS: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// How long an unresponsive controller is skipped. This gives the other controllers time to elect a leader. The skipped
 /// controller must be retried eventually, because the others may never find a leader. For example, the controller on a
@@ -58,7 +59,7 @@ const SKIP_FOR: Duration = SILENCE;
 /// The initial and maximum delay before an open sync request is replaced again with a newer one. The first replacement
 /// is immediate. The delay then doubles until a response arrives, so that a slow leader gets time to respond even if
 /// this node's state changes constantly.
-const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), BRIEF_WAIT);
+const REPLACE_AFTER: Backoff = Backoff::new(Duration::from_millis(3), BRIEF_WAIT);
 
 /// How long a newly admitted node tries to reach the leader before its screen reports the problem.
 const JOIN_WARNING_DELAY: Duration = Duration::from_secs(15);
@@ -162,7 +163,7 @@ impl SyncLoop {
             shows_join_problem: false,
             next_controller: 0,
             is_disconnected: false,
-            retry_delay: RETRY_DELAYS.0,
+            retry_delay: RETRY_DELAYS.first,
             replace_after: Duration::ZERO,
             pace: tick::Pace::one_in(TIME_DIVISOR),
         }
@@ -174,7 +175,7 @@ impl SyncLoop {
             // The first report includes facts about the node's Python interpreter. Keep the heartbeat going while they
             // are collected, because Python is slow to start on a busy Pi.
             let mut python = tokio::task::spawn_blocking(packages::facts);
-            while !stop.is_cancelled() && timeout(RETRY_DELAYS.1, &mut python).await.is_err() {
+            while !stop.is_cancelled() && timeout(RETRY_DELAYS.max, &mut python).await.is_err() {
                 heartbeat.beat();
             }
         }
@@ -185,17 +186,17 @@ impl SyncLoop {
                 exchange = self.exchange() => exchange,
             };
             match exchange {
-                Exchange::Resend => {
-                    self.replace_after = (self.replace_after * 2).clamp(REPLACE_AFTER.0, REPLACE_AFTER.1)
+                Exchange::Resend => self.replace_after = REPLACE_AFTER.after(self.replace_after),
+                Exchange::Synced => {
+                    (self.retry_delay, self.replace_after) = (RETRY_DELAYS.first, Duration::ZERO)
                 }
-                Exchange::Synced => (self.retry_delay, self.replace_after) = (RETRY_DELAYS.0, Duration::ZERO),
                 Exchange::Finished => return stop.cancelled().await,
                 Exchange::Retry => {
                     tokio::select! {
                         () = stop.cancelled() => return,
                         () = sleep(self.retry_delay) => {}
                     }
-                    self.retry_delay = (self.retry_delay * 2).min(RETRY_DELAYS.1);
+                    self.retry_delay = RETRY_DELAYS.after(self.retry_delay);
                 }
             }
         }

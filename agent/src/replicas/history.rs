@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{Message, functions::spec::Probe, leader::sync::Phase, message};
+use api::{Message, backoff::Backoff, functions::spec::Probe, leader::sync::Phase, message};
 
 use super::ProbeKind;
 use crate::{
@@ -37,7 +37,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// Returns the delay after this many consecutive failures. It starts at one second, and doubles each time.
 pub(super) fn backoff(failures: u32) -> Duration {
-    Duration::from_secs(1 << failures.saturating_sub(1).min(10)).min(MAX_BACKOFF)
+    Backoff::new(Duration::from_secs(1), MAX_BACKOFF).nth(failures.saturating_sub(1))
 }
 
 /// The failure counters from before a recent failure. They are restored if an engine outage turns out to be the cause.

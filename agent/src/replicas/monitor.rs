@@ -4,6 +4,7 @@ use std::{net::IpAddr, pin::pin, sync::Arc, time::Duration};
 
 use api::{
     Message, ToMessage,
+    backoff::Backoff,
     memory::tuning::{BUSY_CHECK, ENGINE_LATE},
     message,
 };
@@ -27,11 +28,8 @@ const LIST_INTERVAL: Duration = Duration::from_secs(15);
 /// The time limit for listing the replicas. If it expires, the engine is considered unreachable.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The initial delay before reconnecting to the engine. It doubles each time.
-const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// The longest delay before a failed request to the engine is repeated.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The delay before a failed request to the engine is repeated.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
 
 /// The time between checks of the host's firewall.
 const FIREWALL_INTERVAL: Duration = Duration::from_secs(30);
@@ -68,7 +66,7 @@ impl<E: Engine> Monitor<E> {
 
     /// Lists the replicas whenever they may have changed. Never returns.
     pub(super) async fn watch_replicas(&self, bridge: &watch::Sender<Option<IpAddr>>) {
-        let mut retry_delay = MIN_RETRY_DELAY;
+        let mut retry_delay = RETRY.first;
         loop {
             let mut pause = LIST_INTERVAL;
             if let Err(error) = self.list(bridge).await {
@@ -79,9 +77,9 @@ impl<E: Engine> Monitor<E> {
                 }
                 self.replicas.lock().mark_engine_lost();
                 pause = retry_delay;
-                retry_delay = (retry_delay * 2).min(MAX_RETRY_DELAY);
+                retry_delay = RETRY.after(retry_delay);
             } else {
-                retry_delay = MIN_RETRY_DELAY;
+                retry_delay = RETRY.first;
             }
             self.replicas.wake_reconciler();
             tokio::select! {
@@ -130,7 +128,7 @@ impl<E: Engine> Monitor<E> {
                 Some(request) = requests.recv() => pending.push(request),
                 () = self.list_images_now.notified() => {}
                 () = self.engine.images_changed() => {}
-                () = sleep(MAX_RETRY_DELAY), if has_failed => {}
+                () = sleep(RETRY.max), if has_failed => {}
             }
             pending.extend(std::iter::from_fn(|| requests.try_recv().ok()));
             if !self.is_open() {
@@ -186,7 +184,7 @@ impl<E: Engine> Monitor<E> {
         let mut answered = pin!(async {
             while !matches!(timeout(LIST_TIMEOUT, self.engine.ping()).await, Ok(Ok(()))) {
                 self.list_now.notify_one();
-                sleep(MIN_RETRY_DELAY).await;
+                sleep(RETRY.first).await;
             }
         });
         if timeout(ENGINE_LATE, &mut answered).await.is_err() {

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use api::nodes::sensors::Severity;
+use api::{backoff::Backoff, nodes::sensors::Severity};
 
 use super::Notice;
 use crate::time::Moment;
 
-/// The retry delay after the first failure. Each further failure doubles the delay, up to [`MAX_RETRY`].
-const FIRST_RETRY: Duration = Duration::from_secs(5);
-const MAX_RETRY: Duration = Duration::from_mins(1);
+/// The delay after a failed delivery.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(1));
 
 /// The longest retry delay that a notification service can request.
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
@@ -45,7 +44,7 @@ impl Pacing {
 
     /// Records a failed delivery, and any retry delay that the notification service requested.
     pub fn failed(&mut self, retry_after: Option<Duration>, now: Moment) {
-        self.backoff = (self.backoff * 2).clamp(FIRST_RETRY, MAX_RETRY);
+        self.backoff = RETRY.after(self.backoff);
         self.retry_at = now.after(
             retry_after
                 .unwrap_or_default()

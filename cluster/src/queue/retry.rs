@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use api::{FunctionSpec, Message, message, text::duration};
+use api::{FunctionSpec, Message, backoff::Backoff, message, text::duration};
 
 /// The statuses that are retried by default. They mean that the function or its node was busy or broken.
 const DEFAULT_CODES: [u16; 6] = [408, 429, 500, 502, 503, 504];
@@ -85,8 +85,8 @@ impl RetryPolicy {
                 status = response.status
             ));
         }
-        let doubled = self.min_wait.saturating_mul(1 << (attempts - 1).min(16));
+        let wait = Backoff::new(self.min_wait, self.max_wait).nth(attempts - 1);
         let requested = response.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
-        Verdict::Retry(doubled.min(self.max_wait).max(requested))
+        Verdict::Retry(wait.max(requested))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, Timestamp, message, queue::events::EventKind};
+use api::{FunctionName, Message, Timestamp, backoff::Backoff, message, queue::events::EventKind};
 
 use crate::{
     functions::Function,
@@ -100,7 +100,7 @@ impl Announced {
     /// Returns whether to record now that the function has recovered.
     pub(super) fn recover(&mut self, now: Moment) -> bool {
         if self.is_failing {
-            self.pause = (self.pause * 2).clamp(REPEAT_WINDOW, MAX_PAUSE);
+            self.pause = Backoff::new(REPEAT_WINDOW, MAX_PAUSE).after(self.pause);
             self.quiet_until = now.after(self.pause);
         }
         std::mem::take(&mut self.is_failing)

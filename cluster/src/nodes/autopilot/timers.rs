@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::NodeId;
+use api::{NodeId, backoff::Backoff};
 
 use super::{ABSENCE_TIMEOUT, Membership};
 use crate::time::Moment;
@@ -17,7 +17,7 @@ pub const LEARNER_TIMEOUT: Duration = Duration::from_secs(120);
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The initial and maximum delay before retrying a node that failed to catch up. The delay doubles with each failure.
-const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(120), Duration::from_secs(3600));
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(3600));
 
 /// How long a node must be back after its first absence before it can become a controller. This is short, because the
 /// bramble may depend on a single voter in the meantime.
@@ -25,7 +25,7 @@ const FIRST_SETTLING: Duration = Duration::from_secs(2);
 
 /// The initial and maximum time that a repeatedly absent node must be back before it can become a controller. The
 /// initial time applies after the second absence, and doubles with each further absence.
-const SETTLING: (Duration, Duration) = (Duration::from_secs(32), Duration::from_secs(900));
+const SETTLING: Backoff = Backoff::new(Duration::from_secs(32), Duration::from_secs(900));
 
 /// A node's absences are forgotten once it has been up for this long.
 const FORGET_ABSENCES_AFTER: Duration = Duration::from_secs(3600);
@@ -89,7 +89,7 @@ impl EligibilityTimers {
             let is_postponed = self.is_set_aside(*id, now);
             if now.since(since) >= LEARNER_TIMEOUT && !is_postponed {
                 let before = self.set_aside.get(id).map(|aside| aside.backoff);
-                let backoff = before.map_or(RETRY_BACKOFF.0, |backoff| (backoff * 2).min(RETRY_BACKOFF.1));
+                let backoff = RETRY_BACKOFF.after(before.unwrap_or_default());
                 let until = now.after(backoff);
                 self.set_aside.insert(*id, PostponedNode { until, backoff });
                 self.learning.insert(*id, new);
@@ -125,7 +125,7 @@ impl EligibilityTimers {
                 };
                 let record = self.returns.entry(id).or_insert(new);
                 if record.returned_at.take().is_some() {
-                    record.settling = (record.settling * 2).clamp(SETTLING.0, SETTLING.1);
+                    record.settling = SETTLING.after(record.settling);
                 }
             }
             None => {

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
     FunctionName, Message,
+    backoff::Backoff,
     functions::images::{ImageFacts, Reference},
     message,
 };
@@ -35,7 +36,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(5);
 const MAX_CONCURRENT_LOOKUPS: usize = 4;
 
 /// The initial and maximum delay before a failed request is retried.
-const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
+const RETRY_DELAYS: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(120));
 
 /// The longest retry delay that is honoured when a registry reports a rate limit. Docker Hub's rate limit uses a
 /// six-hour window.
@@ -325,11 +326,7 @@ fn pause(earlier_attempts: u32, error: Option<&RegistryError>) -> Duration {
         Some(RegistryError::RateLimited { pause, .. }) => pause.unwrap_or_default().min(MAX_REQUESTED_PAUSE),
         _ => Duration::ZERO,
     };
-    RETRY_DELAYS
-        .0
-        .saturating_mul(1 << earlier_attempts.min(16))
-        .min(RETRY_DELAYS.1)
-        .max(requested)
+    RETRY_DELAYS.nth(earlier_attempts).max(requested)
 }
 
 /// Returns the message for a failed look-up, with a suggested fix.
@@ -401,7 +398,7 @@ mod tests {
     fn retry_delay_doubles_up_to_two_minutes() {
         let seconds: Vec<u64> = (0..8).map(|attempts| pause(attempts, None).as_secs()).collect();
         assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 120, 120]);
-        assert_eq!(pause(u32::MAX, None), RETRY_DELAYS.1);
+        assert_eq!(pause(u32::MAX, None), RETRY_DELAYS.max);
     }
 
     #[test]

@@ -39,7 +39,7 @@ use super::{DockerEngine, containers::label, labels, usage};
 use crate::engine::{EngineError, SandboxStock, StartPolicy, VacantSandbox, sandbox_kind};
 pub(crate) use folder::write_through;
 use parent::Parent;
-use pool::Backoff;
+use pool::Failures;
 
 /// This node's sandboxes. After a restart, the agent rebuilds this state from Docker and from the sandboxes' folders.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ struct Inventory {
     assigned: HashMap<String, Occupant>,
     /// The sandboxes that have a [`Claim`], by key, with the replica that is entering or leaving, if any.
     claimed: HashMap<String, Option<Tenancy>>,
-    backoff: Backoff,
+    backoff: Failures,
     /// The kind of the latest refill, and a token that is cancelled when it ends. The first start that needs it takes it.
     refill: Option<(SandboxKind, CancellationToken)>,
     /// Whether the sandboxes of the previous agent have been adopted.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, io, time::Duration};
 
 use api::{
     ToMessage,
+    backoff::Backoff,
     functions::sandboxes::{Pool, SandboxKind},
 };
 use bollard::models::ContainerCreateBody;
@@ -18,27 +19,24 @@ use crate::engine::{
     packages_for_image,
 };
 
-/// The delay after a first failure to create a sandbox. Every attempt writes to the card, so it doubles each time.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-
-/// The longest delay after such a failure.
-const LAST_RETRY: Duration = Duration::from_secs(1800);
+/// The delay after a failure to create a sandbox. Every attempt writes to the card, so it doubles each time.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(1800));
 
 /// The path at which a sandbox sees [`folder::CONTROL`].
 const CONTROL: &str = "/run/sandbox";
 
 /// The time of the next attempt and the current retry delay, for each sandbox kind that has failed.
 #[derive(Debug, Default)]
-pub(super) struct Backoff(BTreeMap<SandboxKind, (Instant, Duration)>);
+pub(super) struct Failures(BTreeMap<SandboxKind, (Instant, Duration)>);
 
-impl Backoff {
+impl Failures {
     /// Records a failure, and returns whether it is the first in a series.
     pub(super) fn fail(&mut self, kind: &SandboxKind, now: Instant) -> bool {
-        self.0.retain(|_, (until, _)| now < *until + LAST_RETRY);
+        self.0.retain(|_, (until, _)| now < *until + RETRY.max);
         let pause = match self.0.get(kind) {
             Some((until, _)) if now < *until => return false,
-            Some((_, pause)) => (*pause * 2).min(LAST_RETRY),
-            None => FIRST_RETRY,
+            Some((_, pause)) => RETRY.after(*pause),
+            None => RETRY.first,
         };
         self.0.insert(kind.clone(), (now + pause, pause)).is_none()
     }
@@ -208,17 +206,17 @@ mod tests {
 
     #[test]
     fn retry_delay_doubles_separately_for_each_sandbox_kind() {
-        let (mut backoff, now) = (Backoff::default(), Instant::now());
+        let (mut backoff, now) = (Failures::default(), Instant::now());
         let shell = SandboxKind {
             runtime: api::functions::source::Runtime::Shell,
             ..SandboxKind::for_lessons()
         };
         assert_eq!(
-            [now, now, now + FIRST_RETRY].map(|at| backoff.fail(&shell, at)),
+            [now, now, now + RETRY.first].map(|at| backoff.fail(&shell, at)),
             [true, false, false]
         );
         assert!(backoff.fail(&SandboxKind::for_lessons(), now));
-        let failing: Vec<_> = backoff.failing(now + FIRST_RETRY).collect();
-        assert_eq!(failing, [(&shell, 2 * FIRST_RETRY)]);
+        let failing: Vec<_> = backoff.failing(now + RETRY.first).collect();
+        assert_eq!(failing, [(&shell, 2 * RETRY.first)]);
     }
 }
