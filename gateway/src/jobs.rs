@@ -13,10 +13,11 @@ use std::{
 use api::{FunctionName, ReplicaId, jobs::MAX_ITEM_BYTES, message};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, uri::PathAndQuery};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::LengthLimitError;
 use http1::{Headers, name::CONTENT_TYPE};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+use transport::read_body;
 
 use crate::{
     Caller, Delay, Gateway, NestedCall,
@@ -254,11 +255,11 @@ async fn read(response: responses::BoxedResponse, item_type: &str) -> Result<Ite
     }
     let content_type = response.headers.get(CONTENT_TYPE).unwrap_or(item_type.as_bytes());
     let content_type = String::from_utf8_lossy(content_type).into_owned();
-    match Limited::new(response.body, MAX_ITEM_BYTES).collect().await {
+    match read_body(response.body, MAX_ITEM_BYTES).await {
         Ok(body) => Ok(ItemResponse {
             status: response.status.as_u16(),
             content_type,
-            body: body.to_bytes(),
+            body,
         }),
         Err(error) if error.is::<LengthLimitError>() => Ok(ItemResponse::bad_gateway(&message!(
             "jobs.result-too-large",

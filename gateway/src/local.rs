@@ -12,13 +12,12 @@ use std::{
 
 use api::memory::tuning::PATIENCE;
 use http::{Request, Uri};
-use http_body_util::{BodyExt as _, Limited};
 use http1::{
     Headers, Name,
     client::{Error, HeadLimit, Trust},
 };
 use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
-use transport::BoxError;
+use transport::{BoxError, read_body};
 
 use crate::{headers::number, pool::Pool, request::Outgoing, request_body::Source, responses::BoxedResponse};
 
@@ -143,7 +142,7 @@ impl Local {
         let exchange = async {
             let response = *self.send(&request, request.target.as_str()).await?;
             // Reading the body lets the connection be reused.
-            _ = Limited::new(response.body, HEAD_LIMIT.bytes).collect().await;
+            _ = read_body(response.body, HEAD_LIMIT.bytes).await;
             Ok(response.headers)
         };
         timeout(limit, exchange)

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use api::{FunctionName, Message, leader::sync::ERROR_KEY_PREFIX, message};
 use http::{HeaderMap, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use http1::{Headers, Name};
 use tokio::time::timeout;
+use transport::read_body;
 
 use crate::{
     Caller, Gateway,
@@ -88,7 +88,7 @@ impl Inner {
             hidden.headers.append(NODE, node);
         }
         let (bytes, time) = READ_LIMIT;
-        _ = timeout(time, Limited::new(response.body, bytes).collect()).await;
+        _ = timeout(time, read_body(response.body, bytes)).await;
         hidden
     }
 

@@ -11,7 +11,6 @@ use std::{
 
 use api::{
     FunctionName, NodeId, Timestamp,
-    encoding::versioned::decode,
     leader::sync::Routes,
     protection::{
         CALL_KEY_HEADER, CALLBACK_HEADER, CALLER_HEADER, Denial, IDENTIFY_PREFIX, Identity, Policy,
@@ -19,10 +18,9 @@ use api::{
     },
 };
 use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use http1::{Headers, Name};
 use tokio::time::{Instant, sleep, timeout};
-use transport::Peer;
+use transport::{Peer, read_value};
 
 use crate::{
     Body, Caller,
@@ -305,10 +303,6 @@ impl Inner {
         if response.status() == StatusCode::UNAUTHORIZED {
             return Some(Err(Denial::InvalidCredentials));
         }
-        let body = Limited::new(response.into_body(), MAX_IDENTITY_BYTES)
-            .collect()
-            .await
-            .ok()?;
-        decode(&body.to_bytes()).ok().map(Ok)
+        read_value(response.into_body(), MAX_IDENTITY_BYTES).await.map(Ok)
     }
 }

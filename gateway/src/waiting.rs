@@ -12,8 +12,7 @@ use api::{
     },
 };
 use bytes::Bytes;
-use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
+use http::{Request, Response};
 use tokio::{
     sync::{Mutex, watch},
     time::{Instant, sleep, timeout, timeout_at},
@@ -221,9 +220,6 @@ impl Inner {
         let address = *self.table.load().routes.nodes.get(&id)?;
         let peer = Peer { id, address };
         let request = Request::get(path).body(transport::Body::from(Bytes::new()));
-        let response = self.client.request(peer, request.ok()?).await.ok()?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, max_bytes).collect().await.ok()?;
-        (head.status == StatusCode::OK).then(|| Response::from_parts(head, body.to_bytes()))
+        self.client.fetch(peer, request.ok()?, max_bytes).await
     }
 }

@@ -21,6 +21,7 @@
 
 mod authority;
 mod body;
+mod bounded;
 mod client;
 mod exchange;
 pub mod frames;
@@ -44,6 +45,7 @@ mod verify;
 
 pub use authority::{Authority, AuthorityError};
 pub use body::{Body, BoxError};
+pub use bounded::{read_body, read_value};
 pub use client::{Client, ClientError, ConnectError, Peer};
 pub use identity::{Identity, IdentityError, NodeKey};
 pub use network::Network;

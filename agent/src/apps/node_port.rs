@@ -14,16 +14,16 @@ use api::{
         },
     },
     backup::SIZE_HEADER,
-    encoding::versioned::decode,
 };
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use gateway::Body;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Frame;
-use http_body_util::{BodyExt as _, Limited, StreamBody};
+use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use transport::read_value;
 
 use super::{
     Apps, access, exclusions, forbidden,
@@ -190,11 +190,7 @@ impl Apps {
     }
 
     async fn logs(&self, body: Incoming) -> Result<Response<Body>, Message> {
-        let body = Limited::new(body, 4096)
-            .collect()
-            .await
-            .map_err(|_| forbidden())?;
-        let request: LogsRequest = decode(&body.to_bytes()).map_err(|_| forbidden())?;
+        let request: LogsRequest = read_value(body, 4096).await.ok_or_else(forbidden)?;
         let (engine, orders) = (self.0.engine.get().ok_or_else(forbidden)?, self.0.orders());
         let options = LogSelection {
             tail: Some(request.tail),

@@ -16,9 +16,9 @@ use api::{
 use bytes::Bytes;
 use futures_util::{StreamExt as _, future::BoxFuture};
 use http::Request;
-use http_body_util::{BodyExt as _, Limited};
+use http_body_util::BodyExt as _;
 use tokio::sync::mpsc;
-use transport::Body;
+use transport::{Body, read_body};
 
 use super::{
     Pi, Shared,
@@ -228,12 +228,8 @@ async fn send_report(pi: &Pi, mut report: Report) -> Option<AppSyncResponse> {
     let leader = pi.peer(pi.members.leader()?)?;
     report.disks = pi.disks.as_ref().map(Disks::list).unwrap_or_default();
     let request = Request::post(SYNC_PATH).body(Body::from(Bytes::from(encode(&report))));
-    let response = pi.client.request(leader, request.ok()?).await.ok()?;
-    let body = response
-        .status()
-        .is_success()
-        .then(|| Limited::new(response.into_body(), MAX_RESPONSE_BYTES))?;
-    decode(&body.collect().await.ok()?.to_bytes()).ok()
+    let response = pi.client.fetch(leader, request.ok()?, MAX_RESPONSE_BYTES).await?;
+    decode(response.body()).ok()
 }
 
 async fn download(
@@ -255,10 +251,8 @@ async fn download(
         let chunks = response.into_body().into_data_stream();
         return Ok((chunks.map(|chunk| chunk.map_err(io::Error::other)).boxed(), bytes));
     }
-    let body = Limited::new(response.into_body(), 16 << 10)
-        .collect()
-        .await
-        .map_err(|_| interrupted())?;
-    let reason: Reason = serde_json::from_slice(&body.to_bytes()).map_err(|_| interrupted())?;
+    let body = read_body(response.into_body(), 16 << 10).await;
+    let body = body.map_err(|_| interrupted())?;
+    let reason: Reason = serde_json::from_slice(&body).map_err(|_| interrupted())?;
     Err(EngineError::Refused(reason.message()))
 }

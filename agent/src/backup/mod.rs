@@ -31,7 +31,7 @@ use api::{
 use bytes::Bytes;
 use gateway::Gateway;
 use http::{Request, StatusCode, header};
-use http_body_util::{BodyExt as _, Limited};
+use http_body_util::BodyExt as _;
 use tokio::{
     sync::{mpsc, watch},
     task::spawn_blocking,
@@ -39,7 +39,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tracing::info;
-use transport::{Body, Client, Peer, ResponseBody};
+use transport::{Body, Client, Peer, ResponseBody, read_body};
 
 use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
 use folder::Latest;
@@ -324,8 +324,8 @@ impl Sticks {
             StatusCode::OK => {}
             StatusCode::NOT_MODIFIED => return Some(Reply::UpToDate),
             StatusCode::CONFLICT => {
-                let body = Limited::new(rest, MAX_REASON_BYTES).collect().await.ok()?;
-                let reason: Reason = serde_json::from_slice(&body.to_bytes()).ok()?;
+                let body = read_body(rest, MAX_REASON_BYTES).await.ok()?;
+                let reason: Reason = serde_json::from_slice(&body).ok()?;
                 return Some(Reply::Impossible(reason.message()));
             }
             _ => return None,

@@ -2,18 +2,14 @@
 
 use std::time::Duration;
 
-use api::{
-    doctor::{CLOCK_READING_PATH, ClockReading},
-    encoding::versioned::decode,
-};
+use api::doctor::{CLOCK_READING_PATH, ClockReading};
 use hardware::doctor::PeerTest;
 use http::Request;
-use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     net::{TcpStream, ToSocketAddrs},
     time::{Instant, timeout},
 };
-use transport::{Body, Client, Peer};
+use transport::{Body, Client, Peer, read_value};
 
 use crate::engine::ago;
 
@@ -54,8 +50,7 @@ async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> 
     let response = client.request(peer, request).await.ok()?;
     let round_trip = started.elapsed();
     let own = ago(round_trip / 2);
-    let body = Limited::new(response.into_body(), MAX_BYTES).collect().await.ok();
-    let reading = body.and_then(|body| decode::<ClockReading>(&body.to_bytes()).ok());
+    let reading: Option<ClockReading> = read_value(response.into_body(), MAX_BYTES).await;
     let ahead_ms = reading.and_then(|reading| own.millis().checked_signed_diff(reading.now.millis()));
     Some((round_trip, ahead_ms))
 }

@@ -8,7 +8,7 @@ use std::{
 use api::{
     Memory, NodeId, NodeVitals, ToMessage,
     doctor::{CLOCK_READING_PATH, ClockReading, Order, Report},
-    encoding::versioned::{Versioned, decode, encode},
+    encoding::versioned::{Versioned, encode},
     message,
 };
 use bytes::Bytes;
@@ -16,10 +16,9 @@ use futures_util::future::join_all;
 use gateway::{Body, message_response, text_response};
 use hardware::doctor::{DockerTest, Facts, LightTest, PeerTest, report};
 use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use transport::{BoxError, Client, Peer};
+use transport::{BoxError, Client, Peer, read_value};
 
 use super::{DoctorError, Subject, peers};
 use crate::{
@@ -80,8 +79,7 @@ impl Doctor {
         if !self.members.gateway().routes().controllers.contains(&from) {
             return text_response(StatusCode::FORBIDDEN, "only a controller may request a self-test");
         }
-        let body = Limited::new(request.into_body(), MAX_ORDER_BYTES).collect().await;
-        let Some(order) = body.ok().and_then(|body| decode::<Order>(&body.to_bytes()).ok()) else {
+        let Some(order) = read_value::<Order, _>(request.into_body(), MAX_ORDER_BYTES).await else {
             return text_response(StatusCode::BAD_REQUEST, "invalid self-test request");
         };
         let report = match order {

@@ -23,8 +23,7 @@ use api::{
     text::replace,
 };
 use bytes::Bytes;
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
+use http::Request;
 use tokio::{task::spawn_blocking, time::timeout};
 use transport::{Body, Client, Peer};
 
@@ -208,15 +207,7 @@ pub(crate) async fn download(
 ) -> Option<Bytes> {
     let request = Request::get(format!("{DATA_PREFIX}{function}/{}", file.sha256));
     let request = request.body(Body::empty()).ok()?;
-    let response = bulk.request(leader?, request).await.ok()?;
-    if response.status() != StatusCode::OK {
-        return None;
-    }
-    let body = Limited::new(response.into_body(), MAX_DATA_BYTES)
-        .collect()
-        .await
-        .ok()?;
-    Some(body.to_bytes())
+    Some(bulk.fetch(leader?, request, MAX_DATA_BYTES).await?.into_body())
 }
 
 #[cfg(test)]

@@ -15,14 +15,13 @@ use api::{
 use bytes::Bytes;
 use gateway::Gateway;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     sync::Semaphore,
     task::spawn_blocking,
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use transport::{Body, Client, Peer};
+use transport::{Body, Client, Peer, read_body};
 
 use super::leader;
 
@@ -147,8 +146,8 @@ impl RunFileSaver {
     async fn send(&self, peer: Peer, body: Bytes) -> Option<(StatusCode, KeptFiles)> {
         let request = Request::post(RUN_FILES_PATH).body(Body::from(body)).ok()?;
         let (head, body) = self.bulk.request(peer, request).await.ok()?.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.ok()?;
-        match decode(&body.to_bytes()) {
+        let body = read_body(body, MAX_RESPONSE_BYTES).await.ok()?;
+        match decode(&body) {
             Ok(kept) => Some((head.status, kept)),
             Err(_) if head.status == StatusCode::BAD_REQUEST => {
                 let reason = message!(

@@ -32,10 +32,8 @@ use api::{
     functions::source::DataFiles,
     packages::WheelsByTarget,
 };
-use bytes::Bytes;
 use gateway::Gateway;
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
+use http::Request;
 use tokio::{
     sync::{Mutex, watch},
     time::timeout,
@@ -294,18 +292,9 @@ impl<K: Kind> FunctionFiles<K> {
     async fn download(&self, function: &FunctionName) -> Option<K::Response> {
         let peer = leader(&self.0.gateway)?;
         let payload = encode(&K::request(function.clone()));
-        let request = Request::post(K::PATH)
-            .body(Body::from(Bytes::from(payload)))
-            .ok()?;
-        let response = self.0.client.request(peer, request).await.ok()?;
-        if response.status() != StatusCode::OK {
-            return None;
-        }
-        let bytes = Limited::new(response.into_body(), K::MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .ok()?;
-        decode(&bytes.to_bytes()).ok()
+        let request = Request::post(K::PATH).body(Body::from(payload)).ok()?;
+        let response = self.0.client.fetch(peer, request, K::MAX_RESPONSE_BYTES).await?;
+        decode(response.body()).ok()
     }
 
     /// Removes the files of functions that are not `wanted`, unless a replica is still shutting down and may be serving

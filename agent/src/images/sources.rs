@@ -8,7 +8,7 @@ use std::{
 
 use api::{
     FunctionName, Message, MessageId, NodeId,
-    encoding::versioned::{Versioned, decode, encode},
+    encoding::versioned::{Versioned, encode},
     functions::images::{
         CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, EXPORT_PATH, RegistryCredentials,
         USED_PATH, UsedImages,
@@ -19,9 +19,9 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use gateway::Gateway;
 use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt, BodyStream, Limited};
+use http_body_util::BodyStream;
 use tokio::sync::watch;
-use transport::{Body, Client, Peer, ResponseBody};
+use transport::{Body, Client, Peer, ResponseBody, read_body, read_value};
 
 use super::{
     NeededImage,
@@ -118,11 +118,7 @@ impl Sources {
         if response.status() != StatusCode::OK {
             return None;
         }
-        let bytes = Limited::new(response.into_body(), MAX_BYTES)
-            .collect()
-            .await
-            .ok()?;
-        decode(&bytes.to_bytes()).ok()
+        read_value(response.into_body(), MAX_BYTES).await
     }
 
     async fn send_to_leader(
@@ -224,11 +220,8 @@ impl Holders for Peers {
             status => {
                 let id = response.headers().get(message::HEADER);
                 let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
-                let bytes = Limited::new(response.into_body(), MAX_BYTES).collect().await;
-                let body_text = bytes.map_or_else(
-                    |_| String::new(),
-                    |bytes| String::from_utf8_lossy(&bytes.to_bytes()).into_owned(),
-                );
+                let bytes = read_body(response.into_body(), MAX_BYTES).await;
+                let body_text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
                 Err(Refused::Failed(message!(
                     "images.copy-refused",
                     "a node could not send it ({status}): {error}",

@@ -20,11 +20,10 @@ use api::{
 use bytes::Bytes;
 use gateway::Gateway;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use transport::{Body, Client, Peer, REMOVED};
+use transport::{Body, Client, Peer, REMOVED, read_body};
 
 use crate::{
     bounded,
@@ -577,11 +576,8 @@ async fn send_request(client: &Client, peer: Peer, request: Vec<u8>) -> Result<S
         if response.status() != StatusCode::OK {
             return Err(ExchangeError::Status(response.status()));
         }
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(ExchangeError::Interrupted)?;
-        Ok(versioned::decode(&body.to_bytes())?)
+        let body = read_body(response.into_body(), MAX_RESPONSE_BYTES).await;
+        Ok(versioned::decode(&body.map_err(ExchangeError::Interrupted)?)?)
     };
     timeout(RESPONSE_TIMEOUT, exchange)
         .await

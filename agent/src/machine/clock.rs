@@ -18,19 +18,18 @@ use std::{
 use api::{
     Timestamp,
     clocks::{ClockOrder, ClockOutcome, ClockReading, ClockResponse, ClockSource, SET_TIMEOUT, is_plausible},
-    encoding::versioned::{decode, encode},
+    encoding::versioned::encode,
 };
 use bytes::Bytes;
 use gateway::{Body, text_response};
 use hardware::sensors::{clock_source, uptime};
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     sync::Mutex,
     time::{sleep, timeout},
 };
 use tracing::{info, warn};
-use transport::BoxError;
+use transport::{BoxError, read_value};
 
 use crate::config::AgentConfig;
 
@@ -71,8 +70,7 @@ impl MachineClock {
         if request.method() == Method::GET {
             return encoded(encode(&self.read()));
         }
-        let body = Limited::new(request.into_body(), MAX_ORDER_BYTES).collect().await;
-        let Some(order) = body.ok().and_then(|body| decode(&body.to_bytes()).ok()) else {
+        let Some(order) = read_value(request.into_body(), MAX_ORDER_BYTES).await else {
             return text_response(StatusCode::BAD_REQUEST, "invalid clock order");
         };
         let outcome = self.set(order).await;

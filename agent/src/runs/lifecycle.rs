@@ -4,7 +4,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use api::{
     Message, ReplicaId, ToMessage as _,
-    encoding::versioned::{decode, encode},
+    encoding::versioned::encode,
     message,
     runs::{
         CheckRun, FailureEvent, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits,
@@ -15,7 +15,6 @@ use api::{
 use bytes::Bytes;
 use gateway::RunCall;
 use http::Request;
-use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::mpsc,
@@ -25,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use transport::{
     Peer,
     frames::{self, Frames},
+    read_value,
 };
 
 use super::{
@@ -238,11 +238,8 @@ impl Lifecycle {
         let exchange = async {
             let request = Request::post(REPORT_PATH).body(Bytes::from(report).into()).ok()?;
             let response = self.host.client.request(leader, request).await.ok()?;
-            let body = Limited::new(response.into_body(), 16 << 10)
-                .collect()
-                .await
-                .ok()?;
-            decode::<Verdict>(&body.to_bytes()).ok()?.stop
+            let verdict: Verdict = read_value(response.into_body(), 16 << 10).await?;
+            verdict.stop
         };
         Some(timeout(REPORT_TIMEOUT, exchange).await.ok()??.message())
     }

@@ -28,13 +28,12 @@ use api::{
 use bytes::Bytes;
 use gateway::{Body, Gateway};
 use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use transport::{Client, frames};
+use transport::{Client, frames, read_body};
 
 use crate::{
     files::RunFileSaver,
@@ -97,10 +96,8 @@ impl Runs {
 
     async fn handle(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
         let upgrade = hyper::upgrade::on(&mut request);
-        let body = Limited::new(request.into_body(), 2 * MAX_REQUEST_BYTES)
-            .collect()
-            .await;
-        let body = body.unwrap_or_default().to_bytes();
+        let body = read_body(request.into_body(), 2 * MAX_REQUEST_BYTES).await;
+        let body = body.unwrap_or_default();
         let (head, input) = body.split_at(
             body.iter()
                 .position(|byte| *byte == b'\n')

@@ -18,9 +18,8 @@ use cluster::{
     state::versions::controllers_without,
 };
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use tokio::time::timeout;
-use transport::{Client, Peer};
+use transport::{Client, Peer, read_body};
 
 use crate::{
     http::{ApiError, Route, Tag, V1Error, bind, get, post, put, read_json},
@@ -111,14 +110,9 @@ impl Doctor {
         let address = node.facts.address;
         let exchange = async {
             let request = Request::post(SELF_TEST_PATH).body(encode(&order).into()).ok()?;
-            let (head, body) = self
-                .bulk
-                .request(Peer { id, address }, request)
-                .await
-                .ok()?
-                .into_parts();
-            let body = Limited::new(body, MAX_REPORT_BYTES).collect().await.ok()?;
-            Some((head, body.to_bytes()))
+            let response = self.bulk.request(Peer { id, address }, request).await;
+            let (head, body) = response.ok()?.into_parts();
+            Some((head, read_body(body, MAX_REPORT_BYTES).await.ok()?))
         };
         let (head, body) = timeout(RESPONSE_TIMEOUT, exchange)
             .await

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     NodeId,
-    encoding::versioned::{decode, encode},
+    encoding::versioned::encode,
     functions::secrets::{KEY_PATH, KeyRequest, KeyResponse},
 };
 use axum::{
@@ -13,10 +13,9 @@ use axum::{
 };
 use cluster::functions::secrets::Keyring;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use transport::{Client, Peer};
+use transport::{Client, Peer, read_value};
 
 use super::{Bramble, Vault};
 use crate::http::{ApiError, NodeRequest};
@@ -101,11 +100,7 @@ async fn request_key(bulk: &Client, holder: Peer) -> Option<KeyResponse> {
     if response.status() != StatusCode::OK {
         return None;
     }
-    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-        .collect()
-        .await
-        .ok()?;
-    decode(&body.to_bytes()).ok()
+    read_value(response.into_body(), MAX_RESPONSE_BYTES).await
 }
 
 #[cfg(test)]

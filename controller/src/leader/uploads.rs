@@ -5,8 +5,8 @@ use axum::body::Bytes;
 use futures_util::{Stream, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body::Frame;
-use http_body_util::{BodyExt, Limited, StreamBody};
-use transport::{BoxError, Client, Peer};
+use http_body_util::StreamBody;
+use transport::{BoxError, Client, Peer, read_body};
 
 use super::Bramble;
 use crate::http::ApiError;
@@ -58,11 +58,7 @@ pub(crate) async fn send_to_node(
     };
     let response = bulk.request(peer, request).await.map_err(|_| lost())?;
     let (parts, body) = response.into_parts();
-    let bytes = Limited::new(body, MAX_BYTES)
-        .collect()
-        .await
-        .map_err(|_| lost())?;
-    let bytes = bytes.to_bytes();
+    let bytes = read_body(body, MAX_BYTES).await.map_err(|_| lost())?;
     if parts.status.is_success() {
         Ok(bytes)
     } else {

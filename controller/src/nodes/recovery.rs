@@ -15,7 +15,6 @@ use std::{
 
 use api::{
     Generation, Message, NodeId,
-    encoding::versioned::decode,
     leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH, Routes},
     message, v1,
 };
@@ -24,13 +23,12 @@ use cluster::{Recovery, access::permissions::Permission::ChangeNodes, nodes::Nod
 use futures_util::future::join_all;
 use gateway::Gateway;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
 use tracing::info;
-use transport::{Body, Client, EPOCH_HEADER, Peer};
+use transport::{Body, Client, EPOCH_HEADER, Peer, read_value};
 
 use super::Nodes;
 use crate::{
@@ -333,8 +331,7 @@ impl Recoverer {
         if let Some(epoch) = response.headers().get(EPOCH_HEADER) {
             return epoch.to_str().ok()?.parse().ok();
         }
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect();
-        let body = body.await.ok()?.to_bytes();
-        Some(decode::<LatestRoutes>(&body).ok()?.revision.epoch)
+        let routes: LatestRoutes = read_value(response.into_body(), MAX_RESPONSE_BYTES).await?;
+        Some(routes.revision.epoch)
     }
 }

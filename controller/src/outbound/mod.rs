@@ -11,11 +11,12 @@ use api::{Message, settings::proxy::Proxy};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use tokio::net::ToSocketAddrs;
+use transport::read_body;
 
 use crate::outbound::connection::{Trust, connect_at, describe_error};
 
@@ -47,7 +48,7 @@ pub(crate) async fn fetch(
     body: Bytes,
 ) -> Result<HttpResponse, FetchError> {
     let (parts, body) = open(method, uri, headers, body).await?.into_parts();
-    let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|error| {
+    let body = read_body(body, MAX_BYTES).await.map_err(|error| {
         if error.is::<http_body_util::LengthLimitError>() {
             FetchError::TooLong
         } else {
@@ -57,7 +58,7 @@ pub(crate) async fn fetch(
     Ok(HttpResponse {
         status: parts.status,
         headers: parts.headers,
-        body: body.to_bytes().into(),
+        body: body.into(),
     })
 }
 

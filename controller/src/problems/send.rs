@@ -9,8 +9,8 @@ use api::{Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::{apps::names::portal_url, sealed::Sealed};
 use http::{HeaderMap, Method, Uri};
-use http_body_util::{BodyExt as _, Limited};
 use tokio::time::timeout;
+use transport::read_body;
 
 use super::{Problems, payload::Notification};
 use crate::outbound::{self, FetchError};
@@ -122,9 +122,9 @@ async fn request(method: Method, url: Uri, headers: HeaderMap, body: Bytes) -> R
     let retry_after = outbound::retry_after(response.headers());
     let reason = match status.as_u16() {
         200..300 => {
-            let body = timeout(TIME_LIMIT, Limited::new(response.into_body(), 64).collect()).await;
+            let body = timeout(TIME_LIMIT, read_body(response.into_body(), 64)).await;
             let body = body.ok().and_then(Result::ok);
-            if body.is_none_or(|body| body.to_bytes().trim_ascii() != UNKNOWN_CHECK) {
+            if body.is_none_or(|body| body.trim_ascii() != UNKNOWN_CHECK) {
                 return Ok(());
             }
             message!(

@@ -16,7 +16,6 @@ use api::text::replace;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout};
 use tracing::warn;
@@ -154,15 +153,11 @@ impl Queue {
     pub(super) async fn fetch_file(&self, name: &str) -> Option<Bytes> {
         for peer in self.other_controllers() {
             let request = Request::get(format!("{FILES_PREFIX}{name}")).body(transport::Body::empty());
-            let fetch = async {
-                let response = self.bulk.request(peer, request.ok()?).await.ok()?;
-                let exists = response.status() == StatusCode::OK;
-                let body = Limited::new(response.into_body(), MAX_BYTES).collect().await;
-                let file = body.ok().filter(|_| exists)?.to_bytes();
-                from_file(&file).is_ok().then_some(file)
-            };
-            if let Ok(Some(file)) = timeout(TRANSFER_TIMEOUT, fetch).await {
-                return Some(file);
+            let request = request.ok()?;
+            if let Ok(Some(file)) = timeout(TRANSFER_TIMEOUT, self.bulk.fetch(peer, request, MAX_BYTES)).await
+                && from_file(file.body()).is_ok()
+            {
+                return Some(file.into_body());
             }
         }
         None

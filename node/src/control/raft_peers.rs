@@ -7,9 +7,8 @@ use api::NodeId;
 use bytes::Bytes;
 use controller::RAFT_PREFIX;
 use http::Request;
-use http_body_util::{BodyExt, Limited};
 use raft::{BoxFuture, Peers};
-use transport::{Body, Client, ClientError, ConnectError, Peer};
+use transport::{Body, Client, ClientError, ConnectError, Peer, read_body};
 
 /// The maximum size of a response, in bytes. Responses contain only acknowledgements and log positions.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -64,10 +63,8 @@ impl Peers for RaftPeers {
             let response = self.client.request(peer, request).await;
             let response = response.map_err(|error| io::Error::new(kind(&error), error))?;
             let status = response.status();
-            let response_body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-                .collect()
-                .await;
-            let response_body = response_body.map_err(io::Error::other)?.to_bytes();
+            let response_body = read_body(response.into_body(), MAX_RESPONSE_BYTES).await;
+            let response_body = response_body.map_err(io::Error::other)?;
             if status.is_success() {
                 Ok(response_body)
             } else {

@@ -10,13 +10,13 @@ use cluster::{helpers::DEPTH, kv::MAX_VALUE};
 use controller::{KV_PREFIX, KV_RESPONSE_HEADER};
 use gateway::{Body, DrainedBody, line_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header, request::Parts};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::LengthLimitError;
 use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep, timeout},
 };
-use transport::{Client, Peer};
+use transport::{Client, Peer, read_body};
 
 use crate::{
     control::supervisor::LocalController,
@@ -305,8 +305,8 @@ pub(super) enum BodyError {
 
 /// Receives a body of up to `limit` bytes.
 pub(super) async fn receive(body: DrainedBody, limit: usize) -> Result<Bytes, BodyError> {
-    match timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
+    match timeout(BODY_TIMEOUT, read_body(body, limit)).await {
+        Ok(Ok(body)) => Ok(body),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(BodyError::TooLarge),
         _ => Err(BodyError::Incomplete),
     }

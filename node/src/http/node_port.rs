@@ -11,7 +11,7 @@ use api::{
     NodeId,
     clocks::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
-    encoding::versioned::{decode, encode},
+    encoding::versioned::encode,
     functions::logs::{LOGS_PATH, LogsRequest},
     jobs::protocol::{REPORT_PATH, START_PATH},
     leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
@@ -24,7 +24,7 @@ use controller::{HELPERS_PREFIX, KV_PREFIX, Visitor};
 use futures_util::StreamExt;
 use gateway::{Body, Gateway};
 use http::{Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt, Limited, StreamBody};
+use http_body_util::StreamBody;
 use hyper::{
     body::{Frame, Incoming},
     service::service_fn,
@@ -32,7 +32,7 @@ use hyper::{
 use tokio::{net::TcpListener, sync::watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
-use transport::{Hosts, Identity, PeerId};
+use transport::{Hosts, Identity, PeerId, read_value};
 
 use crate::{
     control::supervisor::LocalController,
@@ -186,13 +186,8 @@ impl NodePort {
         if !self.gateway.routes().controllers.contains(&peer) {
             return empty(StatusCode::FORBIDDEN);
         }
-        let body = Limited::new(request.into_body(), MAX_LOGS_REQUEST_BYTES)
-            .collect()
-            .await;
-        let Some(query) = body
-            .ok()
-            .and_then(|body| decode::<LogsRequest>(&body.to_bytes()).ok())
-        else {
+        let query: Option<LogsRequest> = read_value(request.into_body(), MAX_LOGS_REQUEST_BYTES).await;
+        let Some(query) = query else {
             return empty(StatusCode::BAD_REQUEST);
         };
         let lines = self.logs.read(query).map(|line| {

@@ -9,7 +9,6 @@ use api::gateway::{GatewaySettings, OWN_PATHS};
 use bytes::Bytes;
 use controller::SESSION_COOKIE;
 use gateway::{Body, OverHttps, remove_forwarded};
-use http_body_util::{BodyExt as _, Limited};
 use hyper::{
     HeaderMap, Request, Response, StatusCode, Uri,
     header::{
@@ -17,6 +16,7 @@ use hyper::{
         SET_COOKIE,
     },
 };
+use transport::read_body;
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -125,11 +125,11 @@ impl ProxyContext {
             return response;
         }
         let (mut parts, body) = response.into_parts();
-        let Ok(page) = Limited::new(body, MAX_PAGE_BYTES).collect().await else {
+        let Ok(page) = read_body(body, MAX_PAGE_BYTES).await else {
             parts.status = StatusCode::BAD_GATEWAY;
             return Response::from_parts(parts, Body::empty());
         };
-        let page = String::from_utf8_lossy(&page.to_bytes()).into_owned();
+        let page = String::from_utf8_lossy(&page).into_owned();
         parts.headers.remove(CONTENT_LENGTH);
         Response::from_parts(parts, Body::from(Bytes::from(self.rewrite_links(&page))))
     }
@@ -194,6 +194,8 @@ fn is_own_path(path: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use http_body_util::BodyExt as _;
+
     use super::*;
 
     fn settings() -> GatewaySettings {

@@ -16,20 +16,18 @@ use agent::{
     },
 };
 use api::{
-    encoding::versioned::decode,
     names::{CLAIM_PATH, NameClaim, NetworkClaim},
     nodes::join::{Sighting, Standing},
 };
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     sync::watch,
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 use tracing::{debug, info, warn};
-use transport::{Body, Client, Identity, Peer, PeerStatus};
+use transport::{Body, Client, Identity, Peer, PeerStatus, read_value};
 
 use super::{
     NameChannels, Neighbours, OwnAnnouncement,
@@ -305,9 +303,6 @@ async fn fetch_claim(client: Client, peer: Peer) -> Option<Response> {
     if response.status() == StatusCode::NOT_FOUND {
         return Some(Response::Unsupported);
     }
-    let body = Limited::new(response.into_body(), MAX_CLAIM_BYTES)
-        .collect()
-        .await
-        .ok()?;
-    decode(&body.to_bytes()).ok().map(Response::Claim)
+    let claim = read_value(response.into_body(), MAX_CLAIM_BYTES).await;
+    claim.map(Response::Claim)
 }

@@ -5,7 +5,6 @@ use std::{collections::VecDeque, io, pin::pin, time::Duration};
 use api::{
     ToMessage,
     apps::exec::{Exec, MAX_EXEC_BYTES},
-    encoding::versioned::decode,
     message,
     streams::{Exit, Kind},
 };
@@ -13,7 +12,6 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use gateway::Body;
 use http::{Request, Response};
-use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use tokio::{
@@ -21,7 +19,10 @@ use tokio::{
     sync::Semaphore,
     time::{sleep, timeout},
 };
-use transport::frames::{self, Frames};
+use transport::{
+    frames::{self, Frames},
+    read_value,
+};
 
 use super::{Refusal, container, find};
 use crate::{
@@ -63,10 +64,8 @@ async fn start(
     mut request: Request<Incoming>,
 ) -> Result<Response<Body>, Refusal> {
     let upgrade = hyper::upgrade::on(&mut request);
-    let body = Limited::new(request.into_body(), 2 * MAX_EXEC_BYTES)
-        .collect()
-        .await;
-    let exec: Exec = decode(&body.map_err(|_| forbidden())?.to_bytes()).map_err(|_| forbidden())?;
+    let exec = read_value(request.into_body(), 2 * MAX_EXEC_BYTES).await;
+    let exec: Exec = exec.ok_or_else(forbidden)?;
     let permit = COMMANDS.try_acquire().map_err(|_| Refusal::busy(MAX_COMMANDS))?;
     let (storage, _) = find(shared, copy)?;
     let id = running_container(&storage, exec.service.as_deref()).await?;

@@ -12,8 +12,7 @@ use api::{
 };
 use cluster::nodes::NodePhase;
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
+use http::Request;
 use tokio::time::timeout;
 use transport::{Client, Peer};
 
@@ -52,15 +51,8 @@ pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str
 async fn images_on(bulk: &Client, peer: Peer) -> (NodeId, Option<Holdings>) {
     let fetch = async {
         let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
-        let response = bulk.request(peer, request).await.ok()?;
         // Nodes with earlier versions do not support this request.
-        if response.status() != StatusCode::OK {
-            return None;
-        }
-        let body = Limited::new(response.into_body(), MAX_REQUEST_BYTES)
-            .collect()
-            .await;
-        decode(&body.ok()?.to_bytes()).ok()
+        decode(bulk.fetch(peer, request, MAX_REQUEST_BYTES).await?.body()).ok()
     };
     (peer.id, fetch.await)
 }
