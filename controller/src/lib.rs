@@ -31,6 +31,7 @@ mod config;
 mod controller;
 mod doctor;
 mod error;
+mod expiry;
 mod features;
 mod functions;
 #[doc(hidden)]

@@ -1,9 +1,6 @@
 //! Gives every controller a copy of each wheel and data file, and serves wheels to nodes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use api::packages::{MAX_WHEEL_BYTES, WHEELS_PREFIX};
 use axum::{
@@ -19,7 +16,10 @@ use tokio_util::io::ReaderStream;
 use transport::Peer;
 
 use super::{Incoming, Packages, store::IDLE_TIMEOUT};
-use crate::http::{ApiError, NodeRequest};
+use crate::{
+    expiry::{Deadlines, expired},
+    http::{ApiError, NodeRequest},
+};
 
 /// The interval between checks of the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -145,8 +145,7 @@ impl Packages {
         // Start from the state stored on this card, in order to detect pupils who were removed while this controller
         // was off.
         let (mut needed, mut pupils) = (self.listed_files(), self.pupils());
-        // The time at which each unneeded file is due to be deleted.
-        let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
+        let mut unneeded = Deadlines::new();
         loop {
             sleep(CHECK_INTERVAL).await;
             if self.bramble.raft.leadership().borrow().leader.is_none() {
@@ -168,15 +167,8 @@ impl Packages {
             }
             needed = listed;
             let stored = self.store.list();
-            unneeded
-                .retain(|name, _| stored.contains(name) && !needed.contains(name) && !renewed.contains(name));
-            for name in stored.difference(&needed) {
-                unneeded
-                    .entry(name.clone())
-                    .or_insert_with(|| Instant::now() + GRACE);
-            }
-            let expired = unneeded.iter().filter(|(_, due)| **due <= Instant::now());
-            let expired: Vec<String> = expired.map(|(name, _)| name.clone()).collect();
+            unneeded.retain(|name, _| !renewed.contains(name));
+            let expired = expired(&mut unneeded, &stored - &needed, GRACE);
             if !expired.is_empty() {
                 self.store.remove(expired).await;
             }

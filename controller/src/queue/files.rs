@@ -151,7 +151,7 @@ impl Queue {
 
     /// Gets a whole file from another controller.
     pub(super) async fn fetch_file(&self, name: &str) -> Option<Bytes> {
-        for peer in self.other_controllers() {
+        for peer in self.other_members() {
             let request = Request::get(format!("{FILES_PREFIX}{name}")).body(transport::Body::empty());
             let request = request.ok()?;
             if let Ok(Some(file)) = timeout(TRANSFER_TIMEOUT, self.bulk.fetch(peer, request, MAX_BYTES)).await
@@ -172,17 +172,10 @@ impl Queue {
     }
 
     /// Returns the other Raft members, with their addresses.
-    pub(super) fn other_controllers(&self) -> Vec<Peer> {
+    pub(super) fn other_members(&self) -> Vec<Peer> {
         let members = self.bramble.raft.members();
-        let state = self.bramble.state();
-        let others = state.nodes().iter().filter(|(id, _)| **id != self.bramble.id);
-        others
-            .filter(|(id, _)| members.has(id))
-            .map(|(id, node)| Peer {
-                id: *id,
-                address: node.facts.address,
-            })
-            .collect()
+        let others = self.bramble.other_nodes(|_| true).into_iter();
+        others.filter(|peer| members.has(&peer.id)).collect()
     }
 }
 

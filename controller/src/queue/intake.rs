@@ -260,7 +260,7 @@ impl Queue {
                 (self.files.clone(), name.to_owned(), file.clone(), self.bramble.id);
             async move { files.write(name, file).await.is_ok().then_some(me) }
         });
-        for peer in self.other_controllers() {
+        for peer in self.other_members() {
             let (queue, name, file) = (self.clone(), name.to_owned(), file.clone());
             copies.spawn(async move { queue.send_file(peer, &name, file).await.then_some(peer.id) });
         }

@@ -1,14 +1,12 @@
 //! Reconciles the queue's files on this controller's card with the state. It fetches missing files from other controllers, for
 //! example after a card was replaced, and deletes files whose calls are done.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::Queue;
+use crate::expiry::{Deadlines, expired};
 
 /// The interval between checks. A file may arrive shortly after the state lists it, and be deleted shortly after its
 /// calls are done.
@@ -19,7 +17,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Fetches missing files and deletes obsolete ones.
 pub(super) async fn run(queue: &Queue) {
-    let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
+    let mut unneeded = Deadlines::new();
     let mut was_empty = true;
     loop {
         if queue.bramble.raft.leadership().borrow().leader.is_none() {
@@ -42,15 +40,7 @@ pub(super) async fn run(queue: &Queue) {
                     _ = files.write(name.clone(), file).await;
                 }
             }
-            let now = Instant::now();
-            unneeded.retain(|name, _| stored.contains(name) && !needed.contains(name));
-            for name in stored.difference(&needed) {
-                unneeded.entry(name.clone()).or_insert(now);
-            }
-            let expired = unneeded
-                .iter()
-                .filter(|(_, since)| now.duration_since(**since) >= GRACE_PERIOD);
-            let expired: Vec<String> = expired.map(|(name, _)| name.clone()).collect();
+            let expired = expired(&mut unneeded, &stored - &needed, GRACE_PERIOD);
             unneeded.retain(|name, _| !expired.contains(name));
             files.remove(expired).await;
         }
