@@ -69,7 +69,7 @@ pub use crate::{
     leader::{RAFT_PREFIX, VaultError},
     nodes::{RECOVER_PATH, founding::Founding},
     protection::CALLING_FUNCTION,
-    queue::{CALLER, UNKNOWN_CALLER},
+    queue::{EGRESS_OWNER, UNKNOWN_CALLER},
     settings::https::HTTPS_PORT,
     views::{metrics::scraping::PORT as METRICS_PORT, show::Plugs},
 };

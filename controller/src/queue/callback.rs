@@ -9,7 +9,7 @@ use gateway::Gateway;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
 use tokio::time::{sleep, timeout};
 
-use super::{CALLER, Queue, callers::Callers, egress, requests::StoredRequest};
+use super::{EGRESS_OWNER, Queue, callers::Callers, egress, requests::StoredRequest};
 use crate::outbound::{FetchError, open, open_at, origin};
 
 /// The request header with the URL for the call's result.
@@ -47,7 +47,7 @@ pub(super) struct CallResult {
     pub(super) body: Bytes,
     /// The function that produced the result.
     pub(super) function: FunctionName,
-    /// The call's [`CALLER`] header, if a function queued it.
+    /// The call's [`EGRESS_OWNER`] header, if a function queued it.
     pub(super) caller: Option<HeaderValue>,
     /// The name of the authorised caller, if `url` points to a protected function.
     pub(super) admitted: Option<String>,
@@ -145,7 +145,7 @@ pub(super) fn headers(
     let mut headers = response_headers;
     gateway::remove_hop_by_hop(&mut headers);
     headers.remove(header::CONTENT_LENGTH);
-    headers.remove(CALLER);
+    headers.remove(EGRESS_OWNER);
     headers.entry(header::CONTENT_TYPE).or_insert(call.content_type);
     if let Some(started) = call.started {
         headers.insert(START_TIME, started);
@@ -267,7 +267,7 @@ impl Queue {
         // Record the function as the caller, because it chose these headers, and they may include another
         // `X-Callback-Url`.
         let caller = HeaderValue::try_from(function.to_string());
-        headers.insert(CALLER, caller.unwrap_or(super::UNKNOWN_CALLER));
+        headers.insert(EGRESS_OWNER, caller.unwrap_or(super::UNKNOWN_CALLER));
         let callers = Callers {
             caller: admitted,
             callback_caller: target(&url)

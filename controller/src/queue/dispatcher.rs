@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    CALLER, Queue,
+    EGRESS_OWNER, Queue,
     callback::{self, CallResult},
     calls::request_lost,
     results::ResultError,
@@ -192,7 +192,7 @@ async fn make_call(queue: &Queue, number: u64) -> TaskResult {
         return lost();
     };
     *request.headers_mut() = stored.headers;
-    let caller = request.headers_mut().remove(CALLER);
+    let caller = request.headers_mut().remove(EGRESS_OWNER);
     if let Some(admitted) = stored.callers.caller {
         request.extensions_mut().insert(Admitted(admitted));
     }

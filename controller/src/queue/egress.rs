@@ -6,7 +6,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use api::{Egress, FunctionName, Message, ToMessage, access::namespaces::Network, message};
+use api::{
+    Egress, FunctionName, Message, ToMessage, access::namespaces::Network, message, protection::CALLER_HEADER,
+};
 use cluster::State;
 use http::{HeaderName, HeaderValue, Uri};
 use if_addrs::IfAddr;
@@ -14,13 +16,14 @@ use tokio::net::lookup_host;
 
 use crate::outbound::host_and_port;
 
-/// The header that names the function that queued a call. Only nodes set it, and functions never receive this value.
-pub const CALLER: HeaderName = HeaderName::from_static("x-bramble-caller");
+/// The header that names the function whose egress rules apply to a callback. Only nodes set it, and functions never
+/// receive this value. It shares its name with [`CALLER_HEADER`], because older nodes and stored calls use that name.
+pub const EGRESS_OWNER: HeaderName = HeaderName::from_static(CALLER_HEADER);
 
-/// The value of [`CALLER`] when a node cannot identify the calling container on a restricted network.
+/// The value of [`EGRESS_OWNER`] when a node cannot identify the calling container on a restricted network.
 pub const UNKNOWN_CALLER: HeaderValue = HeaderValue::from_static("?");
 
-/// Returns the egress rules for a call with this [`CALLER`] header, or `None` if the call's callback may go to any
+/// Returns the egress rules for a call with this [`EGRESS_OWNER`] header, or `None` if the call's callback may go to any
 /// address.
 pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egress> {
     let name = caller?

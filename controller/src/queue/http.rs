@@ -13,7 +13,7 @@ use cluster::{access::permissions::Permission::ChangeFunctions, queue::QueuedCal
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 
 use super::{
-    CALLER, Queue, callback, egress,
+    EGRESS_OWNER, Queue, callback, egress,
     intake::{QueueError, stored_id},
     requests::StoredRequest,
 };
@@ -105,7 +105,7 @@ async fn enqueue(
     let mut headers = parts.headers;
     if let Some(url) = headers.get(callback::URL) {
         let url = callback::read_url(url).map_err(ApiError::bad_request)?;
-        let rules = egress::rules(&bramble.state(), headers.get(CALLER));
+        let rules = egress::rules(&bramble.state(), headers.get(EGRESS_OWNER));
         if let Some(rules) = rules.filter(|_| !callback::is_gateway(&url)) {
             let refuse = |blocked: egress::Blocked| {
                 ApiError::forbidden(message!(
@@ -122,11 +122,11 @@ async fn enqueue(
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     // Remove this header and restore it afterwards, because `sign_queued` strips every header that is listed in
     // `Connection`.
-    let caller = headers.remove(CALLER);
+    let caller = headers.remove(EGRESS_OWNER);
     let response_headers = queue
         .gateway
         .sign_queued(&mut headers, (visitor.address(), 0).into());
-    headers.extend(caller.map(|caller| (CALLER, caller)));
+    headers.extend(caller.map(|caller| (EGRESS_OWNER, caller)));
     if is_superfluous {
         return Ok((
             StatusCode::ACCEPTED,

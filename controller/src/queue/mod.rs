@@ -49,7 +49,7 @@ use intake::Intake;
 use schedules::Scheduler;
 
 pub(crate) use backup::located_calls;
-pub use egress::{CALLER, UNKNOWN_CALLER};
+pub use egress::{EGRESS_OWNER, UNKNOWN_CALLER};
 
 /// The path prefix for transferring queue files between controllers. The file's name follows it.
 const FILES_PREFIX: &str = "/v1/queue/";

@@ -8,7 +8,7 @@ use agent::{
     engine::{CallerIdentity, GATEWAY_NAMES},
 };
 use api::{FunctionName, leader::sync::Routes};
-use controller::{CALLER, CALLING_FUNCTION, UNKNOWN_CALLER};
+use controller::{CALLING_FUNCTION, EGRESS_OWNER, UNKNOWN_CALLER};
 use http::{
     HeaderValue, Request,
     header::{AUTHORIZATION, HOST},
@@ -22,7 +22,7 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between attempts to identify the replica.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Sets the [`CALLING_FUNCTION`] header if `client` is a function that is queuing a call. Sets [`CALLER`] if that
+/// Sets the [`CALLING_FUNCTION`] header if `client` is a function that is queuing a call. Sets [`EGRESS_OWNER`] if that
 /// function's network rules apply to a callback. Removes both headers otherwise.
 pub(crate) async fn identify<B>(
     request: &mut Request<B>,
@@ -30,7 +30,7 @@ pub(crate) async fn identify<B>(
     callers: &Callers,
     routes: &Routes,
 ) {
-    request.headers_mut().remove(CALLER);
+    request.headers_mut().remove(EGRESS_OWNER);
     request.headers_mut().remove(CALLING_FUNCTION);
     if !request.uri().path().starts_with("/async-function/") {
         return;
@@ -51,7 +51,7 @@ pub(crate) async fn identify<B>(
         gateway::remove_hop_by_hop(headers);
     }
     if has_rules {
-        headers.insert(CALLER, name.clone().unwrap_or(UNKNOWN_CALLER));
+        headers.insert(EGRESS_OWNER, name.clone().unwrap_or(UNKNOWN_CALLER));
     }
     headers.extend(name.map(|name| (CALLING_FUNCTION, name)));
 }
