@@ -213,16 +213,33 @@ pub(super) async fn standby(
         place: place.into(),
         every_minutes: every,
     };
-    let api = app.send(Method::PUT, "/standby", &standby).await?;
+    keep_standby(&app.target.connect(None).await?, &app.name, &standby, out).await
+}
+
+/// Sets up an app's standby copy, and prints any warnings.
+pub(crate) async fn keep_standby(
+    api: &Api,
+    name: &str,
+    standby: &NewStandby,
+    out: &Out,
+) -> Result<(), Failure> {
+    api.send_json(Method::PUT, &format!("{}/standby", path(name)), standby)
+        .await?;
     // The change has succeeded, even if the warnings cannot be read.
-    let changed: Result<App, _> = api.get(&path(&app.name)).await;
+    let changed: Result<App, _> = api.get(&path(name)).await;
     if let Ok(changed) = changed {
         super::show::warn(&changed, out);
     }
     out.line(format!(
-        "The standby copy of app {} will be updated every {every} min.",
-        app.name
+        "The standby copy of app {name} will be updated every {} min.",
+        standby.every_minutes
     ))
+}
+
+/// Runs `app recover --yes`.
+pub(crate) async fn use_standby(target: Target, name: String, out: &Out) -> Result<(), Failure> {
+    let app = Named { name, target };
+    recover(RecoverArgs { app, yes: true }, out).await
 }
 
 pub(super) async fn recover(RecoverArgs { app, yes }: RecoverArgs, out: &Out) -> Result<(), Failure> {

@@ -25,6 +25,7 @@ use super::{
     failure::Failure,
     output::out::Out,
 };
+pub(crate) use manage::{keep_standby, use_standby};
 
 /// The subcommands of `app`.
 #[derive(Debug, Subcommand)]

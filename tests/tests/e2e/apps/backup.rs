@@ -310,6 +310,63 @@ mod long {
     use super::*;
 
     #[test]
+    fn replace_command_recovers_apps_from_a_backup_and_a_standby_copy() {
+        let Some(mut bramble) = start(2) else { return };
+        let (operator, leader, old) = (Operator::new(), bramble.name(0), bramble.name(1));
+        sign_in(&operator, &bramble, 0);
+        operator.write_file("passphrase", PASSPHRASE);
+        for app in ["notes", "wiki"] {
+            deploy(&bramble, app, NOTES, 1);
+            bramble.exec(app, &format!("echo {app} >/data/note"));
+        }
+        operator.succeeds("app standby wiki");
+        bramble.wait("the standby copy", || {
+            bramble.app("wiki")["standby"]["age_seconds"].as_u64()
+        });
+
+        // The apps have nowhere to move. Without --yes, the command stops before the shutdown.
+        let path = format!("/api/v1/replacements/{old}");
+        let replace = format!("replace {old} --passphrase-file passphrase");
+        operator.succeeds(&format!("nodes cordon {leader}"));
+        bramble.change("POST", &path, &Value::Null);
+        let saved = operator.run(&format!("{replace} --backup ."));
+        assert!(saved.err.contains("was not confirmed"), "{saved:?}");
+        let file = saved
+            .out
+            .split_once("Saved: ")
+            .unwrap()
+            .1
+            .split(' ')
+            .next()
+            .unwrap();
+
+        bramble.lan.hosts[1].cut_power();
+        bramble.add_host();
+        let new = bramble.wait("the new card", || {
+            let new = bramble.send("GET", &path, &Value::Null).json()["candidates"][0].clone();
+            new["id"]
+                .as_str()
+                .filter(|_| new["is_new"] == true)
+                .map(str::to_owned)
+        });
+        operator.succeeds(&format!("nodes uncordon {leader}"));
+        let early = operator.succeeds(&format!("restore {file} --passphrase-file passphrase --yes"));
+        assert!(early.contains(&format!("`bramble replace {old}`")), "{early}");
+
+        operator.succeeds(&format!(
+            "{replace} --with {new} --from-standby wiki --from-backup {file} --yes"
+        ));
+        assert_eq!(bramble.app("wiki")["standby"]["node"], old);
+        bramble.wait("the new standby copy", || {
+            bramble.app("wiki")["standby"]["age_seconds"].as_u64()
+        });
+        for app in ["notes", "wiki"] {
+            bramble.wait("the app to run", || bramble.app(app)["status"] == "running");
+            assert_eq!(bramble.exec(app, "cat /data/note").trim(), app);
+        }
+    }
+
+    #[test]
     fn large_volume_is_backed_up_and_restored_in_bounded_memory() {
         let Some(bramble) = start(2) else { return };
         deploy(&bramble, "notes", NOTES, 1);
