@@ -192,9 +192,15 @@ impl Change<'_> {
     }
 
     fn emit_for_problem(&mut self, kind: EventKind, problem: &Problem, text: &str) {
+        // Events identify a removed node by its id, so that every version stores the same event.
+        let name = |id: NodeId| {
+            self.state
+                .node(id)
+                .map_or_else(|| id.to_string(), |node| node.facts.name.clone())
+        };
         let subject = Subject {
             function: problem.function.clone(),
-            node: problem.node.map(|node| self.state.node_name(node)),
+            node: problem.node.map(name),
             problem: Some(problem.details.id.clone()),
             ..Subject::default()
         };

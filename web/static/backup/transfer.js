@@ -38,8 +38,9 @@ export async function restoreBackup(path, { file, passphrase }) {
   const headers = { "x-bramble-passphrase": encodeURIComponent(passphrase.value) };
   const response = await send("POST", path, file.files?.[0], "application/json", headers);
   const { bramble, made, added, kept, images, skipped_apps: skipped = [], warnings = [] } = await json(response);
+  const isComplete = !skipped.length && !warnings.length;
   return [
-    added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
+    added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : isComplete && t("backup.nothing_new"),
     t("backup.made", { time: new Date(made).toLocaleString(LANGUAGE) }),
     kept.length && t("backup.kept", { things: kept.join(", ") }),
     images.length && t("backup.images", { images: images.join(", ") }),
