@@ -143,32 +143,48 @@ fn sources(nodes: Nodes<'_>, name: &str, app: &App, now: Moment, wall: Timestamp
             ..source(RescueKind::Standby, title, *at)
         });
     }
-    let stick = nodes.state.sticks().and_then(|sticks| sticks.last.as_ref());
-    let stick = stick.filter(|last| last.missing_apps.iter().all(|missing| missing != name));
-    let backup = match (app.backed_up, stick) {
-        (Some(at), Some(last)) if last.at >= at => Some((
-            message!(
-                "replace.source-stick",
-                "Backup on the USB stick in {node}",
-                node = last.node
-            ),
-            last.at,
-        )),
-        (Some(at), _) => Some((message!("replace.source-file", "Latest backup file"), at)),
-        // Release 0.8 did not record which apps a backup contains.
-        (None, Some(last)) => Some((
-            message!(
-                "replace.source-unconfirmed",
-                "Backup on the USB stick in {node} (may not contain this app)",
-                node = last.node
-            ),
-            last.at,
-        )),
-        (None, None) => None,
-    };
-    sources.extend(backup.map(|(title, at)| source(RescueKind::Backup, title, at)));
+    let backups = backups(nodes.state, name, app).into_iter();
+    sources.extend(backups.map(|(title, at)| source(RescueKind::Backup, title, at)));
     sources.sort_by_key(|source| source.age_seconds);
     sources
+}
+
+/// Describes the app's latest backup, and the one on a USB stick, which may be easier to find.
+fn backups(state: &State, name: &str, app: &App) -> Vec<(Message, Timestamp)> {
+    let file = app
+        .backed_up
+        .map(|at| (message!("replace.source-file", "Latest backup file"), at));
+    let Some(last) = state.sticks().and_then(|sticks| sticks.last.as_ref()) else {
+        return Vec::from_iter(file);
+    };
+    let (node, lacks_app) = (
+        &last.node,
+        last.missing_apps.iter().any(|missing| missing == name),
+    );
+    match (app.backed_up.filter(|at| *at <= last.at), lacks_app) {
+        (Some(at), true) => vec![(
+            message!(
+                "replace.source-earlier",
+                "Earlier backup (the newest file on the USB stick in {node} lacks this app)",
+                node
+            ),
+            at,
+        )],
+        (Some(_), false) => vec![(
+            message!("replace.source-stick", "Backup on the USB stick in {node}", node),
+            last.at,
+        )],
+        (None, true) => Vec::from_iter(file),
+        // The app may be newer than this backup.
+        (None, false) => {
+            let title = message!(
+                "replace.source-unconfirmed",
+                "Backup on the USB stick in {node} (may not contain this app)",
+                node
+            );
+            file.into_iter().chain([(title, last.at)]).collect()
+        }
+    }
 }
 
 /// Returns warnings about the data that is given up together with the card of the node `old`.

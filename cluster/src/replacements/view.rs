@@ -68,6 +68,15 @@ pub fn describe(
         .collect();
     let (step, sentence) = step(state, record, &apps, &functions);
     let old = state.node(record.old);
+    let mut warnings = apps::losses(state, record.old);
+    let unprotected = apps.iter().filter(|app| app.renew_standby.is_some());
+    warnings.extend(unprotected.map(|app| {
+        message!(
+            "apps.standby-ended",
+            "App {name} no longer has a standby copy.",
+            name = app.name
+        )
+    }));
     v1::Replacement {
         node: record.name(state).to_owned(),
         board: record.before.facts.board.clone(),
@@ -77,10 +86,7 @@ pub fn describe(
         devices: old.unwrap_or(record.before.as_ref()).devices_allowed.clone(),
         apps,
         functions,
-        warnings: apps::losses(state, record.old)
-            .into_iter()
-            .map(Reason::from)
-            .collect(),
+        warnings: warnings.into_iter().map(Reason::from).collect(),
         candidates: match step {
             Step::Adopt => candidates(state, record, waiting),
             _ => Vec::new(),

@@ -5,10 +5,12 @@ use api::{
     v1::{self, ReplacementStep as Step, RescueKind, RescueStatus},
 };
 use cluster::{
-    NodeAction, ReplacementAction,
+    BackupAction, NodeAction, ReplacementAction, SettingsAction,
     apps::{AppChange, Place},
     nodes::NodePhase,
     replacements::view,
+    sealed::Sealed,
+    settings::sticks::StickBackups,
 };
 
 use super::{Leader, card, facts, harness::assert_contains, pi};
@@ -98,6 +100,53 @@ fn lost_app_is_offered_its_standby_copy_and_then_a_new_one() {
         (renewal.place.node.as_deref(), renewal.every_minutes),
         (Some("pi-2"), 60)
     );
+    assert_contains(&shown(&leader).warnings[0].text, "no longer has a standby copy");
+}
+
+#[track_caller]
+fn assert_sources(leader: &Leader, expected: &[(&str, u64)]) {
+    let sources = shown(leader).apps.remove(0).sources;
+    assert_eq!(sources.len(), expected.len(), "{sources:?}");
+    for (source, (title, age)) in sources.iter().zip(expected) {
+        assert_contains(&source.title.text, title);
+        assert_eq!(source.age_seconds, *age, "{title}");
+    }
+}
+
+#[test]
+fn backups_are_listed_with_the_standby_copy_newest_first() {
+    let mut leader = Leader::with_standby();
+    let sticks = Some(StickBackups {
+        salt: String::new(),
+        key: Sealed(String::new()),
+        last: None,
+    });
+    leader.does(SettingsAction::SetStickBackups { sticks });
+    let shop = || vec!["shop".to_owned()];
+    let to_stick =
+        |missing| BackupAction::note_with_missing_apps("Saved.".into(), Some(pi(1)), true, missing);
+    let with_shop = |at| BackupAction::RecordAppBackup { apps: shop(), at };
+
+    leader.second = 100;
+    leader.does(with_shop(leader.wall()));
+    leader.does(to_stick(Vec::new()));
+    assert_sources(&leader, &[("USB stick in pi-1", 0), ("Standby", 100)]);
+
+    leader.second = 200;
+    leader.does(with_shop(leader.wall()));
+    assert_sources(
+        &leader,
+        &[
+            ("Latest backup file", 0),
+            ("may not contain", 100),
+            ("Standby", 200),
+        ],
+    );
+
+    leader.second = 300;
+    leader.mark(2, NodePhase::Down);
+    leader.does(to_stick(shop()));
+    assert_sources(&leader, &[("lacks this app", 100), ("Standby", 300)]);
 }
 
 #[test]
