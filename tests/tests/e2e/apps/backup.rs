@@ -296,6 +296,7 @@ fn both_usb_backup_formats_include_app_volumes() {
     bramble.exec("notes", FILL);
     let before = bramble.exec("notes", DESCRIBE);
     let native = back_up_to_stick(&bramble, "sdb");
+    by_app::expect_backup_advice(&bramble, &[]);
     bramble.change("PUT", "/api/v1/backup/settings", &settings);
     let age = back_up_to_stick(&bramble, "sdc");
     assert!(native.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
