@@ -28,13 +28,13 @@ use crate::{
         founding::{self, Setup},
         standstill::http::{LeaderlessPaths, refuse_changes},
     },
-    packages::Packages,
     placement,
     problems::Problems,
     protection::Protection,
     queue::Queue,
     runs::Runs,
     settings::Settings,
+    storage::Storage,
     updates::Updates,
     views::Views,
 };
@@ -55,7 +55,7 @@ pub(crate) struct Features {
     kv: KeyValueStore,
     leader: Leader,
     lessons: Lessons,
-    packages: Packages,
+    storage: Storage,
     names: Names,
     problems: Problems,
     runs: Runs,
@@ -81,23 +81,15 @@ impl Features {
             gateway,
             config.queue_dir.clone(),
         );
-        let packages = Packages::new(&bramble, &vault, bulk, &config.wheels_dir);
+        let storage = Storage::new(&bramble, &vault, bulk, &config.wheels_dir);
         let apps = Apps::new(&bramble, auth, &vault, bulk);
         Self {
-            backups: Backups::new(
-                &bramble,
-                auth,
-                &vault,
-                &queue,
-                &packages,
-                &apps,
-                &config.queue_dir,
-            ),
+            backups: Backups::new(&bramble, auth, &vault, &queue, &storage, &apps, &config.queue_dir),
             clocks: Clocks::new(&bramble, bulk),
-            functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &packages, &config.catalogue),
+            functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &storage, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
-            lessons: Lessons::new(&bramble, auth, &access.limiter, &vault, &packages),
+            lessons: Lessons::new(&bramble, auth, &access.limiter, &vault, &storage),
             names: Names::new(&bramble),
             problems: Problems::new(&bramble, &vault, bulk, &config.dir),
             runs: Runs::new(&bramble, auth, bulk, gateway),
@@ -109,7 +101,7 @@ impl Features {
             access,
             apps,
             nodes,
-            packages,
+            storage,
             protection,
             queue,
             config,
@@ -137,7 +129,7 @@ impl Features {
             self.views.routes(),
             self.queue.routes(),
             self.lessons.routes(),
-            self.packages.routes(),
+            self.storage.routes(),
             jobs::routes(&self.bramble),
             self.runs.routes(),
         ];
@@ -172,7 +164,7 @@ impl Features {
             helpers::node_routes(&self.bramble, &self.queue),
             self.views.node_routes(),
             self.queue.node_routes(),
-            self.packages.node_routes(),
+            self.storage.node_routes(),
             jobs::node_routes(&self.bramble, &self.access.auth, &self.protection),
             self.runs.node_routes(),
         ];
@@ -202,7 +194,7 @@ impl Features {
             infallible(self.updates.run(stop)),
             infallible(self.apps.run(stop)),
             infallible(self.lessons.run(stop)),
-            infallible(self.packages.run(stop)),
+            infallible(self.storage.run(stop)),
             infallible(self.views.run(stop)),
         )?;
         Ok(())

@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | `placement`, `doctor`, `runs` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test; console runs |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
-//! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
+//! | `nodes`, `queue`, `lessons`, `storage` | membership and recovery; queued calls, schedules and MQTT; lessons; data files and Python packages |
 //! | `protection` | checking the callers of protected functions |
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
 //! | `problems` | the list of problems, and notifications |
@@ -45,13 +45,13 @@ mod lessons;
 mod names;
 mod nodes;
 mod outbound;
-mod packages;
 mod placement;
 mod problems;
 mod protection;
 mod queue;
 mod runs;
 mod settings;
+mod storage;
 mod updates;
 mod views;
 

@@ -26,10 +26,10 @@ use super::{
 };
 use crate::{
     leader::VaultError,
-    packages::open_index,
     problems::{URL_PURPOSE, record_app_backup},
     queue::located_calls,
     settings::https::{GIVEN_PURPOSE, open_chain},
+    storage::open_index,
 };
 
 /// The number of chunks buffered for the receiver.
@@ -160,7 +160,7 @@ impl Backups {
                 out.record(&record).await?;
             }
             for sha256 in files {
-                let mut chunks = FileChunks::open(&backups.packages, &sha256).await;
+                let mut chunks = FileChunks::open(&backups.storage, &sha256).await;
                 while let Some(record) = chunks.next().await {
                     out.record(&record).await?;
                 }

@@ -39,8 +39,8 @@ use crate::{
     apps::Apps,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault},
-    packages::Packages,
     queue::Queue,
+    storage::Storage,
 };
 
 /// The handles for creating and restoring backups.
@@ -50,7 +50,7 @@ pub(crate) struct Backups {
     auth: Auth,
     vault: Vault,
     queue: Queue,
-    packages: Packages,
+    storage: Storage,
     apps: Apps,
     tickets: download::Tickets,
     unconfirmed: stick::Unconfirmed,
@@ -70,7 +70,7 @@ impl Backups {
         auth: &Auth,
         vault: &Vault,
         queue: &Queue,
-        packages: &Packages,
+        storage: &Storage,
         apps: &Apps,
         dir: &Path,
     ) -> Self {
@@ -79,7 +79,7 @@ impl Backups {
             auth: auth.clone(),
             vault: vault.clone(),
             queue: queue.clone(),
-            packages: packages.clone(),
+            storage: storage.clone(),
             apps: apps.clone(),
             tickets: download::Tickets::default(),
             unconfirmed: Arc::default(),

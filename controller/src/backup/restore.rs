@@ -39,9 +39,9 @@ use crate::{
     http::ApiError,
     leader::VaultError,
     lessons::names::is_same,
-    packages::seal_index,
     problems::URL_PURPOSE,
     settings::https::{GIVEN_PURPOSE, seal_chain},
+    storage::seal_index,
 };
 
 /// The maximum size of a backup file. It allows for a full queue, a full state, and all Python wheels and data files in

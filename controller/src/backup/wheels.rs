@@ -7,7 +7,7 @@ use tokio::{io::AsyncReadExt as _, sync::mpsc, task::spawn_blocking};
 use tracing::warn;
 
 use super::{Backups, Record, file::PassphraseKey, restore::records};
-use crate::{http::ApiError, packages::Packages};
+use crate::{http::ApiError, storage::Storage};
 
 const CHUNK_BYTES: u64 = 256 << 10;
 
@@ -16,8 +16,8 @@ pub(super) struct FileChunks(Option<tokio::fs::File>);
 
 impl FileChunks {
     /// Opens a file. A missing file yields no records, so that the rest of the backup still succeeds.
-    pub(super) async fn open(packages: &Packages, sha256: &str) -> Self {
-        let file = packages.open_file(sha256).await;
+    pub(super) async fn open(storage: &Storage, sha256: &str) -> Self {
+        let file = storage.open_file(sha256).await;
         if file.is_none() {
             warn!(sha256, "no controller has this file, so the backup lacks it");
         }
@@ -50,7 +50,7 @@ impl Backups {
             }
         });
         while let Some(mut chunk) = receiver.recv().await {
-            let mut incoming = self.packages.begin_file().await?;
+            let mut incoming = self.storage.begin_file().await?;
             while !chunk.bytes().is_empty() {
                 incoming.add(chunk.bytes()).await?;
                 let Some(next) = receiver.recv().await else {
@@ -58,7 +58,7 @@ impl Backups {
                 };
                 chunk = next;
             }
-            self.packages.store_file(incoming).await?;
+            self.storage.store_file(incoming).await?;
         }
         Ok(())
     }

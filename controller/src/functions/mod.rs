@@ -34,8 +34,8 @@ use crate::{
     access::{Permits, auth::Auth},
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault},
-    packages::Packages,
     queue::Queue,
+    storage::Storage,
 };
 use builds::BuildLimits;
 pub(crate) use images::{fresh::refresh_images, resolver::find_image};
@@ -49,7 +49,7 @@ pub(crate) struct Functions {
     /// The client for long transfers between nodes.
     bulk: Client,
     queue: Queue,
-    packages: Packages,
+    storage: Storage,
     catalogue: Arc<Catalogue>,
     /// Limits the number of open log streams.
     log_streams: Permits,
@@ -65,7 +65,7 @@ provides!(Functions {
     vault: Vault,
     bulk: Client,
     queue: Queue,
-    packages: Packages,
+    storage: Storage,
     catalogue: Arc<Catalogue>,
     log_streams: Permits,
     build_limits: BuildLimits,
@@ -78,7 +78,7 @@ impl Functions {
         vault: &Vault,
         bulk: &Client,
         queue: &Queue,
-        packages: &Packages,
+        storage: &Storage,
         catalogue: &Catalogue,
     ) -> Self {
         Self {
@@ -87,7 +87,7 @@ impl Functions {
             vault: vault.clone(),
             bulk: bulk.clone(),
             queue: queue.clone(),
-            packages: packages.clone(),
+            storage: storage.clone(),
             catalogue: Arc::new(catalogue.clone()),
             log_streams: Permits::new(openfaas::logs::MAX_LOG_STREAMS),
             build_limits: BuildLimits::default(),

@@ -18,7 +18,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking};
 use zip::{DateTime, ZipWriter, write::SimpleFileOptions};
 
-use crate::packages::Packages;
+use crate::storage::Storage;
 
 /// The media type of the archives.
 pub(super) const ZIP: &str = "application/zip";
@@ -92,7 +92,7 @@ impl Archive {
     }
 
     /// Returns a response that downloads the archive as `name`.zip. `now` is the modification time of all files.
-    pub(super) fn download(self, name: &str, packages: Packages, now: &jiff::Zoned) -> Response {
+    pub(super) fn download(self, name: &str, storage: Storage, now: &jiff::Zoned) -> Response {
         let options = SimpleFileOptions::default()
             .unix_permissions(0o644)
             .last_modified_time(dos_time(now).unwrap_or_default());
@@ -100,7 +100,7 @@ impl Archive {
         let runtime = Handle::current();
         spawn_blocking(move || {
             let open = |sha256: &str| {
-                runtime.block_on(async { Some(packages.open_file(sha256).await?.into_std().await) })
+                runtime.block_on(async { Some(storage.open_file(sha256).await?.into_std().await) })
             };
             let output = BufWriter::with_capacity(CHUNK_BYTES, BodyWriter(sender.clone()));
             if let Err(error) = self.write(output, options, open) {

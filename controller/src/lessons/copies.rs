@@ -24,7 +24,7 @@ use super::{Lessons, http::no_such_lesson, tasks::http::hand_out};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
     leader::Bramble,
-    packages::Packages,
+    storage::Storage,
 };
 
 pub(super) fn routes() -> Vec<Route<Lessons>> {
@@ -39,7 +39,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
 }
 
 async fn copy(
-    extract::State(packages): extract::State<Packages>,
+    extract::State(storage): extract::State<Storage>,
     extract::State(bramble): extract::State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
@@ -58,7 +58,7 @@ async fn copy(
     if state.task(&name).is_some() {
         drop(state);
         return Ok(Json(
-            hand_out(&bramble, &packages, &user, &code, &name, raise_quota).await?,
+            hand_out(&bramble, &storage, &user, &code, &name, raise_quota).await?,
         ));
     }
     if raise_quota {
@@ -111,7 +111,7 @@ async fn copy(
         bramble.exempt_handouts().await;
         bramble.change(&user, TaskAction::MarkHandouts { copies }).await?;
     }
-    let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
+    let (bramble, storage, user, original) = (&bramble, &storage, &user, &original);
     let deployments = copies.into_iter().map(|(pupil, plan)| async move {
         let CopyPlan::Deploy { spec, expect } = plan else {
             return (pupil, None);
@@ -121,7 +121,7 @@ async fn copy(
         if let Err(error) = bramble.change(user, action).await {
             return (pupil, Some(Err(error)));
         }
-        let copied = packages
+        let copied = storage
             .change_files(user, &name, Vec::new(), |planner| planner.copy(original))
             .await;
         (pupil, Some(copied))

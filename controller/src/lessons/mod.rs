@@ -27,7 +27,7 @@ use crate::{
     access::{CodeRateLimiter, auth::Auth},
     http::{Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
-    packages::Packages,
+    storage::Storage,
 };
 use devices::WaitingDevices;
 use seats::Joins;
@@ -41,7 +41,7 @@ pub(crate) struct Lessons {
     joins: Joins,
     waiting: WaitingDevices,
     vault: Vault,
-    packages: Packages,
+    storage: Storage,
 }
 
 provides!(Lessons {
@@ -49,7 +49,7 @@ provides!(Lessons {
     auth: Auth,
     waiting: WaitingDevices,
     vault: Vault,
-    packages: Packages,
+    storage: Storage,
 });
 
 impl Lessons {
@@ -58,7 +58,7 @@ impl Lessons {
         auth: &Auth,
         limiter: &CodeRateLimiter,
         vault: &Vault,
-        packages: &Packages,
+        storage: &Storage,
     ) -> Self {
         Self {
             bramble: bramble.clone(),
@@ -67,7 +67,7 @@ impl Lessons {
             joins: Joins::default(),
             waiting: WaitingDevices::default(),
             vault: vault.clone(),
-            packages: packages.clone(),
+            storage: storage.clone(),
         }
     }
 

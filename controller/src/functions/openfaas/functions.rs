@@ -166,7 +166,7 @@ async fn save(
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
     });
-    functions.packages.prepare(&signed_in.user, &action).await?;
+    functions.storage.prepare(&signed_in.user, &action).await?;
     let _shared = functions.deploying.read().await;
     let before = bramble.state();
     if let Action::Function(

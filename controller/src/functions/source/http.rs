@@ -22,7 +22,7 @@ use crate::{
     functions::Functions,
     http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
     leader::Bramble,
-    packages::Packages,
+    storage::Storage,
 };
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -119,7 +119,7 @@ async fn changes(
 /// Saves a new version. Responds with 409 if another version has been saved since the one that was edited.
 async fn save(
     State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
     body: Bytes,
@@ -145,7 +145,7 @@ async fn save(
         source: Arc::new(source),
         based_on,
     });
-    packages.prepare(&user, &action).await?;
+    storage.prepare(&user, &action).await?;
     match bramble.try_change(&user, action).await? {
         Ok(revision) => {
             let state = bramble.state();

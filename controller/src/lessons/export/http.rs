@@ -24,7 +24,7 @@ use crate::{
     http::{ApiError, Route, Tag, V1Error, get},
     leader::Bramble,
     lessons::{Lessons, archive::MISSING, http::no_such_lesson},
-    packages::Packages,
+    storage::Storage,
 };
 
 const TAR: &str = "application/x-tar";
@@ -57,7 +57,7 @@ struct Exporting {
 
 async fn export(
     State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Path(code): Path<String>,
     Query(Exporting { format }): Query<Exporting>,
     headers: HeaderMap,
@@ -66,7 +66,7 @@ async fn export(
     let state = bramble.state();
     let title = &state.lessons().get(&code).ok_or_else(no_such_lesson)?.title;
     if matches!(format, Format::Tar) {
-        return tar(state, code, packages, bramble.clock.wall()).await;
+        return tar(state, code, storage, bramble.clock.wall()).await;
     }
     let now = bramble.clock.local(&state);
     // Spreadsheets that are set to German expect semicolons.
@@ -79,7 +79,7 @@ async fn export(
     let unsaved = bramble.unsaved_progress().clone();
     let progress = unsaved.of_class(&state, &code);
     let archive = folders::class_archive(&state, &code, title, progress, &locale).map_err(failed)?;
-    Ok(archive.download(title, packages, &now))
+    Ok(archive.download(title, storage, &now))
 }
 
 fn failed(error: io::Error) -> ApiError {
@@ -94,7 +94,7 @@ fn failed(error: io::Error) -> ApiError {
 async fn tar(
     state: Arc<cluster::State>,
     code: String,
-    packages: Packages,
+    storage: Storage,
     now: Timestamp,
 ) -> Result<Response, V1Error> {
     let headers = [
@@ -106,7 +106,7 @@ async fn tar(
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
     let data = stream::iter(data_files(&state, &code));
-    let data = data.then(move |(path, sha256)| data_entry(packages.clone(), path, sha256, now));
+    let data = data.then(move |(path, sha256)| data_entry(storage.clone(), path, sha256, now));
     // Build the archive on a blocking thread, because thirty pupils may have written several megabytes.
     let archive = spawn_blocking(move || archive(&state, &code, now)).await;
     let archive = archive.map_err(io::Error::other).flatten().map_err(failed)?;
@@ -115,8 +115,8 @@ async fn tar(
 }
 
 /// Reads a data file for the tar archive.
-async fn data_entry(packages: Packages, path: String, sha256: String, at: Timestamp) -> io::Result<Vec<u8>> {
-    let Some(mut file) = packages.open_file(&sha256).await else {
+async fn data_entry(storage: Storage, path: String, sha256: String, at: Timestamp) -> io::Result<Vec<u8>> {
+    let Some(mut file) = storage.open_file(&sha256).await else {
         return leading_entry(&format!("{path}.missing"), MISSING, at);
     };
     let mut contents = Vec::new();

@@ -28,7 +28,7 @@ use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::Bramble,
     lessons::{Lessons, archive::ZIP, http::no_such_lesson},
-    packages::Packages,
+    storage::Storage,
 };
 
 pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
@@ -115,7 +115,7 @@ async fn show(
 /// Hands out the task `name`, and reports the outcome for each pupil.
 pub(in crate::lessons) async fn hand_out(
     bramble: &Bramble,
-    packages: &Packages,
+    storage: &Storage,
     user: &str,
     code: &str,
     name: &FunctionName,
@@ -144,7 +144,7 @@ pub(in crate::lessons) async fn hand_out(
         if state.current_source(&copy).is_err() {
             continue;
         }
-        let added = packages.change_files(user, &copy, Vec::new(), |planner| planner.add_missing(&starter));
+        let added = storage.change_files(user, &copy, Vec::new(), |planner| planner.add_missing(&starter));
         if let Err(error) = added.await {
             let reason = message!(
                 "tasks.files-not-added",
@@ -178,13 +178,13 @@ async fn withdraw(
 
 async fn export(
     State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Response, V1Error> {
     let state = bramble.state();
     let task = state.task(&function_name(&namespace, &name)?);
     let archive = folder::pack(task.ok_or_else(|| no_such_task(&name))?);
-    Ok(archive.download(&name, packages, &bramble.clock.local(&state)))
+    Ok(archive.download(&name, storage, &bramble.clock.local(&state)))
 }
 
 /// The query parameters of POST `/api/v1/tasks/import`.
@@ -198,7 +198,7 @@ struct Importing {
 /// Creates a task from an archive. Responds with 409 if a function with its name exists.
 async fn import(
     State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(Importing { name }): Query<Importing>,
     body: Bytes,
@@ -222,9 +222,9 @@ async fn import(
         source: Arc::new(deployment.source.expect("an unpacked task has source code")),
         expect: Expect::Absent,
     });
-    packages.prepare(&user, &action).await?;
+    storage.prepare(&user, &action).await?;
     bramble.change(&user, action).await?;
-    if let Err(error) = add_data(&packages, &user, &name, data).await {
+    if let Err(error) = add_data(&storage, &user, &name, data).await {
         // Remove the partly imported task, because it would look complete and would block another import.
         _ = bramble
             .change(&user, FunctionAction::RemoveFunction { name })
@@ -255,16 +255,16 @@ fn new_name(state: &cluster::State, name: &str) -> Result<FunctionName, ApiError
     Ok(name)
 }
 
-async fn add_data(packages: &Packages, user: &str, name: &FunctionName, data: Files) -> Result<(), ApiError> {
+async fn add_data(storage: &Storage, user: &str, name: &FunctionName, data: Files) -> Result<(), ApiError> {
     let (mut files, mut contents) = (BTreeMap::new(), Vec::new());
     for (path, bytes) in data {
-        let mut incoming = packages.begin_file().await?;
+        let mut incoming = storage.begin_file().await?;
         incoming.add(&bytes).await?;
         let (sha256, bytes) = (incoming.sha256(), bytes.len() as u64);
         files.insert(path, Some(DataFile { sha256, bytes }));
         contents.push(incoming);
     }
-    packages
+    storage
         .change_files(user, name, contents, |planner| planner.upload(&files))
         .await
         .map(drop)

@@ -21,7 +21,7 @@ use crate::{
     http::{ApiError, SignedIn, V1Error},
     leader::Bramble,
     lessons::{http::no_such_lesson, progress::check_reader},
-    packages::Packages,
+    storage::Storage,
 };
 
 /// Returns the tasks of `class` in order, each with its description.
@@ -76,17 +76,17 @@ pub(super) async fn class_tasks(
 /// Gives a pupil's copy the task's current starter, or creates the copy if it is missing.
 pub(super) async fn start_again(
     State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((pupil, name)): Path<(String, String)>,
 ) -> Result<StatusCode, V1Error> {
-    reset(&bramble, &packages, &user, &pupil, &name).await?;
+    reset(&bramble, &storage, &user, &pupil, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn reset(
     bramble: &Bramble,
-    packages: &Packages,
+    storage: &Storage,
     user: &str,
     pupil: &str,
     name: &str,
@@ -113,7 +113,7 @@ async fn reset(
         };
         bramble.change_as(user, deploy.into()).await?;
     }
-    packages
+    storage
         .change_files(user, &copy, Vec::new(), |planner| planner.start_again(&starter))
         .await
         .map(drop)

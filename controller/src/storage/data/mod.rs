@@ -23,7 +23,7 @@ use cluster::{
 use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{Incoming, Packages, copies::GRACE};
+use super::{Incoming, Storage, copies::GRACE};
 use crate::{
     access::{Permit, Permits},
     http::ApiError,
@@ -100,7 +100,7 @@ fn version(state: &State, name: &FunctionName) -> u64 {
     state.current_source(name).map_or(0, |current| current.version)
 }
 
-impl Packages {
+impl Storage {
     /// Carries out the change that `plan` returns for a function's current files. `contents` holds any files that may
     /// not be stored yet. The caller must have checked the permissions of `user`.
     pub(crate) async fn change_files(

@@ -1,19 +1,8 @@
-//! Turns a function's `requirements.txt` into wheels, and stores them (docs/internals/architecture.md#runtimes).
-//!
-//! ```text
-//! save ─► locking ─► pip ─► index ─► store ─► the other controllers (copies)
-//!            │                         ▲  └─► nodes that run the function, backups
-//!            └─► Raft: the lock        └── http: uploads
-//! ```
-//!
-//! Functions' [`data`] files are stored and copied to the other controllers in the same way.
+//! Stores functions' [`data`] files and Python [`packages`] by hash, and copies them to all controllers.
 
 mod copies;
 mod data;
-mod http;
-mod index;
-mod locking;
-mod pip;
+mod packages;
 mod store;
 
 use std::{path::Path, sync::Arc};
@@ -31,7 +20,8 @@ use crate::{
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
 };
-pub(crate) use index::{open_index, seal_index};
+pub(crate) use packages::index::{open_index, seal_index};
+use packages::{http, locking};
 pub(crate) use store::Incoming;
 use store::Store;
 
@@ -40,7 +30,7 @@ const MAX_WAITING: usize = 64;
 
 /// The shared state for managing Python packages and data files.
 #[derive(Clone, Debug)]
-pub(crate) struct Packages {
+pub(crate) struct Storage {
     bramble: Bramble,
     vault: Vault,
     bulk: Client,
@@ -54,12 +44,12 @@ pub(crate) struct Packages {
     data_limits: Arc<data::Limits>,
 }
 
-provides!(Packages {
+provides!(Storage {
     bramble: Bramble,
     vault: Vault,
 });
 
-impl Packages {
+impl Storage {
     pub(crate) fn new(bramble: &Bramble, vault: &Vault, bulk: &Client, dir: &Path) -> Self {
         Self {
             bramble: bramble.clone(),

@@ -19,15 +19,15 @@ use tokio::{task::spawn_blocking, time::timeout};
 use super::check_access;
 use crate::{
     http::{ApiError, NodeRequest},
-    packages::{Packages, copies::streamed, store::IDLE_TIMEOUT},
+    storage::{Storage, copies::streamed, store::IDLE_TIMEOUT},
 };
 
 /// Sends a data file, if it belongs to a function that the calling node has to run, or to that function's checks.
-pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest) -> Result<Body, StatusCode> {
+pub(in crate::storage) async fn serve(storage: Storage, request: NodeRequest) -> Result<Body, StatusCode> {
     let (from, path) = (request.from, request.rest);
     let (function, sha256) = path.split_once('/').ok_or(StatusCode::NOT_FOUND)?;
     let function: FunctionName = function.parse().map_err(|_| StatusCode::NOT_FOUND)?;
-    let state = packages.bramble.state();
+    let state = storage.bramble.state();
     let source = granted(&state, from, &function).ok_or(StatusCode::NOT_FOUND)?;
     let is_own = source
         .data
@@ -41,7 +41,7 @@ pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest)
         }
     }
     drop(state);
-    packages
+    storage
         .open_file(sha256)
         .await
         .map(streamed)
@@ -49,15 +49,15 @@ pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest)
 }
 
 /// Stores the files written by a run on the calling node.
-pub(in crate::packages) async fn save_run_files(
-    packages: Packages,
+pub(in crate::storage) async fn save_run_files(
+    storage: Storage,
     request: NodeRequest,
 ) -> Result<(StatusCode, Vec<u8>), StatusCode> {
     const RETRY: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
     // Ask the node to retry instead of waiting for a permit, because an unread body would block the other requests on
     // this connection.
-    let _turn = packages.data_limits.runs.try_acquire().map_err(|_| RETRY)?;
-    if !packages.bramble.is_leader() {
+    let _turn = storage.data_limits.runs.try_acquire().map_err(|_| RETRY)?;
+    if !storage.bramble.is_leader() {
         return Err(RETRY);
     }
     let from = request.from;
@@ -66,12 +66,12 @@ pub(in crate::packages) async fn save_run_files(
         .map_err(|_| RETRY)??;
     let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
     let run = run.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
-    let allowed = check_run(&packages.bramble.state(), from, &run);
+    let allowed = check_run(&storage.bramble.state(), from, &run);
     let is_host = match allowed.map_err(ApiError::into_parts) {
         Ok(is_host) => is_host,
         Err((status, reason)) => return Ok((status, encode(&KeptFiles::failed(reason)))),
     };
-    let stored = store(&packages, &run, is_host).await;
+    let stored = store(&storage, &run, is_host).await;
     let is_unsaved = run.lost || stored.is_err();
     let (status, kept) = match stored.map_err(ApiError::into_parts) {
         Ok(kept) if is_host => (StatusCode::OK, kept),
@@ -81,7 +81,7 @@ pub(in crate::packages) async fn save_run_files(
     if is_unsaved && ![RETRY, StatusCode::INSUFFICIENT_STORAGE].contains(&status) {
         // Nobody may be watching the console.
         let report = EarlierFilesAction::ReportUnsavedRun { name: run.function };
-        _ = packages.bramble.change_as(&run.user, report.into()).await;
+        _ = storage.bramble.change_as(&run.user, report.into()).await;
     }
     Ok((status, encode(&kept)))
 }
@@ -104,7 +104,7 @@ fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<bool, ApiErr
     Ok(state.wanted(function) == 0 || replicas.any(|(_, replica)| replica.node == from))
 }
 
-async fn store(packages: &Packages, run: &RunFiles, is_host: bool) -> Result<KeptFiles, ApiError> {
+async fn store(storage: &Storage, run: &RunFiles, is_host: bool) -> Result<KeptFiles, ApiError> {
     // Limit the number of files, because each stays open until it is stored. The limit is twice `MAX_DATA_FILES`, to
     // allow for text files as well.
     if run.changes.values().flatten().count() + run.emptied.len() > 2 * MAX_DATA_FILES {
@@ -113,7 +113,7 @@ async fn store(packages: &Packages, run: &RunFiles, is_host: bool) -> Result<Kep
     let (mut written, mut contents) = (DataFiles::new(), Vec::new());
     for (path, bytes) in &run.changes {
         let Some(bytes) = bytes else { continue };
-        let incoming = packages.receive_bytes(bytes).await?;
+        let incoming = storage.receive_bytes(bytes).await?;
         written.insert(
             path.clone(),
             DataFile {
@@ -124,10 +124,10 @@ async fn store(packages: &Packages, run: &RunFiles, is_host: bool) -> Result<Kep
         contents.push(incoming);
     }
     if !run.emptied.is_empty() {
-        contents.push(packages.receive_bytes(&[]).await?);
+        contents.push(storage.receive_bytes(&[]).await?);
         written.extend(run.emptied.iter().map(|path| (path.clone(), DataFile::of(&[]))));
     }
-    let saved = packages.change_files(&run.user, &run.function, contents, |planner| {
+    let saved = storage.change_files(&run.user, &run.function, contents, |planner| {
         if is_host {
             return planner.run(run, &written);
         }

@@ -24,11 +24,10 @@ use http::StatusCode;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Packages,
     index::Indexes,
     pip::{Run, too_complex},
 };
-use crate::{access::Permit, http::ApiError, leader::LeaderTask};
+use crate::{access::Permit, http::ApiError, leader::LeaderTask, storage::Storage};
 
 /// The time limit for one run of pip.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -41,17 +40,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// The unreplicated data of this feature.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
+pub(in crate::storage) struct Memory {
     allowances: Allowances,
     /// When each package lock was last used to save source code.
     recent: BTreeMap<String, Instant>,
     /// The wheels and data files that are listed in the state but are not stored on any reachable controller.
-    pub(super) lost: BTreeSet<String>,
+    pub(in crate::storage) lost: BTreeSet<String>,
 }
 
 type Targets = BTreeMap<String, PythonFacts>;
 
-impl Packages {
+impl Storage {
     /// Resolves and stores the packages required by the source code in `action`. Does nothing if `requirements.txt` is
     /// unchanged, even if the file was saved by an earlier Bramble version that ignored it.
     pub(crate) async fn prepare(&self, user: &str, action: &Action) -> Result<(), ApiError> {
@@ -84,12 +83,12 @@ impl Packages {
         }
         drop(state);
         let permit = self.reserve_slot(spec.name.namespace())?;
-        let (packages, user) = (self.clone(), user.to_owned());
+        let (storage, user) = (self.clone(), user.to_owned());
         // Use a separate task that continues if the client disconnects, so that the packages are ready when the client
         // retries.
         let locked = tokio::spawn(async move {
             let _permit = permit;
-            Box::pin(packages.lock(Some(&user), &spec.name, &requirements, &targets)).await
+            Box::pin(storage.lock(Some(&user), &spec.name, &requirements, &targets)).await
         });
         locked.await.unwrap_or_else(|_| Err(too_complex()))
     }
@@ -258,8 +257,8 @@ fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiErr
 
 /// Adds missing wheels to the package locks that are in use. This is needed after a node joins or is updated, or a
 /// wheel's file is lost.
-pub(super) struct Completer<'a> {
-    packages: &'a Packages,
+pub(in crate::storage) struct Completer<'a> {
+    storage: &'a Storage,
     /// The failed attempts, keyed by package lock and Python target.
     failed: BTreeMap<(String, String), (Instant, Message)>,
     /// The number of uploaded wheels and the index setting at the time of the failed attempts.
@@ -269,9 +268,9 @@ pub(super) struct Completer<'a> {
 }
 
 impl<'a> Completer<'a> {
-    pub(super) fn new(packages: &'a Packages) -> Self {
+    pub(in crate::storage) fn new(storage: &'a Storage) -> Self {
         Self {
-            packages,
+            storage,
             failed: BTreeMap::new(),
             sources: (0, None),
             changed: Instant::now(),
@@ -281,7 +280,7 @@ impl<'a> Completer<'a> {
     /// Returns a function whose package lock lacks wheels for a Python target. Skips failed attempts that are not yet
     /// due for a retry.
     fn due(&mut self) -> Option<(FunctionName, Requirements, String, PythonFacts)> {
-        let state = self.packages.bramble.state();
+        let state = self.storage.bramble.state();
         let packages = state.packages();
         if packages.locks.is_empty() || !controllers_before(&state, Release::V0_7).is_empty() {
             return None;
@@ -299,7 +298,7 @@ impl<'a> Completer<'a> {
             let source = &function.source.as_ref()?.source;
             let (key, _) = packages.lock_of(source)?;
             let missing = self
-                .packages
+                .storage
                 .missing_targets(&state, key, &targets(&state, &function.spec));
             let (target, python) = missing.into_iter().find(|(target, _)| {
                 let failed = self.failed.get(&(key.clone(), target.clone()));
@@ -318,7 +317,7 @@ impl LeaderTask for Completer<'_> {
         let (function, requirements, target, python) = self.due()?;
         let attempt = (requirements.key()?, target.clone());
         let targets = Targets::from([(target, python)]);
-        match self.packages.lock(None, &function, &requirements, &targets).await {
+        match self.storage.lock(None, &function, &requirements, &targets).await {
             Ok(()) => _ = self.failed.remove(&attempt),
             Err(error) => {
                 let (_, reason) = error.into_parts();
@@ -326,7 +325,7 @@ impl LeaderTask for Completer<'_> {
                 let before = self.failed.insert(attempt, (Instant::now(), reason.clone()));
                 if before.is_none_or(|(_, before)| before != reason) {
                     let note = PackageAction::unavailable(function, reason);
-                    self.packages.bramble.propose_and_log(note.into()).await;
+                    self.storage.bramble.propose_and_log(note.into()).await;
                 }
             }
         }

@@ -22,11 +22,11 @@ use tempfile::TempPath;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use url::Url;
 
-use super::{
-    index::{self, Indexes},
-    store::{self, Store},
+use super::index::{self, Indexes};
+use crate::{
+    http::ApiError,
+    storage::store::{self, Store},
 };
-use crate::http::ApiError;
 
 /// The maximum size of a package's page in an index.
 const MAX_PAGE_BYTES: u64 = 32 << 20;

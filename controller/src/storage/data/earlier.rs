@@ -27,10 +27,10 @@ use super::http::{BYTES, accessible, attachment, no_such_file, open, unavailable
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::{Bramble, LeaderTask},
-    packages::Packages,
+    storage::Storage,
 };
 
-pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
+pub(in crate::storage) fn routes() -> Vec<Route<Storage>> {
     vec![
         get(
             "/api/v1/functions/{namespace}/{name}/earlier-files",
@@ -60,8 +60,8 @@ pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
     ]
 }
 
-fn find(packages: &Packages, name: &FunctionName, id: &str) -> Result<(u64, FileSet), ApiError> {
-    let state = packages.bramble.state();
+fn find(storage: &Storage, name: &FunctionName, id: &str) -> Result<(u64, FileSet), ApiError> {
+    let state = storage.bramble.state();
     let found = id
         .parse()
         .ok()
@@ -70,39 +70,39 @@ fn find(packages: &Packages, name: &FunctionName, id: &str) -> Result<(u64, File
 }
 
 async fn list(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<v1::EarlierFiles>, V1Error> {
-    let name = accessible(&packages, &user, &namespace, &name)?;
-    let listed = views::earlier_files(&packages.bramble.state(), &name);
+    let name = accessible(&storage, &user, &namespace, &name)?;
+    let listed = views::earlier_files(&storage.bramble.state(), &name);
     Ok(Json(listed.ok_or(Refusal::NoSuchFunction(name))?))
 }
 
 async fn download(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name, id, path)): Path<(String, String, String, String)>,
 ) -> Result<Response, V1Error> {
-    let name = accessible(&packages, &user, &namespace, &name)?;
-    let (_, mut set) = find(&packages, &name, &id)?;
+    let name = accessible(&storage, &user, &namespace, &name)?;
+    let (_, mut set) = find(&storage, &name, &id)?;
     let file = set
         .files
         .remove(&path)
         .flatten()
         .ok_or_else(|| no_such_file(&path))?;
-    Ok(attachment(open(&packages, &path, &file).await?))
+    Ok(attachment(open(&storage, &path, &file).await?))
 }
 
 async fn remove(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name, id)): Path<(String, String, String)>,
 ) -> Result<StatusCode, V1Error> {
-    let name = accessible(&packages, &user, &namespace, &name)?;
-    let (id, _) = find(&packages, &name, &id)?;
+    let name = accessible(&storage, &user, &namespace, &name)?;
+    let (id, _) = find(&storage, &name, &id)?;
     let action = EarlierFilesAction::DeleteEarlierFiles { name, id };
-    packages.bramble.change(&user, action).await?;
+    storage.bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -136,19 +136,19 @@ fn last_code(state: &cluster::State, name: &FunctionName) -> Option<Action> {
 }
 
 async fn restore(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name, id)): Path<(String, String, String)>,
     Query(Restoring { with_code }): Query<Restoring>,
 ) -> Result<Json<v1::FilesSaved>, V1Error> {
-    let name = accessible(&packages, &user, &namespace, &name)?;
-    let (id, set) = find(&packages, &name, &id)?;
-    let deployment = last_code(&packages.bramble.state(), &name);
+    let name = accessible(&storage, &user, &namespace, &name)?;
+    let (id, set) = find(&storage, &name, &id)?;
+    let deployment = last_code(&storage.bramble.state(), &name);
     if let Some(action) = deployment.filter(|_| with_code) {
-        packages.prepare(&user, &action).await?;
-        packages.bramble.change(&user, action).await?;
+        storage.prepare(&user, &action).await?;
+        storage.bramble.change(&user, action).await?;
     }
-    let current = packages.bramble.state().current_source(&name).cloned();
+    let current = storage.bramble.state().current_source(&name).cloned();
     let current = current.map_err(|_| {
         ApiError::conflict(message!(
             "files.restore-needs-source",
@@ -160,7 +160,7 @@ async fn restore(
     for (path, file) in &set.files {
         let Some(file) = file else { continue };
         // Open every file, so that a damaged set never replaces intact files.
-        let mut opened = open(&packages, path, file).await?;
+        let mut opened = open(&storage, path, file).await?;
         if current.source.files.contains_key(path) && file.bytes <= MAX_SOURCE_BYTES as u64 {
             let mut bytes = Vec::new();
             opened
@@ -170,18 +170,18 @@ async fn restore(
             texts.insert(path.clone(), bytes);
         }
     }
-    let restored = packages.change_files(&user, &name, Vec::new(), |planner| planner.restore(id, &texts));
+    let restored = storage.change_files(&user, &name, Vec::new(), |planner| planner.restore(id, &texts));
     Ok(Json(restored.await?))
 }
 
 /// Deletes the sets that have reached the end of their lifetime.
-pub(in crate::packages) struct Expirer {
+pub(in crate::storage) struct Expirer {
     bramble: Bramble,
     expiry: Expiry,
 }
 
 impl Expirer {
-    pub(in crate::packages) fn new(bramble: &Bramble) -> Self {
+    pub(in crate::storage) fn new(bramble: &Bramble) -> Self {
         Self {
             bramble: bramble.clone(),
             expiry: Expiry::default(),

@@ -22,14 +22,14 @@ use http::{StatusCode, header};
 use super::check_access;
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, put},
-    packages::{Incoming, Packages, copies::streamed},
+    storage::{Incoming, Storage, copies::streamed},
 };
 
 const PATH: &str = "/api/v1/functions/{namespace}/{name}/files/{file}";
 
 pub(super) const BYTES: &str = "application/octet-stream";
 
-pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
+pub(in crate::storage) fn routes() -> Vec<Route<Storage>> {
     vec![
         get(PATH, ChangeFunctions, download)
             .doc(Tag::Functions, "Download a data file")
@@ -51,12 +51,12 @@ struct Target {
 
 impl Target {
     fn new(
-        packages: &Packages,
+        storage: &Storage,
         user: String,
         (namespace, name, path): (String, String, String),
     ) -> Result<Self, ApiError> {
-        let function = accessible(packages, &user, &namespace, &name)?;
-        let state = packages.bramble.state();
+        let function = accessible(storage, &user, &namespace, &name)?;
+        let state = storage.bramble.state();
         let current = state.current_source(&function)?;
         check_path(&current.source, &path).map_err(ApiError::bad_request)?;
         let existing = current.data.get(&path).map(|stored| stored.file.clone());
@@ -74,17 +74,17 @@ impl Target {
 
     async fn set(
         &self,
-        packages: &Packages,
+        storage: &Storage,
         contents: Option<Incoming>,
     ) -> Result<Json<v1::FilesSaved>, V1Error> {
         // Check access again, because the user's permissions may have changed during a long upload.
-        check_access(&packages.bramble.state(), &self.user, &self.function)?;
+        check_access(&storage.bramble.state(), &self.user, &self.function)?;
         let file = contents.as_ref().map(|incoming| DataFile {
             sha256: incoming.sha256(),
             bytes: incoming.bytes,
         });
         let files = Contents::from([(self.path.clone(), file)]);
-        let saved = packages.change_files(&self.user, &self.function, Vec::from_iter(contents), |planner| {
+        let saved = storage.change_files(&self.user, &self.function, Vec::from_iter(contents), |planner| {
             planner.upload(&files)
         });
         Ok(Json(saved.await?))
@@ -93,14 +93,14 @@ impl Target {
 
 /// Returns the function's name, if `user` may access its files.
 pub(super) fn accessible(
-    packages: &Packages,
+    storage: &Storage,
     user: &str,
     namespace: &str,
     name: &str,
 ) -> Result<FunctionName, ApiError> {
     let function =
         FunctionName::new(name, namespace).map_err(|error| ApiError::not_found(error.message()))?;
-    check_access(&packages.bramble.state(), user, &function)?;
+    check_access(&storage.bramble.state(), user, &function)?;
     Ok(function)
 }
 
@@ -121,24 +121,24 @@ pub(super) fn unavailable(name: &str) -> ApiError {
 }
 
 pub(super) async fn open(
-    packages: &Packages,
+    storage: &Storage,
     path: &str,
     file: &DataFile,
 ) -> Result<tokio::fs::File, ApiError> {
-    packages
+    storage
         .open_file(&file.sha256)
         .await
         .ok_or_else(|| unavailable(path))
 }
 
 async fn download(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String, String)>,
 ) -> Result<Response, V1Error> {
-    let target = Target::new(&packages, user, path)?;
+    let target = Target::new(&storage, user, path)?;
     Ok(attachment(
-        open(&packages, &target.path, target.existing()?).await?,
+        open(&storage, &target.path, target.existing()?).await?,
     ))
 }
 
@@ -154,15 +154,15 @@ pub(super) fn attachment(file: tokio::fs::File) -> Response {
 }
 
 async fn upload(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String, String)>,
     body: Body,
 ) -> Result<Json<v1::FilesSaved>, V1Error> {
-    let target = Target::new(&packages, user, path)?;
+    let target = Target::new(&storage, user, path)?;
     let namespace = target.function.namespace();
     let share = if namespace == DEFAULT_NAMESPACE { 32 } else { 2 };
-    let _permit = packages
+    let _permit = storage
         .data_limits
         .uploads
         .try_acquire(namespace, 1, share)
@@ -173,22 +173,22 @@ async fn upload(
             );
             ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason)
         })?;
-    let mut incoming = packages.store.begin().await?;
+    let mut incoming = storage.store.begin().await?;
     if !incoming
         .add_all(body.into_data_stream(), MAX_DATA_BYTES as u64)
         .await?
     {
         return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, too_much_data()).into());
     }
-    target.set(&packages, Some(incoming)).await
+    target.set(&storage, Some(incoming)).await
 }
 
 async fn remove(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String, String)>,
 ) -> Result<Json<v1::FilesSaved>, V1Error> {
-    let target = Target::new(&packages, user, path)?;
+    let target = Target::new(&storage, user, path)?;
     target.existing()?;
-    target.set(&packages, None).await
+    target.set(&storage, None).await
 }

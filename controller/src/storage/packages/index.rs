@@ -9,10 +9,10 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 use url::Url;
 
-use super::store::IDLE_TIMEOUT;
 use crate::{
     leader::{Vault, VaultError},
     outbound::{self, FetchError},
+    storage::store::IDLE_TIMEOUT,
 };
 
 const PYPI: &str = "https://pypi.org/simple/";

@@ -24,13 +24,14 @@ use cluster::{
 };
 use http::StatusCode;
 
-use super::{Packages, index, store};
+use super::index;
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, put, read_json},
     leader::{Bramble, Vault},
+    storage::{Storage, store},
 };
 
-pub(super) fn routes() -> Vec<Route<Packages>> {
+pub(in crate::storage) fn routes() -> Vec<Route<Storage>> {
     vec![
         get("/api/v1/packages/wheels", ViewFunctions, list)
             .doc(Tag::Functions, "List the stored Python wheels"),
@@ -60,24 +61,24 @@ async fn list(
 }
 
 async fn upload(
-    State(packages): State<Packages>,
+    State(storage): State<Storage>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(file): Path<String>,
     body: Body,
 ) -> Result<StatusCode, V1Error> {
     // Wheels are shared by all namespaces, so a user who is restricted to certain namespaces may not change wheels.
-    permissions::allows(&packages.bramble.state(), &user, ChangeFunctions, None)?;
+    permissions::allows(&storage.bramble.state(), &user, ChangeFunctions, None)?;
     wheel_name(&file).map_err(ApiError::bad_request)?;
-    let _permit = packages.reserve_slot(DEFAULT_NAMESPACE)?;
-    let mut incoming = packages.store.begin().await?;
+    let _permit = storage.reserve_slot(DEFAULT_NAMESPACE)?;
+    let mut incoming = storage.store.begin().await?;
     if !incoming.add_all(body.into_data_stream(), MAX_WHEEL_BYTES).await? {
         return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, store::too_large(&file)).into());
     }
     let sha256 = incoming.sha256();
     // Hold the mutex that guards pip, so that pip cannot download a wheel with the same name meanwhile, and only one
     // Python process runs.
-    let _turn = packages.resolving.lock().await;
-    let stored = packages.bramble.state().packages().wheels.clone();
+    let _turn = storage.resolving.lock().await;
+    let stored = storage.bramble.state().packages().wheels.clone();
     let clash = stored
         .iter()
         .find(|(other, wheel)| (**other == sha256) != (wheel.file == file));
@@ -101,9 +102,9 @@ async fn upload(
         evict: BTreeSet::new(),
     };
     // Check the storage limits first, so that a wheel that exceeds them is not copied to any card.
-    packages.fit_to_limits(action.clone())?;
-    packages.store_file(incoming).await?;
-    packages.admit(Some(&user), action).await?;
+    storage.fit_to_limits(action.clone())?;
+    storage.store_file(incoming).await?;
+    storage.admit(Some(&user), action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::io::ReaderStream;
 use transport::Peer;
 
-use super::{Incoming, Packages, store::IDLE_TIMEOUT};
+use super::{Incoming, Storage, store::IDLE_TIMEOUT};
 use crate::{
     expiry::{Deadlines, expired},
     http::{ApiError, NodeRequest},
@@ -33,7 +33,7 @@ const PUPIL_GRACE: Duration = Duration::from_secs(60);
 /// How long a change waits for the other controllers to copy its wheels.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Packages {
+impl Storage {
     /// Starts to receive a file from a backup.
     pub(crate) async fn begin_file(&self) -> Result<Incoming, ApiError> {
         self.store.begin().await
@@ -185,25 +185,25 @@ impl Packages {
 
 /// Sends a file (GET), or copies it from the calling controller (POST). Nodes that are not controllers may only
 /// download wheels.
-pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response {
+pub(super) async fn serve(storage: Storage, request: NodeRequest) -> Response {
     let (from, sha256) = (request.from, request.rest);
     if request.http.method() == Method::GET {
-        let is_wheel = packages.bramble.state().packages().wheels.contains_key(&sha256);
-        if !is_wheel && !packages.bramble.raft.members().has(&from) {
+        let is_wheel = storage.bramble.state().packages().wheels.contains_key(&sha256);
+        if !is_wheel && !storage.bramble.raft.members().has(&from) {
             return StatusCode::NOT_FOUND.into_response();
         }
-        return match packages.store.open(&sha256).await {
+        return match storage.store.open(&sha256).await {
             Some(file) => streamed(file).into_response(),
             None => StatusCode::NOT_FOUND.into_response(),
         };
     }
-    let address = packages.bramble.address(from);
-    let Some(address) = address.filter(|_| packages.bramble.raft.members().has(&from)) else {
+    let address = storage.bramble.address(from);
+    let Some(address) = address.filter(|_| storage.bramble.raft.members().has(&from)) else {
         return StatusCode::FORBIDDEN.into_response();
     };
     let peer = Peer { id: from, address };
-    packages.store.renew(&sha256);
-    if packages.store.has(&sha256) || packages.copy_from(peer, &sha256).await.is_some() {
+    storage.store.renew(&sha256);
+    if storage.store.has(&sha256) || storage.copy_from(peer, &sha256).await.is_some() {
         StatusCode::OK.into_response()
     } else {
         StatusCode::BAD_GATEWAY.into_response()
