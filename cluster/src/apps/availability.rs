@@ -11,6 +11,9 @@ use crate::{state::State, time::Moment};
 /// How long a returning controller waits for the other nodes. After a power cut, they may take longer to boot.
 pub const ROLL_CALL_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// The time between checks while a node is awaited.
+pub const ROLL_CALL_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Tracks which nodes have confirmed, since this controller started, that they know of no recovery.
 #[derive(Clone, Debug, Default)]
 pub struct RollCall {
@@ -30,32 +33,28 @@ impl RollCall {
         self.confirmed.extend(nodes);
     }
 
-    /// Returns the nodes that must respond before an app with a standby copy may start: those that could have
-    /// recovered the bramble, or taken over an app.
-    pub fn awaited(&self, state: &State, now: Moment) -> BTreeSet<NodeId> {
-        let standbys = state.apps.iter().filter_map(|(_, app)| app.standby.as_ref());
-        let mut nodes: BTreeSet<_> = standbys.map(|standby| standby.place.node).collect();
-        if nodes.is_empty()
-            || self
-                .since
-                .is_some_and(|since| now.since(since) >= ROLL_CALL_TIMEOUT)
+    /// Returns the nodes that could have taken over an app, and must respond before it may start. `home` limits this
+    /// to one node's apps.
+    pub fn awaited(&self, state: &State, home: Option<NodeId>, now: Moment) -> BTreeSet<NodeId> {
+        if self
+            .since
+            .is_some_and(|since| now.since(since) >= ROLL_CALL_TIMEOUT)
         {
             return BTreeSet::new();
         }
-        nodes.extend(controllers(state));
-        &nodes - &self.confirmed
+        let apps = state.apps.iter();
+        apps.filter(|(_, app)| home.is_none_or(|home| home == app.home.node))
+            .filter_map(|(_, app)| Some(app.standby.as_ref()?.place.node))
+            .filter(|node| !self.confirmed.contains(node))
+            .collect()
     }
-}
-
-fn controllers(state: &State) -> impl Iterator<Item = NodeId> {
-    let controllers = state.nodes().iter().filter(|(_, node)| node.controller);
-    controllers.map(|(id, _)| *id)
 }
 
 /// Explains why a standby copy makes `app` less available, whether or not it has one yet. With fewer than three
 /// controllers, only the leader has a vote, so no node can succeed it.
 pub(super) fn warning(state: &State, app: &App) -> Option<Message> {
-    if state.nodes().len() < 2 || controllers(state).count() >= 3 {
+    let controllers = state.nodes().values().filter(|node| node.controller);
+    if state.nodes().len() < 2 || controllers.count() >= 3 {
         return None;
     }
     let id = state.leader()?;

@@ -10,7 +10,10 @@ use api::{
 };
 use cluster::{
     State,
-    apps::orders::{digest, orders},
+    apps::{
+        availability::ROLL_CALL_INTERVAL,
+        orders::{digest, orders},
+    },
     nodes::NodePhase,
 };
 use http::StatusCode;
@@ -34,7 +37,9 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
         let state = bramble.state();
         bramble.memory().apps.record(&state, from, report);
     }
-    let deadline = Instant::now() + MAX_WAIT;
+    // The end of a roll call does not change the state, so it would not end the wait below.
+    let is_waiting = !apps.awaited_nodes(&bramble.state(), from).is_empty();
+    let deadline = Instant::now() + if is_waiting { ROLL_CALL_INTERVAL } else { MAX_WAIT };
     loop {
         let has_changed = digest(&orders(&states.borrow_and_update(), from)) != known_digest;
         if has_changed || !matches!(timeout_at(deadline, states.changed()).await, Ok(Ok(()))) {
@@ -57,6 +62,13 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
 }
 
 impl Apps {
+    /// Returns the names of the nodes that must respond before `home` may start apps that have a standby copy.
+    fn awaited_nodes(&self, state: &State, home: NodeId) -> Vec<String> {
+        let now = self.bramble.clock.now();
+        let nodes = self.bramble.roll_call.lock().awaited(state, Some(home), now);
+        nodes.into_iter().map(|id| state.node_name(id)).collect()
+    }
+
     fn build_response(
         &self,
         state: &State,
@@ -64,16 +76,11 @@ impl Apps {
         known_digest: &str,
     ) -> Result<AppSyncResponse, VaultError> {
         let mut orders = orders(state, node);
-        let awaited = self
-            .bramble
-            .roll_call
-            .lock()
-            .awaited(state, self.bramble.clock.now());
         let response = AppSyncResponse {
             digest: digest(&orders),
             orders: None,
             epoch: Some(state.epoch()),
-            awaited: awaited.into_iter().map(|id| state.node_name(id)).collect(),
+            awaited: self.awaited_nodes(state, node),
         };
         if response.digest == known_digest {
             return Ok(response);

@@ -19,7 +19,10 @@ use api::{
     message, v1,
 };
 use axum::{Extension, Json, body::Bytes, extract::State};
-use cluster::{Recovery, access::permissions::Permission::ChangeNodes, nodes::NodePhase};
+use cluster::{
+    Recovery, access::permissions::Permission::ChangeNodes, apps::availability::ROLL_CALL_INTERVAL,
+    nodes::NodePhase,
+};
 use futures_util::future::join_all;
 use gateway::Gateway;
 use http::{Request, StatusCode};
@@ -243,7 +246,7 @@ impl Recoverer {
             if bramble.raft.leadership().borrow().leader.is_some() {
                 bramble.roll_call.lock().begin(now);
             }
-            let awaited = bramble.roll_call.lock().awaited(&bramble.state(), now);
+            let awaited = self.awaited(&bramble.state());
             // Skip the check if this controller has no state yet, or has already passed the check and is not the
             // leader. It then cannot give other nodes outdated state.
             let may_mislead = own_epoch > 0 && (bramble.is_leader() || !is_standing || !awaited.is_empty());
@@ -259,8 +262,17 @@ impl Recoverer {
                 }
                 _ => {}
             }
-            sleep(RETRY_DELAY).await;
+            sleep(ROLL_CALL_INTERVAL).await;
+            // Hurry while a node is awaited. Its app may appear in the state only after the first election.
+            let mut states = bramble.raft.watch();
+            let needs_roll_call = states.wait_for(|state| !self.awaited(state).is_empty());
+            _ = timeout(RETRY_DELAY.saturating_sub(ROLL_CALL_INTERVAL), needs_roll_call).await;
         }
+    }
+
+    fn awaited(&self, state: &cluster::State) -> BTreeSet<NodeId> {
+        let now = self.bramble.clock.now();
+        self.bramble.roll_call.lock().awaited(state, None, now)
     }
 
     /// Asks other nodes whether they know a later epoch than this controller.

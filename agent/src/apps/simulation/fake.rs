@@ -396,7 +396,7 @@ impl Network for Fake {
     }
 
     fn epoch(&self) -> u64 {
-        0
+        self.machine.lock().epoch
     }
 
     fn has_apps(&self) -> bool {

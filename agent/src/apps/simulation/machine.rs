@@ -39,6 +39,8 @@ pub(super) struct Machine {
     pub(super) mounts: BTreeMap<String, Vec<PathBuf>>,
     /// The id of the current agent process. It increases each time a process exits.
     pub(super) process: u64,
+    /// The latest epoch that the Pi knows of.
+    pub(super) epoch: u64,
     pub(super) is_reachable: bool,
     pub(super) has_usb: bool,
     pub(super) has_registry: bool,

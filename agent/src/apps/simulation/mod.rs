@@ -11,6 +11,7 @@ mod invariants;
 mod leader;
 mod machine;
 mod nodes;
+mod returning;
 mod updates;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -73,9 +74,7 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Runs one simulation, and returns the ids of its events or the first violation.
-    #[tokio::main(flavor = "current_thread", start_paused = true)]
-    async fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
+    async fn start(seed: u64, bug: Option<Bug>) -> Self {
         // Offset the simulation's ticks by half a second from the Pis' timers.
         tick::next(SECOND).await;
         sleep(SECOND / 2).await;
@@ -85,7 +84,7 @@ impl Simulation {
             bug,
             processes: Mutex::default(),
         };
-        let mut simulation = Self {
+        Self {
             rng: Rng::with_seed(seed),
             world: Arc::new(world),
             leader: Leader::new(),
@@ -95,7 +94,13 @@ impl Simulation {
             responses: Vec::new(),
             nodes: BTreeMap::new(),
             ledger: Ledger::default(),
-        };
+        }
+    }
+
+    /// Runs one simulation, and returns the ids of its events or the first violation.
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
+        let mut simulation = Self::start(seed, bug).await;
         let result = simulation.run_until_settled().await;
         let events = views::events(&simulation.leader.state);
         if let Err(violation) = result {

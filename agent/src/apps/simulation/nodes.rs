@@ -294,6 +294,7 @@ impl Simulation {
         if digest == known_digest {
             return Some(AppSyncResponse {
                 digest,
+                epoch: Some(state.epoch()),
                 ..AppSyncResponse::default()
             });
         }
@@ -308,6 +309,7 @@ impl Simulation {
         Some(AppSyncResponse {
             digest,
             orders: Some(orders),
+            epoch: Some(state.epoch()),
             ..AppSyncResponse::default()
         })
     }

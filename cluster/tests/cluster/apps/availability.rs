@@ -18,23 +18,26 @@ fn make_controller(leader: &mut Leader, number: u128) {
 }
 
 #[test]
-fn returning_leader_waits_for_controllers_and_standby_nodes() {
-    let awaited =
-        |call: &RollCall, leader: &Leader| Vec::from_iter(call.awaited(&leader.state, leader.now()));
+fn returning_leader_waits_only_for_standby_nodes() {
+    let awaited = |call: &RollCall, leader: &Leader| {
+        Vec::from_iter(call.awaited(&leader.state, Some(pi(2)), leader.now()))
+    };
     let mut call = RollCall::default();
     assert!(awaited(&call, &Leader::with_shop()).is_empty());
 
     let mut leader = Leader::with_standby();
-    call.confirm([pi(1)]);
-    assert_eq!(awaited(&call, &leader), [pi(3)]);
     make_controller(&mut leader, 2);
-    call.confirm([pi(3)]);
+    assert_eq!(awaited(&call, &leader), [pi(3)]);
+    assert!(call.awaited(&leader.state, Some(pi(1)), leader.now()).is_empty());
+    let mut complete = call.clone();
+    complete.confirm([pi(3)]);
+    assert!(awaited(&complete, &leader).is_empty());
     // The time without a leader does not count.
     leader.second += 3600;
     call.begin(leader.now());
     leader.second += ROLL_CALL_TIMEOUT.as_secs() - 1;
     call.begin(leader.now());
-    assert_eq!(awaited(&call, &leader), [pi(2)]);
+    assert_eq!(awaited(&call, &leader), [pi(3)]);
     leader.second += 1;
     assert!(awaited(&call, &leader).is_empty());
 }
