@@ -99,6 +99,12 @@ impl Inbox {
         self.received.lock().heartbeats
     }
 
+    /// Returns whether any notification ends with a link to this page of the portal.
+    pub fn links_to(&self, page: &str) -> bool {
+        let has_link = |body: &Value| body["message"].as_str().is_some_and(|text| text.ends_with(page));
+        self.received.lock().messages.iter().any(has_link)
+    }
+
     /// Returns the problems in all notifications, each with its notification's `status`.
     pub fn notices(&self) -> Vec<Value> {
         let mut notices = Vec::new();

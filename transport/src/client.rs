@@ -279,6 +279,24 @@ impl Client {
         matches!(timeout(PROBE_TIMEOUT, response).await, Ok(Ok(_)))
     }
 
+    /// Returns the port of `peer`'s portal, unless it is unreachable or runs 0.8 or earlier.
+    pub async fn http_port(&self, peer: Peer) -> Option<u16> {
+        use api::leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH};
+
+        let request = Request::get(KNOWN_ROUTES_PATH).body(Body::empty()).ok()?;
+        let response = timeout(PROBE_TIMEOUT, self.request(peer, request))
+            .await
+            .ok()?
+            .ok()?;
+        response
+            .headers()
+            .get(HTTP_PORT_HEADER)?
+            .to_str()
+            .ok()?
+            .parse()
+            .ok()
+    }
+
     /// Opens a serial (one request at a time) connection to `peer`. Returns `None` if the peer does not accept serial
     /// connections, or if either node already has the maximum number. Reads fail within seconds if the peer dies, and
     /// immediately if this node blocks the peer.

@@ -4,7 +4,10 @@
 //! Users cannot sign in here, so the pages show only information that is available to anyone on the network. The pages
 //! poll `PATH` until a controller responds.
 
-use std::{net::IpAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use api::{Message, settings::file::DEFAULT_NAME};
 use askama::Template;
@@ -18,9 +21,7 @@ use axum::{
 };
 use cluster::nodes::standstill::Standstill;
 use controller::Controller;
-use http::{
-    HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, request::Parts, uri::Authority,
-};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, request::Parts};
 use tower::ServiceExt as _;
 
 use crate::{
@@ -117,6 +118,8 @@ pub struct KnownPi {
     pub answers: bool,
     /// Whether this is the node that serves the page.
     pub is_me: bool,
+    /// The address of the node's portal, if the admin should recover the bramble there.
+    pub portal: Option<SocketAddr>,
 }
 
 #[derive(Template)]
@@ -133,20 +136,9 @@ struct AlonePage {
     frame: Frame,
     is_form: bool,
     alone: Alone,
-    /// The port in the browser's address, if it has one.
-    port: Option<u16>,
 }
 
 impl AlonePage {
-    /// Returns the address of the recovery page on another Pi.
-    fn recovery_link(&self, pi: &KnownPi) -> String {
-        let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
-        match pi.address {
-            IpAddr::V4(address) => format!("//{address}{port}/ui/recover"),
-            IpAddr::V6(address) => format!("//[{address}]{port}/ui/recover"),
-        }
-    }
-
     /// Returns a sentence that states the age of the information on the page.
     fn age(&self) -> String {
         let frame = &self.frame;
@@ -221,9 +213,6 @@ async fn show(
                 frame,
                 is_form,
                 alone,
-                port: headers
-                    .get(header::HOST)
-                    .and_then(|host| Authority::try_from(host.as_bytes()).ok()?.port_u16()),
             },
         ),
     };
@@ -263,6 +252,7 @@ mod tests {
             address: [10, 0, 0, number].into(),
             answers: number != 3,
             is_me: number == 1,
+            portal: (number == 2).then(|| SocketAddr::from(([10, 0, 0, 2], 8081))),
         };
         let alone = Alone {
             standstill: Some(Standstill::new(false, Vec::new(), Duration::ZERO)),
@@ -272,7 +262,7 @@ mod tests {
             functions: Vec::new(),
         };
         let page = text("en", Unavailable::Alone(alone)).await;
-        assert!(page.contains("\"//10.0.0.2/ui/recover\""), "{page}");
+        assert!(page.contains("\"http://10.0.0.2:8081/ui/recover\""), "{page}");
         assert_eq!(page.matches("/ui/recover").count(), 1, "{page}");
     }
 

@@ -60,6 +60,9 @@ pub const ROUTES_PATH: &str = "/v1/routes";
 /// [`LatestRoutes`].
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
+/// The header in which a node reports its HTTP port at [`KNOWN_ROUTES_PATH`], since 0.9.
+pub const HTTP_PORT_HEADER: &str = "x-bramble-http-port";
+
 /// The path at which a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
 pub const METRICS_PATH: &str = "/v1/metrics";
 

@@ -273,7 +273,7 @@ pub struct RecoveryCheck {
 pub struct RecoverySource {
     /// The node's name.
     pub name: String,
-    /// The node's IP address.
+    /// The node's IP address and HTTP port.
     pub address: String,
 }
 

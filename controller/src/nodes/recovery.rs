@@ -9,6 +9,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
     sync::Arc,
     time::Duration,
 };
@@ -95,17 +96,24 @@ async fn check(State(recoverer): State<Recoverer>) -> Json<v1::RecoveryCheck> {
     let silent = peers.iter().zip(responses).filter(|(_, responds)| !responds);
     let mut missing: Vec<String> = silent.map(|(peer, _)| state.node_name(peer.id)).collect();
     missing.sort();
+    let source = peers.iter().copied().find(|peer| Some(peer.id) == newest);
+    let newest = match source {
+        Some(peer) => recoverer
+            .bulk
+            .http_port(peer)
+            .await
+            .map(|port| v1::RecoverySource {
+                name: state.node_name(peer.id),
+                address: SocketAddr::new(peer.address.ip(), port).to_string(),
+            }),
+        None => None,
+    };
     Json(v1::RecoveryCheck {
         bramble: state.name().to_owned(),
         node: state.node_name(recoverer.bramble.id),
         missing,
         refusal: refusal.map(Into::into),
-        newest: newest
-            .and_then(|id| state.node(id))
-            .map(|node| v1::RecoverySource {
-                name: node.facts.name.clone(),
-                address: node.facts.address.ip().to_string(),
-            }),
+        newest,
     })
 }
 

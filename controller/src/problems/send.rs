@@ -3,14 +3,14 @@
 //! Any part of an address can be a credential. Errors therefore quote neither the address nor the response's body, and
 //! redirects are not followed.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use api::{Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::{apps::names::portal_url, sealed::Sealed};
 use http::{HeaderMap, Method, Uri};
 use tokio::time::timeout;
-use transport::read_body;
+use transport::{Peer, read_body};
 
 use super::{Problems, payload::Notification};
 use crate::outbound::{self, FetchError};
@@ -82,12 +82,25 @@ impl Problems {
             .receiver
             .clone()
             .ok_or_else(no_address)?;
-        let (headers, body) = {
-            let state = self.bramble.state();
-            let portal = portal_url(self.bramble.memory().nodes(&state));
-            notification.render(receiver.format, state.shown_name(), portal.as_deref())
-        };
+        let portal = self.portal().await;
+        let (headers, body) = notification.render(
+            receiver.format,
+            self.bramble.state().shown_name(),
+            portal.as_deref(),
+        );
         request(Method::POST, self.decrypt(&receiver.url)?, headers, body.into()).await
+    }
+
+    /// Returns the portal's URL. Only a leader learns the `.local` name, so this falls back to the node's address.
+    async fn portal(&self) -> Option<String> {
+        let (id, state) = (self.bramble.id, self.bramble.state());
+        let by_name = portal_url(self.bramble.memory().nodes(&state));
+        if by_name.is_some() {
+            return by_name;
+        }
+        let address = self.bramble.address(id)?;
+        let port = self.bulk.http_port(Peer { id, address }).await?;
+        Some(format!("http://{}", SocketAddr::new(address.ip(), port)))
     }
 
     /// Sends one heartbeat. It uses GET, because older versions of Uptime Kuma accept nothing else.

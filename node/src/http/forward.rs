@@ -283,19 +283,27 @@ impl Forwarder {
         let routes = self.members.gateway().routes();
         let mut probes = FuturesUnordered::new();
         for (id, address) in routes.nodes.iter().filter(|(id, _)| **id != self.client.id()) {
-            let (id, address) = (*id, *address);
-            probes.push(async move { (id, self.client.is_reachable(Peer { id, address }).await) });
+            let peer = Peer {
+                id: *id,
+                address: *address,
+            };
+            probes.push(async move { (peer, self.client.is_reachable(peer).await) });
         }
         let mut status = NoController {
             me: self.client.id(),
             reachable: [self.client.id()].into(),
+            http_ports: [].into(),
             controller_warning: self.controller_warning.borrow().clone(),
             silence: self.since_leader_contact(),
             routes: &routes,
         };
-        while let Some((id, is_there)) = probes.next().await {
+        while let Some((peer, is_there)) = probes.next().await {
             if is_there {
-                status.reachable.insert(id);
+                status.reachable.insert(peer.id);
+                if status.controller_warning.is_some() {
+                    let port = self.client.http_port(peer).await;
+                    status.http_ports.extend(port.map(|port| (peer.id, port)));
+                }
             }
         }
         meanwhile::respond(

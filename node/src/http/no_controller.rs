@@ -1,6 +1,10 @@
 //! Explains to users why changes are impossible while no controller is reachable, and which functions still run.
 
-use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    time::Duration,
+};
 
 use api::{
     Message, NodeId, ToMessage, ids::DEFAULT_NAMESPACE, leader::sync::Routes, message,
@@ -17,6 +21,8 @@ pub(crate) struct NoController<'a> {
     pub(crate) me: NodeId,
     /// The nodes that respond, including this one.
     pub(crate) reachable: BTreeSet<NodeId>,
+    /// The HTTP ports of the other nodes. They are looked up only if this node's controller has a problem.
+    pub(crate) http_ports: BTreeMap<NodeId, u16>,
     /// The problem that prevents this node's controller from running.
     pub(crate) controller_warning: Option<Warning>,
     /// The time since the node's last contact with a leader.
@@ -67,6 +73,10 @@ impl NoController<'_> {
             address: address.ip(),
             answers: is_reachable(id),
             is_me: *id == self.me,
+            portal: self
+                .http_ports
+                .get(id)
+                .map(|port| SocketAddr::new(address.ip(), *port)),
         };
         let mut pis: Vec<KnownPi> = self.routes.nodes.iter().map(pi).collect();
         pis.sort_by(|a, b| a.name.cmp(&b.name));
@@ -122,6 +132,7 @@ mod tests {
         NoController {
             me: id(1),
             reachable: reachable.iter().copied().map(id).collect(),
+            http_ports: BTreeMap::new(),
             controller_warning: None,
             silence: Duration::from_secs(seconds),
             routes,

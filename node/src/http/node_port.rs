@@ -14,7 +14,7 @@ use api::{
     encoding::versioned::encode,
     functions::logs::{LOGS_PATH, LogsRequest},
     jobs::protocol::{REPORT_PATH, START_PATH},
-    leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
+    leader::sync::{HTTP_PORT_HEADER, KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     names::{CLAIM_PATH, NameClaim},
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
 };
@@ -56,6 +56,7 @@ pub(crate) struct NodePort {
     clock: MachineClock,
     local_controller: LocalController,
     name_claim: watch::Receiver<NameClaim>,
+    http_port: u16,
 }
 
 impl NodePort {
@@ -65,6 +66,7 @@ impl NodePort {
         updates: Updates,
         local_controller: LocalController,
         name_claim: watch::Receiver<NameClaim>,
+        http_port: u16,
     ) -> Self {
         Self {
             gateway,
@@ -78,6 +80,7 @@ impl NodePort {
             clock: agent.clock(),
             local_controller,
             name_claim,
+            http_port,
         }
     }
 
@@ -110,9 +113,11 @@ impl NodePort {
         }
         if path == KNOWN_ROUTES_PATH {
             let revision = self.gateway.routes().revision;
-            return Ok(Response::new(Body::from(Bytes::from(encode(&LatestRoutes {
-                revision,
-            })))));
+            let mut response = Response::new(Body::from(Bytes::from(encode(&LatestRoutes { revision }))));
+            response
+                .headers_mut()
+                .insert(HTTP_PORT_HEADER, self.http_port.into());
+            return Ok(response);
         }
         if path == CLAIM_PATH {
             return Ok(Response::new(Body::from(Bytes::from(encode(

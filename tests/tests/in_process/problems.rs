@@ -112,6 +112,7 @@ fn lose_three_of_five_controllers(leader_survives: bool) {
     let (survivors, lost) = order.split_at(2);
     lost.iter().for_each(|node| nodes.unplug(*node));
     assert_eq!(receive(&mut nodes, &inbox, 1), OUTAGE[..1]);
+    assert!(inbox.links_to("/ui/recover"));
     let problems = problem_ids(&mut nodes, survivors[0]);
     assert!(
         problems.len() == 4 && problems.contains(&"no-leader".to_owned()),

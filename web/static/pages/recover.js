@@ -48,9 +48,7 @@ async function sendAsAdmin(method, path, body) {
 
 /** Returns a link to this page on another Pi. @param {{ name: string, address: string }} pi */
 function linkTo({ name, address }) {
-  const url = new URL(location.href);
-  url.hostname = address.includes(":") ? `[${address}]` : address;
-  return h("a", { class: "button", href: url.href }, t("recover.continue_on", { name }));
+  return h("a", { class: "button", href: `http://${address}${location.pathname}` }, t("recover.continue_on", { name }));
 }
 
 /** Asks whether a recovery is possible here, and shows either the confirmation or the obstacle. */

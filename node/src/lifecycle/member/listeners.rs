@@ -93,6 +93,7 @@ impl Member<'_> {
             self.node.updates.clone(),
             self.controller.clone(),
             self.name.claim.subscribe(),
+            self.node.http_port,
         );
         let hosts = Hosts {
             join: Some(join),
