@@ -158,6 +158,7 @@ impl Subject {
                     self.docker.as_deref(),
                     &self.builtin_dir,
                     id,
+                    false,
                 ))
                 .await
             }

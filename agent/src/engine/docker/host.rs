@@ -1,6 +1,6 @@
 //! Cleans up after a node that is not running: kills its containers, or removes everything that it created in Docker.
 //!
-//! Only objects that carry the node's label are touched.
+//! Only objects that carry the node's label or id are touched.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -15,7 +15,7 @@ use bollard::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{connect, firewall::remove_rules, labels};
+use super::{connect, firewall::remove_rules, labels, self_test::gateway_test_name};
 use crate::engine::EngineError;
 
 /// How long Docker may go on creating or removing containers for a node that has exited.
@@ -90,6 +90,12 @@ impl DockerHost {
     }
 
     async fn remove_listed(&self, node: NodeId) -> Result<(), EngineError> {
+        // This container exists only if the node was killed during the test.
+        let force = RemoveContainerOptionsBuilder::new().force(true).build();
+        _ = self
+            .0
+            .remove_container(&gateway_test_name(node), Some(force))
+            .await;
         for id in self.containers(node, true).await? {
             let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
             let removed = self.0.remove_container(&id, Some(options)).await;

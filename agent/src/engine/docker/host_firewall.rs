@@ -6,9 +6,13 @@
 
 use std::{fs, net::Ipv4Addr};
 
+use api::apps::LINK_PORT;
 use tracing::debug;
 
 use super::{DockerEngine, firewall::list_all_backends, netlink::RuleCounter, self_test};
+
+/// How often to try a test that does not run, before waiting for the rules to change.
+const MAX_ATTEMPTS: u8 = 4;
 
 /// The result of the last check, and the rules that it applies to.
 #[derive(Debug, Default)]
@@ -18,6 +22,7 @@ pub(super) struct HostFirewall {
     count: Option<u32>,
     rules: Vec<String>,
     is_blocking: bool,
+    failed_attempts: u8,
 }
 
 impl DockerEngine {
@@ -30,7 +35,7 @@ impl DockerEngine {
         if count == known.count && !has_legacy {
             return known.is_blocking;
         }
-        let rules = foreign_rules(&list_all_backends().await);
+        let rules = foreign_rules(&list_all_backends().await, &self.config.node.tail());
         if !may_block(&rules) {
             known.is_blocking = false;
         } else if rules != known.rules {
@@ -38,23 +43,29 @@ impl DockerEngine {
             self.networks.lock().await.check().await;
             let config = &self.config;
             let test =
-                self_test::reaches_gateway(config.address.as_deref(), &config.builtin_dir, config.node);
-            let Some(is_reached) = Box::pin(test).await else {
+                self_test::reaches_gateway(config.address.as_deref(), &config.builtin_dir, config.node, true);
+            if let Some(is_reached) = Box::pin(test).await {
+                known.is_blocking = !is_reached;
+            } else {
                 debug!("failed to test the gateway from a container");
-                return known.is_blocking;
-            };
-            known.is_blocking = !is_reached;
+                known.failed_attempts += 1;
+                if known.failed_attempts < MAX_ATTEMPTS {
+                    return known.is_blocking;
+                }
+            }
         }
-        (known.count, known.rules) = (count, rules);
+        (known.count, known.rules, known.failed_attempts) = (count, rules, 0);
         known.is_blocking
     }
 }
 
 /// Returns the lines of `iptables-save` or `nft list ruleset` that may affect packets to or from the host itself. Omits
-/// everything that changes with traffic, or when containers start.
-fn foreign_rules(listed: &str) -> Vec<String> {
+/// everything that changes with traffic, or when containers start. `node` is the suffix of this node's chain.
+fn foreign_rules(listed: &str, node: &str) -> Vec<String> {
+    let (own_chain, link_port) = (format!("bramble-{node}"), format!("--dport {LINK_PORT}"));
+    let mut has_apps = false;
     let is_irrelevant = |name: &str| {
-        ["docker", "bramble", "forward", "postrouting"]
+        ["docker", "bramble", "f2b-", "forward", "postrouting"]
             .iter()
             .any(|prefix| name.starts_with(prefix))
     };
@@ -74,11 +85,23 @@ fn foreign_rules(listed: &str) -> Vec<String> {
         let guards_container = ["! -i br-", "! -i docker", "!= \"br-", "!= \"docker"]
             .iter()
             .any(|part| chain == "prerouting" && line.contains(part));
-        if !is_irrelevant(table) && !is_irrelevant(chain) && !guards_container {
+        let is_for_other_node = line.contains("bramble-") && !line.contains(&own_chain);
+        let is_for_lan = words.windows(3).any(|part| {
+            matches!(*part, [before, "-i" | "-o", name] if before != "!" && name.starts_with(['e', 'w']))
+        });
+        has_apps |= chain == own_chain && line.contains(&link_port);
+        if !(is_irrelevant(table)
+            || is_irrelevant(chain)
+            || guards_container
+            || is_for_other_node
+            || is_for_lan)
+        {
             let without_counters = line.split_once(" [").filter(|_| line.starts_with(':'));
             rules.push(without_counters.map_or(line, |(policy, _)| policy).to_owned());
         }
     }
+    // The first app adds a port to test.
+    rules.extend(has_apps.then_some(link_port));
     rules
 }
 
@@ -130,7 +153,7 @@ mod tests {
 
     #[test]
     fn only_other_programs_rules_call_for_a_test_container() {
-        assert!(!may_block(&foreign_rules(ONLY_DOCKER)));
+        assert!(!may_block(&foreign_rules(ONLY_DOCKER, "7f2a")));
         for firewall in [
             "*filter\n:INPUT DROP [0:0]",
             "*mangle\n-A INPUT -p tcp --dport 8080 -j DROP",
@@ -138,7 +161,7 @@ mod tests {
             "table inet firewalld {\nchain filter_INPUT {\nreject with icmpx admin-prohibited",
         ] {
             let listed = format!("{ONLY_DOCKER}{firewall}");
-            assert!(may_block(&foreign_rules(&listed)), "{firewall}");
+            assert!(may_block(&foreign_rules(&listed, "7f2a")), "{firewall}");
         }
     }
 
@@ -148,7 +171,21 @@ mod tests {
             .replace("[5:9]", "[6:12]")
             .replace("Monday", "Tuesday")
             .replace("172.18.0.2", "172.18.0.3");
-        assert_eq!(foreign_rules(&later), foreign_rules(ONLY_DOCKER));
+        let rules_with = |rule: &str| foreign_rules(&later.replace(":FORWARD DROP [0:0]", rule), "7f2a");
+        let before = foreign_rules(ONLY_DOCKER, "7f2a");
+        for rule in [
+            "-A INPUT -i br-+ -j BRAMBLE-0b1c",
+            "-A INPUT -i eth0 ! -s 192.0.2.1/32 -j DROP",
+            "-A f2b-sshd -s 192.0.2.1/32 -j REJECT",
+        ] {
+            assert_eq!(rules_with(rule), before, "{rule}");
+        }
+        for rule in [
+            "-A INPUT ! -i eth0 -j DROP",
+            "-A BRAMBLE-7f2a -p tcp --dport 8079 -j ACCEPT",
+        ] {
+            assert_ne!(rules_with(rule), before, "{rule}");
+        }
     }
 
     #[test]

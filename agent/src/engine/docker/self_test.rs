@@ -3,15 +3,7 @@
 //!
 //! They use built-in images and contact no other machine, so the test works offline.
 
-use std::{
-    collections::HashMap,
-    env,
-    error::Error as StdError,
-    hash::{BuildHasher, RandomState},
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, env, error::Error as StdError, path::Path, sync::Arc, time::Duration};
 
 use api::{
     Memory, NodeId, ToMessage, access::namespaces::Egress, apps::LINK_PORT,
@@ -98,14 +90,26 @@ pub(crate) async fn time_calls(
 
 /// Returns whether a container on the node's network can connect to the gateway's ports. Returns `None` if the node is
 /// not listening, or the container did not run.
-pub(crate) async fn reaches_gateway(address: Option<&str>, builtin_dir: &Path, node: NodeId) -> Option<bool> {
+pub(crate) async fn reaches_gateway(
+    address: Option<&str>,
+    builtin_dir: &Path,
+    node: NodeId,
+    is_automatic: bool,
+) -> Option<bool> {
     let mut tester = Tester::new(connect(address).await.ok()?, Some(node), FUNCTION, None);
-    // The node's periodic check may coincide with a self-test.
-    tester.name = format!("{}-{:x}", tester.name, RandomState::new().hash_one(()));
+    if is_automatic {
+        // This may coincide with a self-test. Without the node's label, the container is never listed with its replicas.
+        (tester.name, tester.node) = (gateway_test_name(node), None);
+    }
     tester.network = network::name(node, &Egress::ALL);
     let result = timeout(TEST_TIMEOUT, tester.reaches_gateway(builtin_dir)).await;
     tester.remove().await;
     result.ok()?
+}
+
+/// Returns the name of the container that tests the gateway after a firewall change.
+pub(super) fn gateway_test_name(node: NodeId) -> String {
+    format!("bramble-gateway-test-{node}")
 }
 
 /// Returns the innermost cause. The outer errors name Docker's address, which may contain a password.
@@ -119,7 +123,7 @@ fn root_cause(mut error: &dyn StdError) -> RedactedText {
 struct Tester {
     docker: Docker,
     node: Option<NodeId>,
-    /// The container's name. By default it is the same in every test, so that an interrupted test's container is replaced.
+    /// The container's name. It is the same in every test, so that an interrupted test's container is replaced.
     name: String,
     /// The built-in function that provides the image.
     function: &'static str,

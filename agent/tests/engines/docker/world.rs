@@ -226,6 +226,8 @@ impl World {
         for network in self.docker.list_networks(Some(options)).await.unwrap_or_default() {
             _ = self.docker.remove_network(&network.id.unwrap_or_default()).await;
         }
+        // Every node has a firewall chain.
+        _ = docker::remove_leftovers(self.config.address.as_deref(), node).await;
     }
 
     async fn clean_up(&self) {
