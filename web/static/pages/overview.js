@@ -1,7 +1,6 @@
 // The bramble as a stack of Pis, with the replicas on each, live.
 
 import "../shell.js";
-import "../waiting.js";
 import { may } from "../api.js";
 import { $, h, list } from "../dom.js";
 import { isStill, on } from "../live.js";
@@ -69,6 +68,7 @@ function show() {
 }
 
 watchMeetings();
+on("waiting", (data) => data.length && import("../waiting.js"));
 showUnfinished();
 on("nodes", async (data) => {
   if (data.length > FEW) controls ??= import("../overview/many.js").then(({ manyPis }) => { arrange = manyPis(show); });
