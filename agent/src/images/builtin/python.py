@@ -36,6 +36,9 @@ for module in glob.glob(glob.escape(folders[1]) + "/lib-dynload/*.so"):
             pass  # A library of it is not installed: here, too, nobody can import it.
 ctypes.CDLL(None).dl_iterate_phdr(note, None)
 
+# Conda's Python looks for time zones only in its own folders.
+folders += filter(os.path.isdir, (sysconfig.get_config_var("TZPATH") or "").split(os.pathsep))
+
 json.dump(
     {
         "version": " ".join(sys.version.split()),
