@@ -3,7 +3,10 @@
 //! The engine loads the archive as it arrives. If the connection breaks, the engine waits while this node requests the
 //! rest from any holder. That holder first verifies that its own archive starts with the bytes already received.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use api::{Message, NodeId, backoff::Backoff, message, text::hex};
 use bytes::Bytes;
@@ -71,7 +74,9 @@ pub enum Refused {
     PrefixMismatch,
     /// The archive does not fit on the receiving node.
     NoRoom(Message),
-    /// The node is unreachable, or its engine failed.
+    /// The node responded, but cannot export the image.
+    CannotExport(Message),
+    /// The node is unreachable.
     Failed(Message),
 }
 
@@ -188,6 +193,7 @@ async fn feed_all(
     let mut sent = 0_u64;
     let mut failures = 0;
     let mut attempt = 0;
+    let mut unable = BTreeSet::new();
     let mut reporter = ProgressReporter::new(progress);
     loop {
         let nodes = holders.current();
@@ -245,7 +251,16 @@ async fn feed_all(
                     Err(Refused::PrefixMismatch) => return Err(FeedError::PrefixMismatch),
                     Err(Refused::NoRoom(reason)) => return Err(FeedError::GaveUp(reason)),
                     Err(Refused::NotHeld) => message!("images.copy-gone", "the node no longer has it"),
-                    Err(Refused::Failed(reason)) => reason,
+                    // Nothing has arrived yet, so try the next node or the registry without waiting.
+                    Err(Refused::CannotExport(reason)) if sent == 0 => {
+                        unable.insert(*holder);
+                        if nodes.iter().all(|node| unable.contains(node)) {
+                            return Err(FeedError::GaveUp(reason));
+                        }
+                        attempt += 1;
+                        continue;
+                    }
+                    Err(Refused::CannotExport(reason) | Refused::Failed(reason)) => reason,
                 }
             }
         };
@@ -425,6 +440,18 @@ mod tests {
                 (node(1), 25_777)
             ]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_that_cannot_export_is_skipped() {
+        let unable = [Behaviour::Refuses(Refused::CannotExport(
+            "no layers".to_owned().into(),
+        ))];
+        let one_can = fakes(&[(1, &unable), (2, &[Behaviour::Sends(ALL)])]);
+        assert_eq!(run_copy(&one_can).await.unwrap().0, one_can.archive);
+        let none_can = fakes(&[(1, &unable), (2, &unable)]);
+        assert_eq!(run_copy(&none_can).await.unwrap_err().to_string(), "no layers");
+        assert_eq!(none_can.requests.lock().len(), 2);
     }
 
     #[tokio::test(start_paused = true)]

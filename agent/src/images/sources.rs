@@ -222,7 +222,7 @@ impl Holders for Peers {
                 let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
                 let bytes = read_body(response.into_body(), MAX_BYTES).await;
                 let body_text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
-                Err(Refused::Failed(message!(
+                Err(Refused::CannotExport(message!(
                     "images.copy-refused",
                     "a node could not send it ({status}): {error}",
                     status,

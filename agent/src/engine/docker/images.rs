@@ -5,6 +5,7 @@ pub(super) mod card;
 mod image_disk;
 pub(super) mod image_index;
 pub(super) mod image_store;
+mod layers;
 mod marks;
 pub(super) mod pages;
 pub(super) mod pinned;

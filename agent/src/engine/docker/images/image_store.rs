@@ -25,6 +25,7 @@ use super::{
     super::client::{connect, docker_message, status},
     image_disk::ImageDisk,
     image_index::ImageIndex,
+    layers,
     marks::{self, mark, untag},
 };
 use crate::{
@@ -250,11 +251,12 @@ impl ImageStore for DockerImageStore {
     fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, Message>> {
         Box::pin(async move {
             let docker = self.docker().await.map_err(|error| error.message())?;
-            let found = self
-                .find(&docker, need)
-                .await
-                .map_err(|error| error.to_string())?;
-            let Some(held) = found else { return Ok(None) };
+            let all = self.image_index.list_all(&docker).await;
+            let mut copies = all.map_err(|error| error.to_string())?;
+            copies.retain(|image| need.matches(image));
+            let Some(held) = layers::exportable(&docker, copies).await? else {
+                return Ok(None);
+            };
             ImageDisk::of(&docker).await.check_export(held.size_bytes)?;
             let archive = Self::archive(&docker, &held.id);
             Ok(Some((held, archive)))
