@@ -338,9 +338,14 @@ pub fn from_registries(state: &State) -> Vec<Arc<ImageFacts>> {
     facts.cloned().collect()
 }
 
-/// Returns the images that functions and apps use, which no node may remove.
+/// Returns the images that functions and apps use, which no node may remove. Images that were pushed for several
+/// platforms are included, because a node protects only the last image that it received under a name.
 pub fn used(state: &State) -> UsedImages {
-    let ids = pinned(state).flat_map(|facts| {
+    let multi_platform = state
+        .pushed_images()
+        .values()
+        .filter(|facts| facts.variants.len() > 1);
+    let ids = pinned(state).chain(multi_platform).flat_map(|facts| {
         let variants = facts.variants.values();
         let known = variants.flat_map(|variant| variant.ids.iter().chain(&variant.content));
         known.chain([&facts.digest]).cloned().collect::<Vec<_>>()

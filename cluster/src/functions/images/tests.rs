@@ -126,6 +126,23 @@ fn pushed_image_takes_precedence_over_an_older_build() {
 }
 
 #[test]
+fn pushing_a_second_platform_does_not_expose_the_first_to_cleaning() {
+    let mut world = bramble().nodes(1);
+    for (number, platform) in [(5, "linux/arm/v7"), (6, "linux/arm64")] {
+        let sent = HeldImage {
+            platform: platform.parse().unwrap(),
+            ..held(number, 1, &["hello:1"])
+        };
+        let facts = pushed(&world.state, "hello:1", &sent, pi(1), at());
+        world = world.does(FunctionAction::PutImage {
+            name: "hello:1".to_owned(),
+            facts: Arc::new(facts),
+        });
+    }
+    assert!(used(&world.state).ids.contains("sha256:5"));
+}
+
+#[test]
 fn later_build_takes_precedence_over_a_pushed_image() {
     let sent = HeldImage {
         brought: Some(ImageOrigin::Pushed),
