@@ -46,6 +46,7 @@ use clap::Subcommand;
 pub use api_client::{ApiClient, ApiResponse, ClientError};
 pub use doctor::{LocalNode, LocalPaths, OpenLocalNode};
 use failure::Failure;
+pub use functions::image::docker::docker_context_address;
 use output::out::Out;
 
 /// The meaning of exit codes, for `--help`.

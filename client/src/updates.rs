@@ -99,7 +99,7 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
             let length = path.metadata().map(|file| file.len());
             let length =
                 length.map_err(|error| Failure::not_found(format!("cannot read {from}: {error}")))?;
-            let update = file(path.to_owned(), None);
+            let update = file(path.to_owned());
             upload(&api, PATH, update, Some(length), Some(length), out).await?
         }
         None if args.fetch => fetch(&api, None).await?,

@@ -1,6 +1,6 @@
 //! Chooses the engine of the virtual Pis, and explains the choice.
 
-use std::{env, process::Command};
+use std::env;
 
 use agent::engine::docker::{NoDocker, Probed, probe};
 use anyhow::{Result, bail};
@@ -32,12 +32,7 @@ pub(super) struct Engine {
 /// point to their socket.
 pub(super) fn docker_socket() -> Option<String> {
     let configured = env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
-    configured.or_else(|| {
-        let arguments = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
-        let output = Command::new("docker").args(arguments).output().ok()?;
-        let host = String::from_utf8(output.stdout).ok()?;
-        host.starts_with("unix://").then(|| host.trim().to_owned())
-    })
+    configured.or_else(|| client::docker_context_address().filter(|host| host.starts_with("unix://")))
 }
 
 /// Chooses the engine, after trying the Docker Engine at `socket` if it may be needed.

@@ -122,7 +122,7 @@ pub(crate) async fn upload(
                 passphrase.clone(),
             ),
         ]);
-        let body = StreamBody::new(image::file(file.to_owned(), None).map_ok(Frame::data));
+        let body = StreamBody::new(image::file(file.to_owned()).map_ok(Frame::data));
         let path = route(confirmed);
         let response = api
             .open(Method::POST, &path, headers, body.boxed_unsync())

@@ -1,19 +1,21 @@
 //! `bramble image`: lists and removes the bramble's images, and uploads images without a registry.
 
 mod archive;
+pub(crate) mod docker;
+mod platforms;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::File,
     io::{self, Read, Seek as _},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use api::{functions::images::Reference, v1};
-use bollard::Docker;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Method, header};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
@@ -25,7 +27,7 @@ use crate::{
     output::{
         human,
         out::Out,
-        table::{Column, Table},
+        table::{Column, Table, plain},
     },
 };
 use archive::Archive;
@@ -51,8 +53,9 @@ pub(crate) enum ImageCommand {
   bramble image push hello.tar           an archive from `docker save hello:1`, or its .tar.gz
   bramble image push hello-oci.tar       an OCI archive from buildx or buildah
 
-One node stores the image, and the others fetch it when they need it. Images for different
-platforms can share a name.")]
+One node stores the image, and the others fetch it when they need it. If the image has several
+platforms, only those that the nodes need are sent. Docker is found through DOCKER_HOST or the
+current Docker context.")]
     Push(PushArgs),
     /// Remove an image from all nodes
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble image remove hello:1")]
@@ -158,7 +161,8 @@ async fn push(args: PushArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let path = Path::new(&args.image);
     if path.is_file() {
-        return push_file(&api, path, args.name.as_deref(), out).await;
+        let file = File::open(path).map_err(|error| Failure::failed(format!("{}: {error}", args.image)))?;
+        return push_archive(&api, file, &args.image, args.name.as_deref(), out).await;
     }
     let looks_like_a_file = [".tar", ".gz", ".tgz"]
         .iter()
@@ -172,129 +176,146 @@ async fn push(args: PushArgs, out: &Out) -> Result<(), Failure> {
             args.image
         )));
     }
-    push_from_docker(&api, &args.image, out).await
+    let file = docker::save(&args.image, out).await?;
+    push_archive(&api, file, &args.image, None, out).await
 }
 
-/// Uploads an image from the local Docker.
-async fn push_from_docker(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
-    let reference: Reference = name.parse().map_err(|_| {
-        Failure::not_found(format!(
-            "{name} is neither an existing file nor a valid image name"
-        ))
-    })?;
-    let no_docker = |error: bollard::errors::Error| {
-        Failure::failed(format!(
-            "file {name} does not exist, and Docker is not responding on this computer ({error})"
-        ))
-    };
-    let docker = Docker::connect_with_defaults().map_err(no_docker)?;
-    let docker = docker.negotiate_version().await.map_err(no_docker)?;
-    let name = reference.to_string();
-    let found = docker.inspect_image(&name).await.map_err(|error| match error {
-        bollard::errors::Error::DockerResponseServerError { status_code: 404, .. } => {
-            Failure::not_found(format!(
-                "Docker on this computer has no image named {name}; run `docker images` to list its images"
-            ))
+/// Uploads the images in `file` that the nodes need. `shown` identifies the archive in messages.
+async fn push_archive(
+    api: &Api,
+    file: File,
+    shown: &str,
+    name: Option<&str>,
+    out: &Out,
+) -> Result<(), Failure> {
+    let unreadable = |error: String| Failure::failed(plain(&format!("{shown}: {error}")));
+    let mut file = Arc::new(file);
+    let reader = Arc::clone(&file);
+    let read = tokio::task::spawn_blocking(move || Archive::read(reader)).await;
+    let mut archive = read
+        .map_err(|error| unreadable(error.to_string()))?
+        .map_err(unreadable)?;
+    name_images(&mut archive, shown, name)?;
+
+    // Without the list of nodes, all platforms are sent. The upload reports any problem with the connection.
+    let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await.unwrap_or_default();
+    let nodes: Vec<_> = nodes.into_iter().map(|node| node.platforms).collect();
+    let mut chosen: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for image in &archive.images {
+        if let Some(name) = image.name.as_deref() {
+            chosen.entry(name).or_default().insert(image.platform.as_str());
         }
-        other => no_docker(other),
-    })?;
-    let size = found.size.and_then(|size| u64::try_from(size).ok());
-    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
-    tokio::spawn(async move {
-        let mut archive = std::pin::pin!(docker.export_image(&name).map_err(io::Error::other));
-        while let Some(chunk) = archive.next().await {
-            if sender.send(chunk).await.is_err() {
-                return;
+    }
+    for (name, offered) in &mut chosen {
+        let choice = platforms::choose(name, offered, &nodes);
+        match choice.warning {
+            Some(warning) if choice.platforms.is_empty() => return Err(Failure::failed(plain(&warning))),
+            Some(warning) => out.note(plain(&format!("Warning: {warning}."))),
+            None => {}
+        }
+        *offered = choice.platforms;
+    }
+
+    if archive.is_loadable {
+        let length = file
+            .metadata()
+            .map_err(|error| unreadable(error.to_string()))?
+            .len();
+        let chunks = stream_blocking(move |sender| {
+            file.rewind()?;
+            send_chunks(file, sender)
+        });
+        send(api, chunks, length, out).await?;
+    } else {
+        for image in &archive.images {
+            let wanted = image.name.as_deref().and_then(|name| chosen.get(name));
+            if wanted.is_some_and(|wanted| wanted.contains(image.platform.as_str())) {
+                out.note(plain(&format!("Sending the image for {}.", image.platform)));
+                let (extract, file) = (archive.extract(image), Arc::clone(&file));
+                let length = extract.size();
+                let chunks =
+                    stream_blocking(move |sender| extract.copy(file, |part| send_chunks(part, sender)));
+                send(api, chunks, length, out).await?;
             }
         }
-    });
-    send(api, into_stream(receiver), None, size, out).await
+    }
+    note_earlier_platforms(api, &chosen, out).await;
+    Ok(())
 }
 
-/// Uploads an image archive from a file.
-async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Result<(), Failure> {
-    let shown = path.display().to_string();
-    let archive = {
-        let path = path.to_owned();
-        let read = tokio::task::spawn_blocking(move || Archive::read(&path)).await;
-        read.map_err(|error| Failure::failed(error.to_string()))?
-            .map_err(|error| Failure::failed(format!("{shown}: {error}")))?
-    };
-    match archive {
-        Archive::Docker { names } => {
-            if name.is_some() {
-                return Err(Failure::usage(format!(
-                    "--name works only with OCI archives, and {shown} is a Docker archive; \
-                     save the image under the new name instead: docker tag IMAGE NAME, docker save NAME -o FILE"
-                )));
-            }
-            if names.is_empty() {
-                return Err(Failure::failed(format!(
-                    "{shown} does not contain an image name; save the image by name: docker save NAME:TAG \
-                     -o FILE"
-                )));
-            }
-            let length = path
-                .metadata()
-                .map_err(|error| Failure::failed(format!("{shown}: {error}")))?
-                .len();
-            send(api, file(path.to_owned(), None), Some(length), Some(length), out).await
-        }
-        Archive::Oci(oci) => {
-            let name = name.map(str::to_owned).or_else(|| oci.name.clone());
-            let name = name.ok_or_else(|| {
-                Failure::usage(format!(
-                    "{shown} does not contain an image name: add --name NAME:TAG"
-                ))
-            })?;
-            let reference: Reference = name
-                .parse()
-                .map_err(|error: api::functions::images::ReferenceError| Failure::usage(error.to_string()))?;
-            let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await?;
-            let wanted: BTreeSet<String> = nodes.into_iter().flat_map(|node| node.platforms).collect();
-            let images: Vec<_> = oci
-                .images
-                .iter()
-                .filter(|image| oci.images.len() == 1 || wanted.contains(&image.platform))
-                .collect();
-            if images.is_empty() {
-                let platforms: Vec<_> = oci.images.iter().map(|image| image.platform.as_str()).collect();
-                return Err(Failure::failed(format!(
-                    "no node in this bramble can run {shown}, which is built for {}",
-                    platforms.join(", ")
-                )));
-            }
-            for image in images {
-                let tail = oci.tail(image, &reference.to_string());
-                let length = oci.end + u64::try_from(tail.len()).unwrap_or(0);
-                let rest = Some((oci.end, tail));
-                send(api, file(path.to_owned(), rest), Some(length), Some(length), out).await?;
-            }
+/// Applies `--name`, and checks that the images can be stored by name.
+fn name_images(archive: &mut Archive, shown: &str, name: Option<&str>) -> Result<(), Failure> {
+    let Some(name) = name else {
+        let is_unnamed = |image: &archive::Image| image.name.is_none();
+        return if archive.is_loadable && archive.images.iter().all(is_unnamed) {
+            Err(Failure::failed(format!(
+                "{shown} does not contain an image name; save the image by name: docker save NAME:TAG -o FILE"
+            )))
+        } else if !archive.is_loadable && archive.images.iter().any(is_unnamed) {
+            Err(Failure::usage(format!(
+                "{shown} contains an image without a name: add --name NAME:TAG"
+            )))
+        } else {
             Ok(())
+        };
+    };
+    if archive.is_loadable {
+        return Err(Failure::usage(format!(
+            "--name works only with OCI archives, and {shown} is a Docker archive; \
+             save the image under the new name instead: docker tag IMAGE NAME, docker save NAME -o FILE"
+        )));
+    }
+    if archive.has_conflicting_images() {
+        return Err(Failure::usage(format!(
+            "{shown} contains different images for one platform, so they cannot share a name; save each to its own file"
+        )));
+    }
+    let reference = name
+        .parse::<Reference>()
+        .map_err(|error| Failure::usage(error.to_string()))?;
+    for image in &mut archive.images {
+        image.name = Some(reference.to_string());
+    }
+    Ok(())
+}
+
+/// Reports the platforms that a push did not replace, because nodes that prefer them keep running the earlier build.
+async fn note_earlier_platforms(api: &Api, sent: &BTreeMap<&str, BTreeSet<&str>>, out: &Out) {
+    let stored: Vec<v1::Image> = api.get(PATH).await.unwrap_or_default();
+    for mut image in stored {
+        let Some(replaced) = sent.get(image.name.as_str()) else {
+            continue;
+        };
+        image
+            .platforms
+            .retain(|platform| !replaced.contains(platform.as_str()));
+        if !image.platforms.is_empty() {
+            out.note(plain(&format!(
+                "For {}, {} is still the image from an earlier push.",
+                image.platforms.join(", "),
+                image.name
+            )));
         }
     }
 }
 
-/// Streams a file unchanged. If `rest` is `Some((offset, bytes))`, instead streams the decompressed file up to
-/// `offset`, followed by `bytes`.
-pub(crate) fn file(
-    path: PathBuf,
-    rest: Option<(u64, Vec<u8>)>,
+/// Streams a file.
+pub(crate) fn file(path: PathBuf) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
+    stream_blocking(move |sender| send_chunks(File::open(path)?, sender))
+}
+
+/// Runs `produce` on a thread that may block, and streams the chunks that it sends.
+fn stream_blocking(
+    produce: impl FnOnce(&mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> + Send + 'static,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
+    let (sender, mut receiver) = mpsc::channel(CHANNEL_CAPACITY);
     tokio::task::spawn_blocking(move || {
-        let sent = match rest {
-            None => File::open(&path).and_then(|file| send_chunks(file, &sender)),
-            Some((end, tail)) => archive::open_decompressed(&path)
-                .and_then(|all| send_chunks(all.take(end), &sender))
-                .and_then(|()| send_chunks(tail.as_slice(), &sender)),
-        };
-        if let Err(error) = sent {
+        if let Err(error) = produce(&sender) {
             // Ignore a failed send, which only means that the connection has already broken.
             _ = sender.blocking_send(Err(error));
         }
     });
-    into_stream(receiver)
+    stream::poll_fn(move |context| receiver.poll_recv(context))
 }
 
 fn send_chunks(mut reader: impl Read, sender: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
@@ -306,30 +327,19 @@ fn send_chunks(mut reader: impl Read, sender: &mpsc::Sender<io::Result<Bytes>>) 
         }
         chunk.truncate(read);
         if sender.blocking_send(Ok(chunk.into())).is_err() {
-            return Ok(());
+            return Err(io::ErrorKind::BrokenPipe.into());
         }
     }
 }
 
-fn into_stream(
-    receiver: mpsc::Receiver<io::Result<Bytes>>,
-) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    stream::unfold(receiver, |mut receiver| async move {
-        let chunk = receiver.recv().await?;
-        Some((chunk, receiver))
-    })
-}
-
-/// Uploads an archive. `length` is the exact `Content-Length`, and `size` is an estimate for the progress
-/// line.
+/// Uploads an archive of exactly `length` bytes.
 async fn send(
     api: &Api,
     archive: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
-    length: Option<u64>,
-    size: Option<u64>,
+    length: u64,
     out: &Out,
 ) -> Result<(), Failure> {
-    let response = upload(api, PATH, archive, length, size, out).await?;
+    let response = upload(api, PATH, archive, Some(length), Some(length), out).await?;
     let pushed: v1::PushedImages = serde_json::from_slice(&response)
         .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
     out.line(format!("Sent to {}: {}.", pushed.node, pushed.images.join(", ")))
@@ -375,12 +385,4 @@ pub(crate) async fn upload(
     };
     out.clear_progress();
     api.content(response?).await
-}
-
-/// Whether a file is compressed with gzip. Rewinds the file.
-fn is_gzip(file: &mut File) -> io::Result<bool> {
-    let mut magic = [0; 2];
-    let read = file.read(&mut magic)?;
-    file.rewind()?;
-    Ok(read == 2 && magic == [0x1f, 0x8b])
 }

@@ -69,6 +69,43 @@ pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json
     pack(name, architecture(), layer, settings)
 }
 
+/// Combines archives from [`image`] as containerd's store saves an image with several platforms: `index.json` lists all
+/// of them, and `manifest.json` only the first.
+pub(crate) fn multi_platform(name: &str, images: &[Vec<u8>]) -> Vec<u8> {
+    let mut archive = Builder::new(Vec::new());
+    let mut add_blob = |bytes: &[u8]| {
+        let hash = hex(&Sha256::digest(bytes));
+        let path = format!("blobs/sha256/{hash}");
+        add_file(&mut archive, &path, 0o644, bytes);
+        (path, serde_json::json!({"digest": format!("sha256:{hash}")}))
+    };
+    let (mut manifests, mut listed) = (Vec::new(), Vec::new());
+    for image in images {
+        let mut blobs = Vec::new();
+        let mut image = tar::Archive::new(image.as_slice());
+        for entry in image.entries().unwrap().take(2) {
+            let mut bytes = Vec::new();
+            io::copy(&mut entry.unwrap(), &mut bytes).unwrap();
+            blobs.push(add_blob(bytes.as_slice()));
+        }
+        let (layer, config) = (&blobs[0], &blobs[1]);
+        let manifest = serde_json::json!({"config": config.1, "layers": [layer.1]});
+        manifests.push(add_blob(manifest.to_string().as_bytes()).1);
+        listed.push(serde_json::json!([{"Config": config.0, "RepoTags": [name], "Layers": [layer.0]}]));
+    }
+    let (_, mut list) = add_blob(serde_json::json!({"manifests": manifests}).to_string().as_bytes());
+    list["annotations"] = serde_json::json!({"io.containerd.image.name": name});
+    let index = serde_json::json!({"manifests": [list]});
+    add_file(&mut archive, "index.json", 0o644, index.to_string().as_bytes());
+    add_file(
+        &mut archive,
+        "manifest.json",
+        0o644,
+        listed[0].to_string().as_bytes(),
+    );
+    archive.into_inner().unwrap()
+}
+
 fn pack(name: &str, architecture: &str, layer: Builder<Vec<u8>>, settings: &serde_json::Value) -> Vec<u8> {
     let layer = layer.into_inner().unwrap();
     let diff_id = format!("sha256:{}", hex(&Sha256::digest(&layer)));

@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use archive::{architecture, image};
+use archive::{architecture, image, multi_platform};
 use registry::Registry;
 use serde_json::json;
 use world::World;
@@ -38,7 +38,11 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
     let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(3);
     let file = world.folder.path().join("hello.tar");
-    std::fs::write(&file, image("team/hello:1", architecture(), "hello", 20 * MB)).unwrap();
+    let builds = [
+        image("team/hello:1", "s390x", "laptop", 0),
+        image("team/hello:1", architecture(), "hello", 20 * MB),
+    ];
+    std::fs::write(&file, multi_platform("team/hello:1", &builds)).unwrap();
 
     // Push to a node that is not a controller, so that the upload is forwarded.
     let started = Instant::now();
@@ -62,6 +66,7 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
     let stored = world.image("team/hello:1").unwrap();
     assert_eq!(stored["nodes"].as_array().unwrap().len(), 3, "{stored}");
     assert_eq!(stored["used_by"], json!(["hello"]));
+    assert_eq!(stored["platforms"], json!([format!("linux/{}", architecture())]));
 
     let refused = world.bramble(0, &["image", "remove", "team/hello:1"]);
     assert!(!refused.0 && refused.1.contains("used by hello"), "{}", refused.1);
@@ -136,6 +141,8 @@ fn unusable_image_produces_an_error_that_explains_why() {
         world.push(0, image("team/foreign:1", "s390x", "no", 0)).status,
         200
     );
+    let (succeeded, output) = world.bramble(0, &["image", "push", "team/foreign:1"]);
+    assert!(succeeded && output.contains("Warning: no node"), "{output}");
     world.deploy("foreign", "team/foreign:1", &json!({}));
     let message = world.wait("a refusal for the architecture", |world| {
         let message = world.function("foreign")["sentences"].to_string();

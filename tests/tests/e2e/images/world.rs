@@ -8,8 +8,10 @@ use std::{
     time::Duration,
 };
 
+use api::text::hex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use tests::{
     demo::{Client, TestResponse, program},
     docker::DockerEngine,
@@ -138,13 +140,24 @@ impl World {
     /// Runs a `bramble` command against a node. Returns whether it succeeded, and its output.
     pub(crate) fn bramble(&self, node: usize, args: &[&str]) -> (bool, String) {
         let url = format!("http://{}", self.nodes[node].http);
+        // The command finds the node's engine through a Docker context.
+        let docker_config = self.folder.path().join(format!("docker-client-{node}"));
+        let context = docker_config
+            .join("contexts/meta")
+            .join(hex(&Sha256::digest("laptop")));
+        let host = self.nodes[node].engine.address();
+        let meta = json!({"Name": "laptop", "Metadata": {}, "Endpoints": {"docker": {"Host": host}}});
+        fs::create_dir_all(&context).unwrap();
+        fs::write(context.join("meta.json"), meta.to_string()).unwrap();
         let run = |args: &[&str]| {
             let mut command = Command::new(program());
             command
                 .args(args)
                 .args(["--gateway", &url])
                 .env("OPENFAAS_CONFIG", self.folder.path())
-                .env("DOCKER_HOST", self.nodes[node].engine.address())
+                .env("DOCKER_CONFIG", &docker_config)
+                .env("DOCKER_CONTEXT", "laptop")
+                .env_remove("DOCKER_HOST")
                 .env_remove("OPENFAAS_URL");
             command
         };
