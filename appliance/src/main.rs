@@ -21,11 +21,11 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use api::text::replace;
 use appliance::{
     apply::{self, Applied, CardInput},
     grow,
 };
+use durable::replace;
 
 /// Mount point of the card's first partition.
 const CARD: &str = "/boot/firmware";

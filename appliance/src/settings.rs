@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-use api::text::replace;
 use appliance::apply::Applied;
+use durable::replace;
 
 use crate::make_parent;
 

@@ -8,8 +8,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{NodeId, encoding::checksum, text::replace};
+use api::{NodeId, encoding::checksum};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use durable::replace;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use rcgen::{CertificateParams, KeyPair, PublicKeyData};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, pem::PemObject};

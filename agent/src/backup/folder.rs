@@ -9,9 +9,9 @@ use std::{
 use api::{
     backup::{EXTENSION, FOOTER_BYTES, Footer, Header, MAX_HEAD_BYTES},
     encoding::versioned::{decode, encode},
-    text::replace,
 };
 use bytes::Bytes;
+use durable::replace;
 
 use super::{
     order,

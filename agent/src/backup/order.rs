@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::text::replace;
+use durable::replace;
 
 use super::rotation::{Slot, bramble_name};
 

@@ -20,9 +20,9 @@ use api::{
     functions::source::{DATA_PREFIX, DataFile, DataFiles, MAX_DATA_BYTES},
     message,
     packages::is_sha256,
-    text::replace,
 };
 use bytes::Bytes;
+use durable::replace;
 use http::Request;
 use tokio::{task::spawn_blocking, time::timeout};
 use transport::{Body, Client, Peer};

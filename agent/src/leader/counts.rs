@@ -13,8 +13,8 @@ use api::{
     NodeId,
     encoding::versioned,
     leader::totals::{FunctionTotals, Totals},
-    text::replace,
 };
+use durable::replace;
 use gateway::Gateway;
 use parking_lot::Mutex;
 use tracing::warn;

@@ -14,8 +14,8 @@ use api::{
         facts::Shortage,
         sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
     },
-    text::replace,
 };
+use durable::replace;
 use hardware::{
     Board, CardSpeed, History, Readings, System, WarningContext,
     sensors::{Clock, LinkKind, Power, StorageKind},

@@ -28,9 +28,9 @@ use api::{
     Message,
     encoding::versioned::{Versioned, decode, encode_checked},
     i18n, message,
-    text::replace,
     updates::{UpdateId, Version},
 };
+use durable::replace;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 use update::{

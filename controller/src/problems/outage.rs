@@ -213,7 +213,7 @@ impl Witness<'_> {
         let Some(outage) = &self.outage else { return };
         let (path, bytes) = (self.problems.outage_file.clone(), encode_checked(outage));
         if let Ok(Err(error)) =
-            spawn_blocking(move || api::text::replace(&path, 0o600, |file| file.write_all(&bytes))).await
+            spawn_blocking(move || durable::replace(&path, 0o600, |file| file.write_all(&bytes))).await
         {
             warn!(%error, "failed to save the outage, so a restart would lose its all-clear");
         }

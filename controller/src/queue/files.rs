@@ -12,9 +12,9 @@ use std::{
     time::Duration,
 };
 
-use api::text::replace;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use durable::replace;
 use http::{Method, Request, StatusCode};
 use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout};

@@ -1,5 +1,5 @@
 //! Parses text that users write: settings files, durations and patterns. Also has small shared helpers for hexadecimal,
-//! error chains, atomic file replacement and metrics.
+//! error chains and metrics.
 //!
 //! It is a separate crate without dependencies, because the small programs that run inside functions use it too.
 //! Interpreting settings is left to the callers.
@@ -13,9 +13,7 @@ pub mod glob;
 mod hex;
 pub mod ignored;
 pub mod metrics;
-mod replace;
 
 pub use causes::with_causes;
 pub use files::{decode, decode_verbatim, decode_with_bom, is_utf16_without_bom};
 pub use hex::{hex, unhex};
-pub use replace::replace;

@@ -38,8 +38,8 @@ use api::{
     },
     names::{LocalName, is_host_name},
     settings::{file::DEFAULT_NAME, https::Certificates},
-    text::replace,
 };
+use durable::replace;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 use transport::{Authority, Identity, NodeKey};

@@ -13,9 +13,9 @@ use api::{
     Message,
     encoding::versioned::{Versioned, decode, encode_checked},
     i18n,
-    text::replace,
     updates::{Architecture, Version},
 };
+use durable::replace;
 use serde::{Deserialize, Serialize};
 
 use super::Slot;

@@ -8,10 +8,8 @@ use std::{
     os::unix::fs::DirBuilderExt as _,
 };
 
-use api::{
-    apps::sync::{LogLine, LogsRequest, Orders, Task},
-    text::replace,
-};
+use api::apps::sync::{LogLine, LogsRequest, Orders, Task};
+use durable::replace;
 use futures_util::StreamExt as _;
 
 use super::{
