@@ -4,12 +4,15 @@
 use std::{
     io,
     net::{Shutdown, TcpStream as Socket},
-    os::fd::{AsFd, OwnedFd},
     pin::Pin,
     task::{Context, Poll},
 };
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use socket2::SockRef;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// A connection that its [`Guard`] can close.
@@ -26,23 +29,22 @@ pub(crate) struct Guard {
     dropped: CancellationToken,
 }
 
-/// Duplicates the file descriptor of a connection's socket, for [`Guarded::new`].
+/// Duplicates the file descriptor of a connection's socket.
 ///
 /// # Errors
 /// If the system has no file descriptors left.
-pub(crate) fn duplicate_fd(socket: &impl AsFd) -> io::Result<OwnedFd> {
-    socket.as_fd().try_clone_to_owned()
+pub(crate) fn duplicate_fd(socket: &TcpStream) -> io::Result<Socket> {
+    SockRef::from(socket).try_clone().map(Socket::from)
 }
 
 impl<S> Guarded<S> {
     /// Wraps `stream`, which runs over `socket`, and returns it with its guard.
-    pub(crate) fn new(stream: S, socket: OwnedFd) -> (Self, Guard) {
+    pub(crate) fn new(stream: S, socket: Socket) -> (Self, Guard) {
         let dropped = CancellationToken::new();
         let guarded = Self {
             stream,
             _drop_guard: dropped.clone().drop_guard(),
         };
-        let socket = Socket::from(socket);
         (guarded, Guard { socket, dropped })
     }
 }

@@ -1,12 +1,14 @@
 //! A trait for plain and TLS connections that can move between runtimes.
 
-use std::{fmt::Debug, os::fd::AsFd as _};
+use std::fmt::Debug;
 
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
 };
 use tokio_rustls::{client, server};
+
+use crate::guarded::duplicate_fd;
 
 /// A TCP connection, plain or with TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
@@ -17,8 +19,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
     /// wake two threads. Does nothing if no spare file descriptor is available.
     fn move_to_current_runtime(&mut self) {
         let socket = self.socket();
-        let copy = socket.as_fd().try_clone_to_owned();
-        if let Ok(moved) = copy.and_then(|copy| TcpStream::from_std(copy.into())) {
+        if let Ok(moved) = duplicate_fd(socket).and_then(TcpStream::from_std) {
             *socket = moved;
         }
     }
