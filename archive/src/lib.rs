@@ -2,6 +2,9 @@
 //!
 //! Both ends of `bramble app cp` run this code: the command on the user's computer, and the file tool on the node.
 
+#[cfg_attr(unix, path = "os/unix.rs")]
+#[cfg_attr(windows, path = "os/windows.rs")]
+mod os;
 mod pack;
 mod staging;
 #[cfg(test)]
@@ -10,14 +13,15 @@ mod unpack;
 
 use std::{
     fs, io,
-    path::{Path, PathBuf},
+    path::{Path, PathBuf, is_separator},
 };
 
 use api::{Message, message};
 
+pub use os::{is_mount, is_root};
 pub use pack::ExactReader;
 pub use pack::Source;
-pub use staging::{Attributes, Staging, is_mount};
+pub use staging::{Attributes, Staging};
 pub use unpack::{Destination, Owners};
 
 /// The size of the buffers for a file's content.
@@ -78,7 +82,7 @@ pub struct Boundary(PathBuf);
 impl Boundary {
     /// Allows every path.
     pub fn none() -> Self {
-        Self("/".into())
+        Self(PathBuf::new())
     }
 
     /// Returns a boundary at the first volume that `path` leads into, directly or through a symbolic link in the image.
@@ -126,6 +130,22 @@ impl Boundary {
 
 /// Whether `path` ends in `/` or `/.`, and so must be a folder.
 pub fn names_folder(path: &Path) -> bool {
+    names_content(path) || ends_with_separator(path.as_os_str().as_encoded_bytes())
+}
+
+/// Whether `path` ends in `/.`, which selects a folder's content.
+fn names_content(path: &Path) -> bool {
     let text = path.as_os_str().as_encoded_bytes();
-    text.ends_with(b"/") || text.ends_with(b"/.")
+    text.strip_suffix(b".").is_some_and(ends_with_separator)
+}
+
+fn ends_with_separator(text: &[u8]) -> bool {
+    text.last().is_some_and(|last| is_separator(char::from(*last)))
+}
+
+/// Whether a file that begins with `start` is a script or a Linux program. Windows has no execute bit to mark these.
+pub fn is_program(path: &Path, start: &[u8]) -> bool {
+    start.starts_with(b"#!")
+        || start.starts_with(b"\x7fELF")
+        || path.extension().is_some_and(|extension| extension == "sh")
 }

@@ -2,16 +2,15 @@
 
 use std::{
     fs::{self, File, Metadata},
-    io::{self, BufReader, Read, Write},
+    io::{self, BufRead as _, BufReader, Read, Write},
     mem::ManuallyDrop,
     path::{Path, PathBuf},
 };
 
 use api::message;
-use rustix::fs::{Mode, OFlags};
 use tar::{Builder, Header};
 
-use super::{BUFFER_SIZE, Boundary, FileError, at, interrupted, names_folder};
+use super::{BUFFER_SIZE, Boundary, FileError, at, interrupted, is_program, names_content, names_folder, os};
 
 /// A file, link or folder to copy.
 #[derive(Debug)]
@@ -32,8 +31,7 @@ impl Source {
         if !(metadata.is_file() || metadata.is_dir() || metadata.is_symlink()) {
             return Err(not_a_file(path));
         }
-        let is_content = path.as_os_str().as_encoded_bytes().ends_with(b"/.");
-        let name = path.file_name().filter(|_| !is_content);
+        let name = path.file_name().filter(|_| !names_content(path));
         Ok(Self {
             path: resolved,
             name: name.map_or_else(|| ".".into(), PathBuf::from),
@@ -43,9 +41,7 @@ impl Source {
     /// Opens a regular file. Uses non-blocking mode, because opening would hang if the file had been replaced by a
     /// pipe.
     pub fn open(path: &Path) -> Result<(File, Metadata), FileError> {
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
-        let file = File::from(file);
+        let file = os::open(path).map_err(at(path))?;
         let metadata = file.metadata().map_err(at(path))?;
         if metadata.is_file() {
             Ok((file, metadata))
@@ -83,6 +79,10 @@ impl Source {
             let mut header = Header::new_gnu();
             header.set_metadata(metadata);
             let appended = if metadata.is_dir() {
+                if cfg!(windows) {
+                    // Windows marks customised folders, such as Pictures, as read-only.
+                    header.set_mode(0o755);
+                }
                 archive.append_data(&mut header, name, io::empty())
             } else if metadata.is_symlink() {
                 archive.append_link(&mut header, name, fs::read_link(path).map_err(at(path))?)
@@ -91,8 +91,11 @@ impl Source {
                 header.set_metadata(&metadata);
                 let capacity =
                     usize::try_from(metadata.len()).map_or(BUFFER_SIZE, |size| size.min(BUFFER_SIZE));
-                let content = ExactReader(BufReader::with_capacity(capacity, file).take(metadata.len()));
-                archive.append_data(&mut header, name, content)
+                let mut content = BufReader::with_capacity(capacity, file);
+                if cfg!(windows) && is_program(path, content.fill_buf().map_err(at(path))?) {
+                    header.set_mode(0o755);
+                }
+                archive.append_data(&mut header, name, ExactReader(content.take(metadata.len())))
             } else {
                 Ok(())
             };

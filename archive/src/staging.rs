@@ -4,21 +4,20 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File, Metadata, Permissions},
+    fs::{self, File},
     io::{self, BufWriter, Read, Write as _},
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown},
     path::{Path, PathBuf},
     time::SystemTime,
 };
 
 use api::{message, text::hex};
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxAttributes, StatxFlags};
 use sha2::{Digest as _, Sha256};
 
-use super::{BUFFER_SIZE, FileError, at, interrupted};
+use super::{BUFFER_SIZE, FileError, at, interrupted, is_mount, os};
 
-/// The number of files and bytes at which a batch is committed. Each file stays open until then.
-const BATCH: (usize, u64) = (500, 1 << 30);
+/// The number of files and bytes at which a batch is committed. Each file stays open until then, and macOS
+/// allows only 256 open files by default.
+const BATCH: (usize, u64) = (if cfg!(target_os = "macos") { 100 } else { 500 }, 1 << 30);
 
 /// The size limit for a file that is a mount point. Such a file cannot be replaced by a rename, so its new content is
 /// buffered in memory.
@@ -36,28 +35,13 @@ impl Attributes {
     /// Returns the owner of the file at `path`, or else of its folder.
     pub fn inherited_owner(path: &Path) -> Option<(u32, u32)> {
         let metadata = path.ancestors().find_map(|path| path.symlink_metadata().ok())?;
-        Some((metadata.uid(), metadata.gid()))
+        os::owner(&metadata)
     }
 
     pub(crate) fn apply(self, file: &File) -> io::Result<()> {
-        // Change the owner before the mode, because `chown` clears the set-user-id bit.
-        if let Some((user, group)) = self.owner {
-            fchown(file, Some(user), Some(group))?;
-        }
-        let applied = file.set_permissions(Permissions::from_mode(self.mode));
-        // Ignore errors from setting the mode unless an owner was requested. A user may be copying to a FAT disk, which
-        // has neither owners nor modes.
-        if self.owner.is_some() {
-            applied?;
-        }
+        os::set_access(file, self.owner, self.mode)?;
         self.modified.map_or(Ok(()), |time| file.set_modified(time))
     }
-}
-
-/// Whether something is mounted at `path`.
-pub fn is_mount(path: &Path) -> bool {
-    rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
-        .is_ok_and(|stat| stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Returns the temporary path for `target`. The path is deterministic, so a retry reuses any file left by a power cut.
@@ -122,9 +106,7 @@ impl Staging {
     pub fn commit(&mut self) -> Result<(), FileError> {
         let mut devices = BTreeSet::new();
         for Staged { file, target } in &self.files {
-            if devices.insert(file.metadata().map_err(at(target))?.dev()) {
-                rustix::fs::syncfs(file).map_err(|error| at(target)(error.into()))?;
-            }
+            os::sync(file, &mut devices).map_err(at(target))?;
         }
         while let Some(Staged { target, .. }) = self.files.last() {
             fs::rename(temporary_path(target), target).map_err(at(target))?;
@@ -144,20 +126,13 @@ impl Drop for Staging {
 }
 
 fn open_temporary(target: &Path) -> Result<File, FileError> {
-    let path = temporary_path(target);
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = rustix::fs::open(&path, flags, Mode::RUSR | Mode::WUSR);
-    let file = File::from(file.map_err(|error| at(target)(error.into()))?);
-    let is_taken = matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock));
-    // The previous holder of the lock may have renamed the file.
-    let inode = |metadata: io::Result<Metadata>| metadata.map(|metadata| metadata.ino()).ok();
-    if is_taken || inode(file.metadata()) != inode(path.symlink_metadata()) {
+    let Some(file) = os::create_locked(&temporary_path(target)).map_err(at(target))? else {
         return Err(FileError::Failed(message!(
             "files.being-written",
             "another copy is writing {path}; try again when it has finished",
             path = target.display()
         )));
-    }
+    };
     file.set_len(0).map_err(at(target))?;
     Ok(file)
 }

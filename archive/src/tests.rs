@@ -158,3 +158,15 @@ fn extraction_never_writes_outside_the_destination() {
         assert!(!root.path().join("inside/copy").exists());
     }
 }
+
+#[test]
+fn names_with_a_special_meaning_on_windows_are_recognised() {
+    use crate::unpack::is_valid_on_windows;
+
+    for path in ["./", "./data/.env", "my notes/Grüße.txt"] {
+        assert!(is_valid_on_windows(path), "{path}");
+    }
+    for path in ["data/C:file", "log-12:00", r"a\b", "data/.. /file", "end."] {
+        assert!(!is_valid_on_windows(path), "{path}");
+    }
+}

@@ -1,9 +1,8 @@
 //! Extracts a tar archive. Nothing is written outside the destination, and a file is replaced only by a complete one.
 
 use std::{
-    fs::{self, File, Metadata},
+    fs::{self, Metadata},
     io::{self, Read},
-    os::unix::fs::{lchown, symlink},
     path::{Component, Path, PathBuf},
     time::{Duration, SystemTime},
 };
@@ -12,7 +11,7 @@ use api::message;
 use tar::{Archive, Entry, EntryType, Header};
 
 use super::{
-    Attributes, Boundary, ExactReader, FileError, Staging, at, interrupted, is_a_folder,
+    Attributes, Boundary, ExactReader, FileError, Staging, at, interrupted, is_a_folder, os,
     staging::temporary_path,
 };
 
@@ -104,12 +103,24 @@ impl Destination<'_> {
 fn normalise(path: &Path) -> Result<PathBuf, FileError> {
     if path.components().any(|part| part == Component::ParentDir) {
         Err(outside(path))
+    } else if cfg!(windows) && !is_valid_on_windows(&path.to_string_lossy()) {
+        Err(at(path)(io::Error::other(
+            "Windows does not allow this name; use - as the destination to get a tar archive",
+        )))
     } else {
         Ok(path
             .components()
             .filter(|part| matches!(part, Component::Normal(_)))
             .collect())
     }
+}
+
+/// Whether Windows can store a path from an archive. A colon would select another drive or a hidden stream of a file.
+pub(crate) fn is_valid_on_windows(path: &str) -> bool {
+    !path.contains(['\\', ':', '*', '?', '"', '<', '>', '|'])
+        && path
+            .split('/')
+            .all(|name| name == "." || !name.ends_with(['.', ' ']))
 }
 
 fn outside(path: &Path) -> FileError {
@@ -167,9 +178,7 @@ impl Extraction {
                 self.staging.commit_if_staged(&target)?;
                 _ = fs::remove_file(&link);
                 if kind.is_symlink() {
-                    let (user, group) = attributes.owner.unzip();
-                    let created = symlink(&original, &link).and_then(|()| lchown(&link, user, group));
-                    created.map_err(at(&target))?;
+                    os::symlink(&original, &link, attributes.owner).map_err(at(&target))?;
                 } else {
                     let original = self.prepare_target(&normalise(&original)?, placement)?;
                     self.staging.commit_if_staged(&original)?;
@@ -218,7 +227,7 @@ impl Extraction {
             mode: attributes.mode | 0o700,
             ..attributes
         };
-        let created = fs::create_dir(path).and_then(|()| writable.apply(&File::open(path)?));
+        let created = fs::create_dir(path).and_then(|()| writable.apply(&os::open_folder(path)?));
         created.map_err(at(path))?;
         self.folders.push((path.to_owned(), attributes));
         Ok(())
@@ -249,7 +258,7 @@ impl Extraction {
             .partition(|(path, _)| current.starts_with(path));
         self.folders = open;
         for (path, attributes) in finished.into_iter().rev() {
-            let applied = File::open(&path).and_then(|folder| attributes.apply(&folder));
+            let applied = os::open_folder(&path).and_then(|folder| attributes.apply(&folder));
             applied.map_err(at(&path))?;
         }
         Ok(())
