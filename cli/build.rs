@@ -12,6 +12,9 @@ use std::{
 
 fn main() {
     println!("cargo::rerun-if-env-changed=BRAMBLE_BUILTIN");
+    if variable("CARGO_CFG_TARGET_OS") != "linux" {
+        return;
+    }
     let out = PathBuf::from(variable("OUT_DIR"));
     let mut files = String::new();
     if env::var("BRAMBLE_BUILTIN").as_deref() != Ok("apart") {

@@ -283,7 +283,7 @@ fn suggested_file_name(headers: &HeaderMap) -> Option<&str> {
     let disposition = headers.get(header::CONTENT_DISPOSITION)?.to_str().ok()?;
     let (_, name) = disposition.split_once("filename=\"")?;
     let name = name.strip_suffix('"')?;
-    (!name.is_empty() && !name.starts_with('.') && !name.contains('/')).then_some(name)
+    (!name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\\', ':'])).then_some(name)
 }
 
 /// Moves `file` to `path` or, if that exists, to the first unused name among `NAME-2.bramble`, `NAME-3.bramble` and so

@@ -67,8 +67,8 @@ pub type OpenLocalNode = fn(LocalPaths) -> Box<dyn LocalNode>;
   bramble doctor pi-4b-7f2a --output report.txt     save a report to attach to a bug report
   sudo bramble doctor --local                       test this machine, without a node or a leader
 
-If the bramble does not respond or has no leader, this machine is tested instead. Reports contain no
-passwords, keys, network addresses or serial numbers.
+If the bramble does not respond or has no leader, a Linux machine tests itself instead. Reports
+contain no passwords, keys, network addresses or serial numbers.
 
 The exit code is 1 if a check failed, otherwise 3 if a node could not be tested or the bramble did
 not respond, and otherwise 0. Warnings do not affect it.")]
@@ -169,8 +169,11 @@ impl Results {
 }
 
 /// Runs the self-test, and prints and saves the report.
-pub(crate) async fn doctor(args: DoctorArgs, open: OpenLocalNode, out: &Out) -> Result<(), Failure> {
+pub(crate) async fn doctor(args: DoctorArgs, open: Option<OpenLocalNode>, out: &Out) -> Result<(), Failure> {
     let results = if args.local {
+        let open = open.ok_or_else(|| {
+            Failure::usage("--local needs Linux; run it on a Pi, or omit it to test the bramble's nodes")
+        })?;
         Results {
             reports: vec![test_locally(&args, open, out).await?],
             ..Results::default()
@@ -196,7 +199,7 @@ pub(crate) async fn doctor(args: DoctorArgs, open: OpenLocalNode, out: &Out) -> 
     results.exit().map_or(Ok(()), |exit| Err(Failure::new(exit, "")))
 }
 
-async fn test_bramble(args: &DoctorArgs, open: OpenLocalNode, out: &Out) -> Result<Results, Failure> {
+async fn test_bramble(args: &DoctorArgs, open: Option<OpenLocalNode>, out: &Out) -> Result<Results, Failure> {
     let api = args.target.connect(None).await?;
     let listed = async {
         find_leader(&api).await?;
@@ -260,16 +263,16 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
 /// the user selected other nodes.
 async fn fall_back(
     args: &DoctorArgs,
-    open: OpenLocalNode,
+    open: Option<OpenLocalNode>,
     failure: Failure,
     out: &Out,
 ) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
-    let selects_this_machine = match &args.nodes[..] {
+    let selected = open.filter(|&open| match &args.nodes[..] {
         [] => !args.all,
         [name] => state.exists() && local_node(args, open, state).is_ok_and(|node| node.name() == *name),
         _ => false,
-    };
+    });
     // Fall back after "not signed in" only on a node, where root usually has no saved login. On other computers, the
     // user should sign in instead.
     let is_useful =
@@ -277,10 +280,10 @@ async fn fall_back(
     if !is_useful {
         return Err(failure);
     }
-    if !selects_this_machine {
+    let Some(open) = selected else {
         let hint = "To test a Pi without the bramble, run `bramble doctor --local` on it.";
         return Err(Failure::new(failure.exit, format!("{}\n{hint}", failure.message)));
-    }
+    };
     out.note(format!("{}\nTesting this machine instead.", failure.message));
     // Use a fixed reason, because the actual error contains the gateway's address, which must stay out of the report.
     let untested = (failure.exit == Exit::Unreachable).then(|| Untested {

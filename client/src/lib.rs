@@ -4,6 +4,7 @@
 //!   api_client/       the HTTP client
 //!   connection/       choosing the gateway and the credentials
 //!   output/           formatting output
+//!   os/               the differences between Unix and Windows
 //!   failure           error messages and exit codes
 //!   everything else   the commands themselves, grouped by feature
 //! ```
@@ -26,10 +27,14 @@ mod jobs;
 mod kv;
 mod lessons;
 mod nodes;
+#[cfg_attr(unix, path = "os/unix.rs")]
+#[cfg_attr(windows, path = "os/windows.rs")]
+mod os;
 mod output;
 mod packages;
 mod passwords;
 mod problems;
+mod project_file;
 mod protection;
 mod queue;
 mod runs;
@@ -187,7 +192,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
 }
 
 /// Runs a command, prints any error and returns the exit code. `parser` is the top-level parser, used for completions.
-pub fn run(command: Command, parser: clap::Command, local_node: OpenLocalNode) -> ExitCode {
+/// `local_node` is `None` on systems that cannot run a node.
+pub fn run(command: Command, parser: clap::Command, local_node: Option<OpenLocalNode>) -> ExitCode {
     let out = Out::detect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
@@ -213,7 +219,7 @@ pub fn run(command: Command, parser: clap::Command, local_node: OpenLocalNode) -
 async fn dispatch(
     command: Command,
     parser: clap::Command,
-    local_node: OpenLocalNode,
+    local_node: Option<OpenLocalNode>,
     out: &Out,
 ) -> Result<(), Failure> {
     match command {

@@ -17,10 +17,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderMap, Method, Response};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use tokio::{
-    signal::unix::SignalKind,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 use tokio_util::io::StreamReader;
 use transport::frames;
 
@@ -28,8 +25,9 @@ use super::{
     connection::connect::{Api, Named, Target, display_name},
     failure::{Exit, Failure},
     jobs,
+    os::{RawMode, interrupted},
     output::{human, out::Out},
-    terminal::{self, Attachment, RawMode},
+    terminal::{self, Attachment},
 };
 use crate::api_client::full_body;
 
@@ -255,13 +253,5 @@ impl Console {
             }
             sleep(RETRY_PAUSE).await;
         }
-    }
-}
-
-async fn interrupted() {
-    tokio::select! {
-        () = terminal::wait_for_signal(SignalKind::interrupt()) => {}
-        () = terminal::wait_for_signal(SignalKind::terminate()) => {}
-        () = terminal::wait_for_signal(SignalKind::hangup()) => {}
     }
 }

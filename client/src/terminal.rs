@@ -7,18 +7,16 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
-use rustix::termios::{self, OptionalActions, Termios};
 use serde::Serialize;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
-    signal::unix::{SignalKind, signal},
-};
+use terminal_size::{Height, Width, terminal_size_of};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::io::StreamReader;
 use transport::frames;
 
 use super::{
     connection::connect::Api,
     failure::{Exit, Failure},
+    os::{self, RawMode, Resizes},
 };
 use crate::api_client::full_body;
 
@@ -34,9 +32,8 @@ pub(super) struct Attachment {
 
 /// Returns the size of the user's terminal, or 80×24 if it is unknown.
 pub(super) fn size() -> TerminalSize {
-    let found = termios::tcgetwinsize(io::stdout()).or_else(|_| termios::tcgetwinsize(io::stdin()));
-    let found = found.ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
-    let (rows, columns) = found.map_or((24, 80), |size| (size.ws_row, size.ws_col));
+    let found = terminal_size_of(io::stdout()).or_else(|| terminal_size_of(io::stdin()));
+    let (Width(columns), Height(rows)) = found.unwrap_or((Width(80), Height(24)));
     TerminalSize { rows, columns }
 }
 
@@ -63,7 +60,7 @@ pub(super) async fn attach(
                 exit = receive(reader) => exit?,
                 failure = send(writer, attachment) => return Err(failure),
                 // Handle SIGTERM so that the terminal mode is restored on exit.
-                () = wait_for_signal(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
+                () = os::terminated() => return Err(Failure::new(Exit::Process(143), "")),
             }
         }
         // A proxy has dropped the connection upgrade. A process without input does not need the upgrade, so read its
@@ -86,13 +83,6 @@ pub(super) fn connection_lost() -> Failure {
         Exit::Unreachable,
         "the connection was lost before the command had finished; check what it had done by then",
     )
-}
-
-pub(super) async fn wait_for_signal(kind: SignalKind) {
-    match signal(kind) {
-        Ok(mut signals) => _ = signals.recv().await,
-        Err(_) => pending().await,
-    }
 }
 
 /// Prints the process's output, and returns its exit status.
@@ -121,16 +111,14 @@ pub(super) async fn print(kind: Kind, payload: &[u8]) -> io::Result<()> {
 /// Sends input and terminal resize events. Returns only if standard input cannot be read.
 pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
     let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; CHUNK_SIZE]);
-    let mut resizes = signal(SignalKind::window_change())
-        .ok()
-        .filter(|_| attachment.terminal);
+    let mut resizes = Resizes::watch().filter(|_| attachment.terminal);
     // The terminal may have been resized since the request, before the signal was being caught.
     let mut is_size_known = false;
     loop {
         let resized = async {
             match &mut resizes {
-                Some(_) if !is_size_known => Some(()),
-                Some(resizes) => resizes.recv().await,
+                Some(_) if !is_size_known => {}
+                Some(resizes) => resizes.changed().await,
                 None => pending().await,
             }
         };
@@ -143,7 +131,7 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
                 Ok(count) => frames::write(&mut writer, Kind::Input, &buffer[..count]).await,
                 Err(error) => return Failure::failed(format!("cannot read standard input: {error}")),
             },
-            _ = resized => {
+            () = resized => {
                 is_size_known = true;
                 let json = serde_json::to_vec(&size()).expect("a size is two numbers");
                 frames::write(&mut writer, Kind::Resize, &json).await
@@ -153,24 +141,5 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
             // Wait instead of failing, because the process's final output and exit status may still arrive.
             return pending().await;
         }
-    }
-}
-
-/// A guard that keeps the terminal in raw mode, so that every key press reaches the process.
-pub(super) struct RawMode(Termios);
-
-impl RawMode {
-    pub(super) fn enter() -> Option<Self> {
-        let before = termios::tcgetattr(io::stdin()).ok()?;
-        let mut raw = before.clone();
-        raw.make_raw();
-        termios::tcsetattr(io::stdin(), OptionalActions::Now, &raw).ok()?;
-        Some(Self(before))
-    }
-}
-
-impl Drop for RawMode {
-    fn drop(&mut self) {
-        _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

@@ -214,7 +214,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     let (path, owners) = (
         PathBuf::from(&args.destination),
         // Only root can change the owner of a file.
-        if args.archive && rustix::process::geteuid().is_root() {
+        if args.archive && archive::is_root() {
             Owners::Archived
         } else {
             Owners::Caller

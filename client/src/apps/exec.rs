@@ -12,6 +12,7 @@ use clap::Args;
 use super::{Named, path};
 use crate::{
     failure::Failure,
+    os::is_input_null,
     terminal::{self, Attachment},
 };
 
@@ -65,13 +66,6 @@ fn variable(setting: &str) -> Result<(String, String), Failure> {
                 ))
             }),
     }
-}
-
-fn is_input_null() -> bool {
-    let found = rustix::fs::fstat(io::stdin())
-        .ok()
-        .zip(rustix::fs::stat("/dev/null").ok());
-    found.is_some_and(|(input, null)| input.st_rdev == null.st_rdev)
 }
 
 pub(super) async fn exec(args: ExecArgs) -> Result<(), Failure> {

@@ -33,7 +33,8 @@ impl Remote {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (owner, path) = text.split_once(':')?;
         let is_valid = api::ids::is_dns_label(owner) || owner.parse::<Generation>().is_ok();
-        is_valid.then(|| Self {
+        let is_drive = cfg!(windows) && owner.len() == 1 && path.starts_with(['/', '\\']);
+        (is_valid && !is_drive).then(|| Self {
             owner: owner.to_owned(),
             path: path.to_owned(),
         })

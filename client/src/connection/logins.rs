@@ -14,7 +14,6 @@ use std::{
     ffi::OsString,
     fs, io,
     io::Write as _,
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -161,7 +160,13 @@ impl LoginFile {
     }
 
     fn from_environment(get: impl Fn(&str) -> Option<OsString>) -> Self {
-        let home = || PathBuf::from(get("HOME").unwrap_or_default());
+        let home = || {
+            if cfg!(windows) {
+                std::env::home_dir().unwrap_or_default()
+            } else {
+                PathBuf::from(get("HOME").unwrap_or_default())
+            }
+        };
         let folder = match get("OPENFAAS_CONFIG").filter(|folder| !folder.is_empty()) {
             Some(folder) => match PathBuf::from(&folder).strip_prefix("~") {
                 Ok(rest) => home().join(rest),
@@ -203,10 +208,9 @@ impl LoginFile {
 
     fn replace(&self, text: &str) -> io::Result<()> {
         let folder = self.0.parent().unwrap_or(Path::new("."));
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        crate::os::create_private_folder(folder)?;
+        // A temporary file is created with mode 0600.
         let mut file = tempfile::NamedTempFile::new_in(folder)?;
-        file.as_file()
-            .set_permissions(fs::Permissions::from_mode(0o600))?;
         file.write_all(text.as_bytes())?;
         file.as_file().sync_all()?;
         file.persist(&self.0)?;
@@ -216,6 +220,8 @@ impl LoginFile {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     /// A file from another tool, which indents lists differently.

@@ -1,16 +1,18 @@
 //! `bramble identify` and `bramble lights`.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use api::{
-    nodes::light::{Light, LightSettings, LightSignal, QuietHours},
+    nodes::light::{LightSettings, QuietHours},
     v1::{Identify, WaitingNode},
 };
 use clap::Args;
-use hardware::light::{LightConfig, Player, lamp, svg};
+#[cfg(target_os = "linux")]
+use hardware::light::LightConfig;
 use http::Method;
-use tokio::time::{Instant, sleep, sleep_until};
 
+#[cfg(target_os = "linux")]
+use super::light_preview::play;
 use super::pick;
 use crate::{
     connection::connect::{Api, Target},
@@ -18,9 +20,8 @@ use crate::{
     output::out::Out,
 };
 
-/// How often the preview sets the light signal again, because the signal player stops showing a signal that is not
-/// refreshed.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
+#[cfg(not(target_os = "linux"))]
+type LightConfig = String;
 
 /// Arguments of `identify`.
 #[derive(Args, Debug)]
@@ -157,41 +158,9 @@ async fn save_settings(api: &Api, settings: &LightSettings) -> Result<(), Failur
     Ok(())
 }
 
-/// Shows every documented light signal in turn, at the default brightness.
-async fn play(light: LightConfig, signal_duration: Duration, out: &Out) -> Result<(), Failure> {
-    let lamp = match lamp::open(&light, Path::new("/")) {
-        Ok(Some(lamp)) => lamp,
-        Ok(None) => {
-            return Err(Failure::usage(
-                "the light `none` cannot show signals: choose another with --light",
-            ));
-        }
-        Err(error) => return Err(Failure::failed(api::text::with_causes(&error))),
-    };
-    let on_error = |error: hardware::light::LightError| report_error(&error);
-    let player = Player::with_lamp(lamp, on_error)
-        .map_err(|error| Failure::failed(format!("failed to start the light: {error}")))?;
-    for signal in LightSignal::ALL.iter().copied() {
-        let look = signal.look();
-        out.line(format!("{} ({})", look.meaning, look.rhythm))?;
-        let deadline = Instant::now() + signal_duration;
-        while Instant::now() < deadline {
-            player.set(Light {
-                brightness: LightSettings::BRIGHTNESS,
-                ..svg::example(signal)
-            });
-            tokio::select! {
-                () = sleep(REFRESH_INTERVAL) => {}
-                () = sleep_until(deadline) => {}
-            }
-        }
-        out.line("")?;
-    }
-    Ok(())
-}
-
-/// Prints a status light error to standard error.
-#[expect(clippy::print_stderr, reason = "errors belong on standard error")]
-fn report_error(error: &dyn std::error::Error) {
-    eprintln!("bramble: {}", api::text::with_causes(error));
+#[cfg(not(target_os = "linux"))]
+async fn play(_light: LightConfig, _signal_duration: Duration, _out: &Out) -> Result<(), Failure> {
+    Err(Failure::usage(
+        "--demo needs Linux; to see the signals, open Status lights in the portal's help",
+    ))
 }

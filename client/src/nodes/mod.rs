@@ -1,6 +1,8 @@
 //! `bramble nodes …`: admits, shows and removes nodes.
 
 mod admit_all;
+#[cfg(target_os = "linux")]
+mod light_preview;
 pub(super) mod lights;
 pub(super) mod list;
 pub(super) mod manage;

@@ -2,8 +2,10 @@
 
 use std::io::{self, IsTerminal, Write};
 
+use terminal_size::{Width, terminal_size_of};
+
 use super::table::{Table, Tone};
-use crate::failure::Failure;
+use crate::{failure::Failure, os};
 
 /// The output of a command.
 #[derive(Debug)]
@@ -22,16 +24,12 @@ impl Out {
         let terminal = io::stdout().is_terminal();
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        let width = terminal
-            .then(|| rustix::termios::tcgetwinsize(io::stdout()).ok())
-            .flatten()
-            .map(|size| usize::from(size.ws_col))
-            .filter(|columns| *columns > 0);
+        let width = terminal_size_of(io::stdout()).map(|(Width(columns), _)| usize::from(columns));
         Self {
             width,
             terminal,
-            colour: terminal && !dumb && !no_colour,
-            shows_progress: io::stderr().is_terminal() && !dumb,
+            colour: terminal && os::enable_escapes(io::stdout()) && !dumb && !no_colour,
+            shows_progress: io::stderr().is_terminal() && os::enable_escapes(io::stderr()) && !dumb,
         }
     }
 
@@ -92,10 +90,8 @@ impl Out {
     pub(crate) fn progress(&self, text: &str) {
         if self.shows_progress {
             // A serial console reports a width of zero, so fall back to 80 columns.
-            let size = rustix::termios::tcgetwinsize(io::stderr()).ok();
-            let columns = size
-                .filter(|size| size.ws_col > 0)
-                .map_or(80, |size| usize::from(size.ws_col));
+            let columns =
+                terminal_size_of(io::stderr()).map_or(80, |(Width(columns), _)| usize::from(columns));
             let text = super::table::shorten(text, columns.saturating_sub(1));
             _ = write!(io::stderr().lock(), "\r\x1b[K{text}");
         }

@@ -105,7 +105,7 @@ fn build(reader: &mut Reader, at: &Node) -> Build {
 
 /// Reads a path on the user's computer, which is relative to `folder`.
 fn local_path(reader: &mut Reader, at: &Node, folder: &str) -> String {
-    let path = paths::normalise(reader.text(at).unwrap_or_default());
+    let path = paths::normalise(&reader.text(at).unwrap_or_default().replace('\\', "/"));
     let full_path = paths::normalise(&format!("{folder}/{path}"));
     if path.starts_with('/') {
         if paths::is_system(&path) {

@@ -1,14 +1,13 @@
 //! Replaces a file atomically.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io,
-    os::unix::fs::OpenOptionsExt as _,
     path::Path,
 };
 
 /// Atomically replaces `path` with a file that has `mode`. It writes a hidden file and then renames it, so a power cut
-/// leaves either the old or the new contents. The directory must exist.
+/// leaves either the old or the new contents. The directory must exist. Only nodes use this, and it fails on Windows.
 ///
 /// # Errors
 /// If `write` or the file system fails. An error before the rename leaves the old file unchanged.
@@ -24,15 +23,23 @@ pub fn replace(path: &Path, mode: u32, write: impl FnOnce(&mut File) -> io::Resu
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(&temporary)?;
+    let mut file = create(&temporary, mode)?;
     write(&mut file)?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
     File::open(folder)?.sync_all()
+}
+
+#[cfg(unix)]
+fn create(path: &Path, mode: u32) -> io::Result<File> {
+    use std::os::unix::fs::OpenOptionsExt as _;
+
+    File::options().write(true).create_new(true).mode(mode).open(path)
+}
+
+#[cfg(not(unix))]
+fn create(_path: &Path, _mode: u32) -> io::Result<File> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

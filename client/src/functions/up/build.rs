@@ -2,7 +2,11 @@
 //! receives the build log and the result.
 
 use std::{
-    collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::PathBuf, pin::pin, time::Duration,
+    collections::BTreeMap,
+    fs, io,
+    path::PathBuf,
+    pin::pin,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use api::functions::templates::{self, TEMPLATES, Template};
@@ -26,6 +30,7 @@ use crate::{
     failure::{Exit, Failure},
     functions::stack::{self, BuildOption, StackFunction},
     output::{human, out::Out, table},
+    project_file::ProjectFile,
 };
 
 /// The Dockerfile build argument that lists additional packages.
@@ -136,16 +141,12 @@ impl Context {
             match content {
                 Content::Text(text) => add(&path, 0o644, 0, text.as_bytes())?,
                 Content::Prepared(text) => add(&path, 0o644, 0, text.as_bytes())?,
-                Content::File(file) => {
-                    let metadata = fs::metadata(file)?;
-                    let mode = if metadata.mode() & 0o111 == 0 {
-                        0o644
-                    } else {
-                        0o755
-                    };
+                Content::File(location) => {
+                    let file = ProjectFile::read(location)?;
+                    let mode = if file.is_executable() { 0o755 } else { 0o644 };
                     // Web servers use the modification time to validate browser caches.
-                    let modified = u64::try_from(metadata.mtime()).unwrap_or(0);
-                    add(&path, mode, modified, &fs::read(file)?)?;
+                    let modified = fs::metadata(location)?.modified()?.duration_since(UNIX_EPOCH);
+                    add(&path, mode, modified.unwrap_or_default().as_secs(), &file.content)?;
                 }
             }
         }
@@ -260,7 +261,11 @@ async fn follow(response: impl AsyncBufRead + Unpin, out: &Out) -> Result<(), Fa
 
 #[cfg(test)]
 mod tests {
-    use std::{io::Read as _, os::unix::fs::PermissionsExt, path::Path};
+    use std::{
+        io::Read as _,
+        os::unix::fs::{MetadataExt as _, PermissionsExt},
+        path::Path,
+    };
 
     use super::*;
 

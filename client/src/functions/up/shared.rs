@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    path::{Component, Path, PathBuf},
+    path::{Component, MAIN_SEPARATOR, Path, PathBuf},
 };
 
 use super::folder::{self, Files};
@@ -31,7 +31,7 @@ pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Fail
         return Err(outside());
     }
     let name = target.strip_prefix(&project).map_err(|_| outside())?;
-    let name = name.to_string_lossy().into_owned();
+    let name = name.to_string_lossy().replace(MAIN_SEPARATOR, "/");
     if target.is_file() {
         return Ok([(name, target)].into());
     }
