@@ -16,6 +16,7 @@
 //! | `simulation` | tests all of the above against the leader's decisions, on fake nodes that lose power |
 //! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
 //! | `unused_volumes` | the volumes that no service mounts any more |
+//! | `rescue` | reads the volumes on a card that has become read-only |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
 //! | `access` | admins' commands in containers, and their access to files |
@@ -35,6 +36,7 @@ mod pi;
 mod plan;
 mod ports;
 mod relay;
+mod rescue;
 mod reserve;
 mod sent_files;
 mod services;
@@ -215,6 +217,7 @@ impl Apps {
                 ports::run(shared, &dependencies.listen),
                 links::run(shared, dependencies.bridge, dependencies.callers),
                 shared.forward_events(),
+                rescue::run(shared),
             );
         };
         let has_left = async { notice.wait_for(|notice| notice.removed).await.is_ok() };
@@ -226,6 +229,9 @@ impl Apps {
         };
         if is_removed {
             _ = shared.remove_strays(&Orders::default()).await;
+            if let Some(engine) = shared.engine.get() {
+                _ = engine.remove_rescue().await;
+            }
         }
     }
 }

@@ -26,6 +26,7 @@ use super::{
     file_ops::{Entries, Operation},
     host::{Archive, Containers, Host, Io, Kind, Network},
     layout::DiskOperation,
+    rescue,
     reserve::Reserve,
     sent_files::{write_file, write_files},
     storage::{Storage, io_failed},
@@ -104,7 +105,7 @@ impl Host for Pi {
         excluded: &'a [String],
         chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a> {
-        Box::pin(tools::pack(storage, folder, excluded, chunks))
+        Box::pin(rescue::pack(storage, folder, excluded, chunks))
     }
 
     fn unpack<'a>(storage: &'a Storage, folder: &'a Path, chunks: mpsc::Receiver<Bytes>) -> Io<'a> {

@@ -45,10 +45,9 @@ done; } </io/paths >/io/entries"#;
 
 const EMPTY: &str = "find . -mindepth 1 -delete";
 
-/// `PACK` and `UNPACK` preserve all file metadata.
-const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
-    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude-from=/io/excluded \
-    --exclude='volumes/*/.bramble-part-*' created volumes";
+/// `PACK` and `UNPACK` preserve all file metadata. Callers of `PACK` append the paths.
+pub(super) const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 \
+    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude='volumes/*/.bramble-part-*'";
 const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
     --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
 
@@ -59,13 +58,17 @@ pub(super) fn create_private_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
+/// Creates an empty folder, in place of any existing one.
+pub(super) fn create_scratch(folder: PathBuf) -> Result<PathBuf, EngineError> {
+    _ = fs::remove_dir_all(&folder);
+    create_private_folder(&folder).map_err(io_failed)?;
+    Ok(folder)
+}
+
 impl Storage {
     /// Returns an empty folder in memory, which the tool `name` sees as `/io`.
     pub(super) fn scratch(&self, name: &str) -> Result<PathBuf, EngineError> {
-        let folder = self.memory.join(name);
-        _ = fs::remove_dir_all(&folder);
-        create_private_folder(&folder).map_err(io_failed)?;
-        Ok(folder)
+        create_scratch(self.memory.join(name))
     }
 
     /// Runs a shell script in `folder`. The folder is mounted read-only unless the tool's `name` is `"write"`.
@@ -88,24 +91,29 @@ impl Storage {
         if Box::pin(self.engine.run_tool(tool)).await? {
             return Ok(());
         }
-        let errors = fs::read(scratch.join("errors")).unwrap_or_default();
-        let error = String::from_utf8_lossy(&errors)
-            .lines()
-            .next()
-            .unwrap_or("killed")
-            .to_owned();
-        // A disk with free bytes can still run out of inodes.
-        let is_full = error.contains("No space left on device");
-        let reason = message!(
-            "apps.tool-failed",
-            "failed to read or write the volumes: {error}",
-            error
-        );
-        Err(if is_full {
-            EngineError::NoRoom(reason)
-        } else {
-            EngineError::Refused(reason)
-        })
+        Err(failure(scratch))
+    }
+}
+
+/// Returns the error that a failed script has left in `scratch`.
+pub(super) fn failure(scratch: &Path) -> EngineError {
+    let errors = fs::read(scratch.join("errors")).unwrap_or_default();
+    let error = String::from_utf8_lossy(&errors)
+        .lines()
+        .next()
+        .unwrap_or("killed")
+        .to_owned();
+    // A disk with free bytes can still run out of inodes.
+    let is_full = error.contains("No space left on device");
+    let reason = message!(
+        "apps.tool-failed",
+        "failed to read or write the volumes: {error}",
+        error
+    );
+    if is_full {
+        EngineError::NoRoom(reason)
+    } else {
+        EngineError::Refused(reason)
     }
 }
 
@@ -179,39 +187,64 @@ pub(super) async fn inspect(
         .collect())
 }
 
-fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
+pub(super) fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
     let path = scratch.join("pipe");
     rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
         .map_err(|error| io_failed(error.into()))?;
     Ok(path)
 }
 
-pub(super) async fn pack(
-    storage: &Storage,
-    folder: &Path,
-    excluded: &[String],
-    chunks: &mpsc::Sender<Bytes>,
-) -> Result<(), EngineError> {
-    let scratch = storage.scratch("read")?;
-    let patterns: String = excluded
-        .iter()
-        .flat_map(|name| ["volumes/", name.as_str(), "/*\n"])
-        .collect();
-    fs::write(scratch.join("excluded"), patterns).map_err(io_failed)?;
-    let mut pipe = pipe::OpenOptions::new()
-        .open_receiver(make_pipe(&scratch)?)
-        .map_err(io_failed)?;
-    _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
-    let forward = async {
+/// The input and output of one run of [`PACK`].
+pub(super) struct Packing {
+    scratch: PathBuf,
+    pipe: pipe::Receiver,
+    /// Whether any part of the archive may have been sent.
+    pub(super) has_started: bool,
+}
+
+impl Packing {
+    /// Creates the files `excluded` and `pipe` in `scratch`.
+    pub(super) fn new(scratch: &Path, excluded: &[String]) -> Result<Self, EngineError> {
+        let patterns: String = excluded
+            .iter()
+            .flat_map(|name| ["volumes/", name.as_str(), "/*\n"])
+            .collect();
+        fs::write(scratch.join("excluded"), patterns).map_err(io_failed)?;
+        let pipe = pipe::OpenOptions::new()
+            .open_receiver(make_pipe(scratch)?)
+            .map_err(io_failed)?;
+        _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
+        Ok(Self {
+            scratch: scratch.to_owned(),
+            pipe,
+            has_started: false,
+        })
+    }
+
+    /// Sends the archive until its writer closes the pipe.
+    pub(super) async fn forward(&mut self, chunks: &mpsc::Sender<Bytes>) -> Result<(), EngineError> {
         loop {
             let mut chunk = BytesMut::with_capacity(CHUNK_SIZE);
-            if pipe.read_buf(&mut chunk).await.map_err(io_failed)? == 0 {
+            if self.pipe.read_buf(&mut chunk).await.map_err(io_failed)? == 0 {
                 return Ok(());
             }
+            self.has_started = true;
             send_chunk(chunks, chunk.freeze()).await?;
         }
-    };
-    tokio::try_join!(storage.run_tool("read", folder, PACK, &scratch), forward).map(drop)
+    }
+
+    /// Packs `folder` in a tool, and sends the archive.
+    pub(super) async fn run_tool(
+        &mut self,
+        storage: &Storage,
+        folder: &Path,
+        chunks: &mpsc::Sender<Bytes>,
+    ) -> Result<(), EngineError> {
+        let script = format!("{PACK} --exclude-from=/io/excluded --file=/io/pipe created volumes");
+        let scratch = self.scratch.clone();
+        let tool = storage.run_tool("read", folder, &script, &scratch);
+        tokio::try_join!(tool, self.forward(chunks)).map(drop)
+    }
 }
 
 pub(super) async fn unpack(

@@ -17,6 +17,7 @@ use bollard::{
 };
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use tokio::sync::Mutex;
 
 use super::{
     super::{
@@ -58,6 +59,39 @@ pub(super) fn system_mounts() -> Vec<Mount> {
         .collect()
 }
 
+/// Returns the settings of a container that runs `script`, apart from its image and labels.
+fn restricted(
+    script: &str,
+    binds: &[Bind],
+    capabilities: &[&str],
+    pid_mode: Option<String>,
+) -> ContainerCreateBody {
+    ContainerCreateBody {
+        entrypoint: Some(["/bin/sh", "-ec", script].map(str::to_owned).into()),
+        network_disabled: Some(true),
+        host_config: Some(HostConfig {
+            mounts: Some(
+                system_mounts()
+                    .into_iter()
+                    .chain(binds.iter().map(Bind::mount))
+                    .collect(),
+            ),
+            network_mode: Some("none".to_owned()),
+            readonly_rootfs: Some(true),
+            cap_drop: Some(vec!["ALL".to_owned()]),
+            cap_add: Some(capabilities.iter().copied().map(str::to_owned).collect()),
+            pid_mode,
+            security_opt: Some(vec!["no-new-privileges".to_owned()]),
+            log_config: Some(HostConfigLogConfig {
+                typ: Some("none".to_owned()),
+                config: None,
+            }),
+            ..HostConfig::default()
+        }),
+        ..ContainerCreateBody::default()
+    }
+}
+
 /// Fails unless the program at `path` exists on this node.
 pub(super) fn require(path: &str) -> Result<(), EngineError> {
     let missing = || {
@@ -86,6 +120,9 @@ pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
 
 impl DockerEngine {
     pub(super) async fn ensure_host_image(&self, connection: &Connection) -> Result<String, EngineError> {
+        // A second import would give the image another id.
+        static IMPORTING: Mutex<()> = Mutex::const_new(());
+        let _turn = IMPORTING.lock().await;
         if images::inspect(&connection.docker, HOST_IMAGE).await?.is_none() {
             let options = CreateImageOptionsBuilder::new()
                 .from_src("-")
@@ -134,29 +171,8 @@ impl DockerEngine {
         labels.insert(labels::TOOL.to_owned(), tool.name.to_owned());
         let body = ContainerCreateBody {
             image: Some(self.ensure_host_image(&connection).await?),
-            entrypoint: Some(["/bin/sh", "-ec", tool.script].map(str::to_owned).into()),
             labels: Some(labels),
-            network_disabled: Some(true),
-            host_config: Some(HostConfig {
-                mounts: Some(
-                    system_mounts()
-                        .into_iter()
-                        .chain(tool.binds.iter().map(Bind::mount))
-                        .collect(),
-                ),
-                network_mode: Some("none".to_owned()),
-                readonly_rootfs: Some(true),
-                cap_drop: Some(vec!["ALL".to_owned()]),
-                cap_add: Some(capabilities.into_iter().map(str::to_owned).collect()),
-                pid_mode,
-                security_opt: Some(vec!["no-new-privileges".to_owned()]),
-                log_config: Some(HostConfigLogConfig {
-                    typ: Some("none".to_owned()),
-                    config: None,
-                }),
-                ..HostConfig::default()
-            }),
-            ..ContainerCreateBody::default()
+            ..restricted(tool.script, &tool.binds, &capabilities, pid_mode)
         };
         let name = self.tool_name(tool.copy, tool.name);
         let run = async {
@@ -179,6 +195,30 @@ impl DockerEngine {
             Ok(state.exit_code == Some(0))
         };
         run.await.map_err(|error| self.app_error(error))
+    }
+
+    /// Starts the node's rescue container, in place of any earlier one. [`Self::remove_tools`] leaves it running.
+    pub(crate) async fn start_rescue(&self, script: &str, binds: &[Bind]) -> Result<(), EngineError> {
+        let connection = self.connection()?;
+        let body = ContainerCreateBody {
+            image: Some(self.ensure_host_image(&connection).await?),
+            labels: Some([(labels::APP_NODE.to_owned(), self.config.node.to_string())].into()),
+            ..restricted(script, binds, &["DAC_OVERRIDE"], None)
+        };
+        let created = self.create_named(&connection, &self.rescue_name(), body).await;
+        let id = created.map_err(|error| self.app_error(error))?;
+        let started = connection.docker.start_container(&id, None).await;
+        started.map_err(|error| self.app_error(error))
+    }
+
+    /// Removes the node's rescue container, if it exists.
+    pub(crate) async fn remove_rescue(&self) -> Result<(), EngineError> {
+        let removed = remove(&self.connection()?.docker, &self.rescue_name()).await;
+        removed.map_err(|error| self.app_error(error))
+    }
+
+    fn rescue_name(&self) -> String {
+        format!("bramble-rescue-{}", self.config.node.tail())
     }
 
     pub(super) fn tool_name(&self, copy: Generation, name: &str) -> String {
