@@ -7,7 +7,7 @@ use serde_json::json;
 use tests::{
     apps::{Bramble, test_images},
     browser::Browser,
-    hosts::{Host, PASSWORD},
+    hosts::{Host, Lan, PASSWORD},
 };
 
 use super::Mounted;
@@ -88,22 +88,26 @@ fn finish(browser: &Browser, name: &str) {
     browser.read(name);
 }
 
-/// Puts a host's state on a file system of its own, which the node's sensors can see.
-fn insert_card(host: &Host) {
+/// Puts a host's state and Docker's data on a file system of their own, which the node's sensors can see. As on a real
+/// card, containerd's data is elsewhere.
+fn insert_card(host: &Host) -> [Mounted; 2] {
     let folder = host.folder().display();
-    // Docker and the node run in different mount namespaces, so mount the card in both.
-    let mount = format!("mountpoint -q {folder}/state || mount -o loop {folder}/card {folder}/state");
-    let format = format!("mkdir {folder}/state; mkfs.ext4 -q -e remount-ro {folder}/card 4G; {mount}");
-    assert!(
-        Command::new("sh")
-            .args(["-ec", &format])
-            .status()
-            .unwrap()
-            .success()
+    let mounts = ["card", "state"].map(|name| Mounted(format!("{folder}/{name}")));
+    let script = format!(
+        "cd {folder}; mkdir card state docker containerd
+        mkfs.ext4 -q -e remount-ro image 4G; mount -o loop image card
+        mkdir card/state card/docker; mount --bind card/state state
+        ln -s {folder}/card/docker docker/data; ln -s {folder}/containerd card/docker/containerd"
     );
-    host.run(&mount);
+    let status = Command::new("sh").args(["-ec", &script]).status().unwrap();
+    assert!(status.success());
+    // The node has its own mount namespace, which the mounts may not have reached.
+    host.run(&format!(
+        "cd {folder}; mountpoint -q state || (mount -o loop image card && mount --bind card/state state)"
+    ));
     fs::create_dir_all(host.root().join("proc/self")).unwrap();
     symlink("/proc/self/mountinfo", host.root().join("proc/self/mountinfo")).unwrap();
+    mounts
 }
 
 #[test]
@@ -111,20 +115,19 @@ fn rows_are_rescued_from_a_read_only_card() {
     if !has_docker() {
         return;
     }
-    let prepare = |host: &Host| {
-        if host.folder().ends_with("host1") {
-            insert_card(host);
-        }
-    };
-    let Some(mut bramble) = Bramble::start_with(2, prepare) else {
-        return;
-    };
-    let card = Mounted(format!("{}/state", bramble.lan.hosts[1].folder().display()));
+    let Some(mut lan) = Lan::create() else { return };
+    lan.add(2, "");
+    let mounts = insert_card(&lan.hosts[1]);
+    let mut bramble = Bramble::start_on(lan, |_| {}).unwrap();
+    // These are dropped before the bramble deletes its folder.
+    let [card, _state] = mounts;
     let (browser, rows) = set_up(&bramble, 1);
     let name = bramble.name(1);
 
     // ext4 reacts as it does to a failed write, so even open files become read-only.
     bramble.lan.hosts[1].run(&format!("mount -o remount,abort {}", card.0));
+    let refusal = bramble.engine(1).docker(&["volume", "create"]).unwrap_err();
+    assert!(refusal.contains("read-only file system"), "{refusal}");
     sign_in(&browser, &bramble.lan.hosts[0]);
     browser.select("Problems");
     browser.read("read-only");
