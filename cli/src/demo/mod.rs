@@ -138,10 +138,7 @@ async fn start(args: DemoArgs) -> Result<()> {
             args.listen
         )
     })?;
-    let portal = format!(
-        "http://{}",
-        listener.local_addr().context("failed to read an address")?
-    );
+    let portal = proxy::url(listener.local_addr().context("failed to read an address")?);
 
     let https_listener = match args.https {
         Some(address) => {

@@ -2,7 +2,11 @@
 //!
 //! It forwards plain TCP connections and does not interpret HTTP.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::{
     io::copy_bidirectional,
@@ -13,6 +17,17 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a new connection may wait for a running node. A node starts in about a second and restarts in a few.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Returns the URL of a listener. Browsers refuse `0.0.0.0`, on which the demo listens in a container.
+pub(super) fn url(mut address: SocketAddr) -> String {
+    if address.ip().is_unspecified() {
+        match &mut address {
+            SocketAddr::V4(address) => address.set_ip(Ipv4Addr::LOCALHOST),
+            SocketAddr::V6(address) => address.set_ip(Ipv6Addr::LOCALHOST),
+        }
+    }
+    format!("http://{address}")
+}
 
 /// Forwards each connection from `listener` to the first of `nodes` that accepts it, until `stop` is cancelled.
 pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: CancellationToken) {
@@ -56,4 +71,20 @@ async fn connect_to_any(nodes: &[SocketAddr]) -> Option<TcpStream> {
         sleep(Duration::from_millis(50)).await;
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listener_on_all_addresses_is_shown_as_loopback() {
+        for (address, expected) in [
+            ("0.0.0.0:8080", "http://127.0.0.1:8080"),
+            ("[::]:8080", "http://[::1]:8080"),
+            ("192.0.2.7:81", "http://192.0.2.7:81"),
+        ] {
+            assert_eq!(url(address.parse().unwrap()), expected);
+        }
+    }
 }
