@@ -26,3 +26,8 @@ jobs:
       command: .ci/run ${{ matrix.part }}
       # The partitions of the tests compile the same crates.
       cache: ${{ matrix.part == 'lints' && 'lints' || 'tests' }}
+
+  desktop:
+    uses: ./.github/workflows/desktop.yml
+    permissions:
+      contents: read

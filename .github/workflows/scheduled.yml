@@ -16,6 +16,7 @@ jobs:
         command:
           - scripts/test long
           - scripts/test-all versions
+          - scripts/test-all desktop
           - scripts/tool cargo-deny --locked check advisories
           - >-
             make image IMAGE=arm64 && scripts/test-needs emulators &&
