@@ -11,7 +11,12 @@ use super::{
     Contents, Replacement,
     apps::{self, is_up},
 };
-use crate::{apps::place::Nodes, nodes::NodePhase, state::State, time::Moment};
+use crate::{
+    apps::{Place, place::Nodes},
+    nodes::NodePhase,
+    state::State,
+    time::Moment,
+};
 
 /// A node that is waiting to be admitted.
 #[derive(Clone, Debug)]
@@ -223,6 +228,18 @@ fn step(
     }
 }
 
+/// Whether `new` would hold both an app and its standby copy after taking over the USB disks of `old`.
+fn would_hold_both_copies(state: &State, old: NodeId, new: NodeId) -> bool {
+    let is_on_new = |place: &Place| place.node == new || (place.node == old && place.disk.is_some());
+    state.apps().iter().any(|(_, app)| {
+        is_on_new(&app.home.place())
+            && app
+                .standby
+                .as_ref()
+                .is_some_and(|standby| is_on_new(&standby.place))
+    })
+}
+
 fn candidates(state: &State, record: &Replacement, waiting: &[Waiting]) -> Vec<v1::ReplacementCandidate> {
     let candidate = |id: NodeId, facts: &NodeFacts, fingerprint: Option<String>| {
         let same_board = facts.serial.is_some() && facts.serial == record.before.facts.serial;
@@ -245,6 +262,7 @@ fn candidates(state: &State, record: &Replacement, waiting: &[Waiting]) -> Vec<v
         .map(|node| candidate(node.id, &node.facts, Some(node.fingerprint.clone())));
     let is_free = |id: NodeId| !state.is_removed(id) && !state.replacements().any(|other| other.involves(id));
     let mut candidates: Vec<_> = members.chain(waiting).filter(|node| is_free(node.id)).collect();
+    candidates.retain(|node| !would_hold_both_copies(state, record.old, node.id));
     candidates.sort_by_key(|node| (!node.same_board, !node.is_new));
     candidates
 }

@@ -177,6 +177,20 @@ fn new_card_inherits_settings_and_disks_after_the_old_node_was_removed() {
 }
 
 #[test]
+fn pi_with_the_standby_copy_cannot_take_over_the_disk_of_its_app() {
+    let mut leader = Leader::with_standby();
+    leader.change(AppChange::Move(Place {
+        disk: Some("usb".to_owned()),
+        ..card(2)
+    }));
+    leader.settle();
+    leader.mark(2, NodePhase::Down);
+    begin(&mut leader, 2);
+    let offered: Vec<_> = shown(&leader).candidates.iter().map(|node| node.id).collect();
+    assert_eq!(offered, [pi(1)]);
+}
+
+#[test]
 fn lost_app_is_remembered_if_the_new_card_fails_too() {
     let mut leader = Leader::with_shop();
     for (old, new) in [(2, 4), (4, 5)] {
