@@ -40,7 +40,12 @@ impl CrashHistory {
 
     /// Whether the app has crashed in the last few minutes.
     pub(crate) fn is_recent(&self) -> bool {
-        !self.times.is_empty() && self.quiet_for < RECENT
+        self.has_crashed_within(RECENT)
+    }
+
+    /// Whether the latest crash was less than `period` ago.
+    pub(crate) fn has_crashed_within(&self, period: Duration) -> bool {
+        !self.times.is_empty() && self.quiet_for < period
     }
 
     fn add(&mut self, now: Moment) {

@@ -109,6 +109,10 @@ fn check_running(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Su
     // it causes only one alert.
     let is_open = |key: &str| state.problems.open.contains_key(key);
     let crashes = memory.apps.crashes(name);
+    if crashes.is_some_and(|crashes| crashes.has_crashed_within(RUN_AFTER_CRASHES)) {
+        // The crashes may only have become less frequent, so it is too early for an all-clear.
+        survey.clear_after.insert(id.clone(), Duration::MAX);
+    }
     let crashes =
         crashes.filter(|crashes| crashes.is_recurring() || (is_open(&crashing) && crashes.is_recent()));
     let fix = message!(

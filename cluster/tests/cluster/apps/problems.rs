@@ -163,6 +163,17 @@ fn crash_loop_has_one_alert_whenever_the_leader_changes() {
 }
 
 #[test]
+fn crash_loop_that_slows_down_causes_no_all_clear() {
+    for seconds in [120, 420] {
+        let mut watch = Watch::new(Leader::with_shop());
+        (0..6).for_each(|_| watch.crash_after(1));
+        (0..4).for_each(|_| watch.crash_after(seconds));
+        assert_eq!(watch.changes, ["+app-stopped:shop"], "{seconds}");
+        assert_eq!(watch.run(1500).changes[1..], ["-app-stopped:shop"], "{seconds}");
+    }
+}
+
+#[test]
 fn deployment_that_does_not_stop_the_crashes_causes_no_all_clear() {
     let mut watch = Watch::new(Leader::with_shop());
     for _ in 0..2 {
