@@ -26,3 +26,17 @@ jobs:
       contents: read
     with:
       command: ${{ matrix.command }}
+
+  # A release supplies finished programs, so only this job uses the Dockerfile's compiler and default base images.
+  dockerfile:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+
+      - run: docker build --tag bramble-demo .
+      - run: scripts/demo-image-try bramble-demo
