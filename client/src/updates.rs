@@ -100,7 +100,7 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
             let length =
                 length.map_err(|error| Failure::not_found(format!("cannot read {from}: {error}")))?;
             let update = file(path.to_owned());
-            upload(&api, PATH, update, Some(length), Some(length), out).await?
+            upload(&api, PATH, update, length, out).await?
         }
         None if args.fetch => fetch(&api, None).await?,
         None if args.from_stick => request(&api, Method::POST, &format!("{PATH}/stick"), Vec::new()).await?,

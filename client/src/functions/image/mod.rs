@@ -339,7 +339,7 @@ async fn send(
     length: u64,
     out: &Out,
 ) -> Result<(), Failure> {
-    let response = upload(api, PATH, archive, Some(length), Some(length), out).await?;
+    let response = upload(api, PATH, archive, length, out).await?;
     let pushed: v1::PushedImages = serde_json::from_slice(&response)
         .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
     out.line(format!("Sent to {}: {}.", pushed.node, pushed.images.join(", ")))
@@ -350,8 +350,7 @@ pub(crate) async fn upload(
     api: &Api,
     path: &str,
     archive: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
-    length: Option<u64>,
-    size: Option<u64>,
+    length: u64,
     out: &Out,
 ) -> Result<Bytes, Failure> {
     let mut headers = HeaderMap::new();
@@ -359,9 +358,7 @@ pub(crate) async fn upload(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/x-tar"),
     );
-    if let Some(length) = length {
-        headers.insert(header::CONTENT_LENGTH, length.into());
-    }
+    headers.insert(header::CONTENT_LENGTH, length.into());
     let (progress_sender, mut progress_receiver) = tokio::sync::watch::channel(0_u64);
     let counted = archive.inspect_ok(move |chunk| {
         let length = u64::try_from(chunk.len()).unwrap_or(0);
@@ -374,11 +371,10 @@ pub(crate) async fn upload(
             response = &mut opened => break response,
             Ok(()) = progress_receiver.changed() => {
                 let sent = *progress_receiver.borrow_and_update();
-                out.progress(&match size {
-                    Some(size) if sent < size => {
-                        format!("sending: {} of {}", human::bytes(sent), human::bytes(size))
-                    }
-                    _ => "sent; the node is processing it".to_owned(),
+                out.progress(&if sent < length {
+                    format!("sending: {} of {}", human::bytes(sent), human::bytes(length))
+                } else {
+                    "sent; the node is processing it".to_owned()
                 });
             }
         }
