@@ -344,7 +344,19 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
             _ => reader.unknown(node),
         }
     }
-    Some(paths::normalise(reader.text(device)?))
+    let path = reader.text(device)?;
+    Some(host_path(reader, path))
+}
+
+/// Normalises the source of a mount. Before 0.9, backslashes were part of a name, so a path that already has a volume
+/// under that spelling keeps it.
+pub(crate) fn host_path(reader: &Reader, path: &str) -> String {
+    let literal = paths::normalise(path);
+    if reader.existing_volumes.contains(&volume_name(&literal)) {
+        literal
+    } else {
+        paths::normalise_local(path)
+    }
 }
 
 /// Returns the service's user and group IDs, or `None` if the user is root, unset or not numeric. Without a `user`

@@ -55,7 +55,14 @@ pub struct Reading {
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
 pub fn read(name: Option<&str>, project: &Project) -> Reading {
-    read_from_folder(name, project, &|_| false)
+    read_with(reader::Reader::new(project), name)
+}
+
+/// Like [`read`], for an app that already uses `volumes`. Mounts keep the volumes that earlier releases gave them.
+pub fn read_for_volumes(name: Option<&str>, project: &Project, volumes: BTreeSet<String>) -> Reading {
+    let mut reader = reader::Reader::new(project);
+    reader.existing_volumes = volumes;
+    read_with(reader, name)
 }
 
 /// Like [`read`], but also rejects relative paths that leave the project's folder through a symlink. The callback
@@ -67,6 +74,10 @@ pub fn read_from_folder(
 ) -> Reading {
     let mut reader = reader::Reader::new(project);
     reader.leads_outside = leads_outside;
+    read_with(reader, name)
+}
+
+fn read_with(mut reader: reader::Reader, name: Option<&str>) -> Reading {
     let model = app::read(&mut reader, name);
     let loopback_ports = std::mem::take(&mut reader.loopback_ports);
     let mut check = reader.finish();

@@ -41,6 +41,15 @@ pub(crate) fn normalise(path: &str) -> String {
     }
 }
 
+/// Normalises a path on the user's computer, which may run Windows. `C:\data` becomes `/C/data`.
+pub(crate) fn normalise_local(path: &str) -> String {
+    let path = path.replace('\\', "/");
+    match path.split_once(":/") {
+        Some((drive, rest)) if drive.len() == 1 => normalise(&format!("/{drive}/{rest}")),
+        _ => normalise(&path),
+    }
+}
+
 /// Whether `path` is normalised and names something below the Compose file's folder.
 pub(crate) fn is_inside(path: &str) -> bool {
     let is_part = |part: &str| !matches!(part, "" | "." | "..") && part.len() <= 255;

@@ -38,6 +38,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) loopback_ports: BTreeSet<api::apps::names::WebPort>,
     /// Whether a relative path leaves the project's folder through a link.
     pub(crate) leads_outside: &'a dyn Fn(&str) -> bool,
+    /// The volumes that the app already uses.
+    pub(crate) existing_volumes: BTreeSet<String>,
     spent: usize,
     counts: BTreeMap<Verdict, usize>,
 }
@@ -53,6 +55,7 @@ impl<'a> Reader<'a> {
             missing: BTreeSet::new(),
             used: BTreeSet::new(),
             leads_outside: &|_| false,
+            existing_volumes: BTreeSet::new(),
             spent: 0,
             counts: BTreeMap::new(),
         }
@@ -143,7 +146,7 @@ impl<'a> Reader<'a> {
     /// Returns the project file that the setting `at` names. Reports an error if the file is `required` but was not
     /// uploaded.
     pub(crate) fn file(&mut self, at: &Node, required: bool) -> Option<&'a File> {
-        let path = paths::normalise(self.text(at)?);
+        let path = paths::normalise_local(self.text(at)?);
         if !paths::is_inside(&path) {
             self.outside(at, required);
             return None;

@@ -1,7 +1,7 @@
 //! Collects a Compose file, its variables and the files that it refers to. Also implements `bramble app check`.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, btree_map::Entry},
     env, fs, io,
     path::{Path, PathBuf},
 };
@@ -223,13 +223,6 @@ impl Source {
                 MAX_PROJECT_BYTES >> 10
             )));
         }
-        if cfg!(windows)
-            && let Some((one, other)) = hidden_overlap(&check.paths)
-        {
-            out.note(format!(
-                "Warning: {one} and {other} will not share their files; write both with forward slashes."
-            ));
-        }
         for unused in given
             .keys()
             .filter(|name| check.accepted && !project.variables.contains_key(*name))
@@ -323,20 +316,6 @@ fn leads_outside(folder: &Path, path: &str) -> bool {
     matches!(resolved, (Ok(folder), Ok(target)) if !target.starts_with(&folder))
 }
 
-/// Finds two paths that overlap on Windows, but not on a node. The Compose reader treats backslashes as part of a name,
-/// because existing volumes are named after their paths.
-fn hidden_overlap(paths: &BTreeSet<String>) -> Option<(&String, &String)> {
-    let resolved = |path: &str| Path::new(".").join(path.replace('\\', "/"));
-    let mut pairs = paths
-        .iter()
-        .flat_map(|one| paths.iter().map(move |other| (one, other)));
-    pairs.find(|(one, other)| {
-        one != other
-            && (one.contains('\\') || other.contains('\\'))
-            && resolved(other).starts_with(resolved(one))
-    })
-}
-
 /// Derives an app's name from its folder.
 pub(super) fn name_of(folder: &Path) -> String {
     let folder = fs::canonicalize(folder).unwrap_or_default();
@@ -426,18 +405,4 @@ fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Resul
         }
     }
     Ok(true)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn overlapping_paths_with_backslashes_are_found() {
-        let overlaps = |paths: [&str; 2]| hidden_overlap(&paths.map(str::to_owned).into()).is_some();
-        assert!(overlaps([r".\data", "data"]));
-        assert!(overlaps([r".\data", r".\data\logs"]));
-        assert!(!overlaps([r".\data", r".\database"]));
-        assert!(!overlaps(["data", "data/logs"]));
-    }
 }

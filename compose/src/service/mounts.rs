@@ -8,8 +8,7 @@ use api::{
 use super::{Scope, overridden};
 use crate::{
     app::undefined,
-    folders::{Request, Source, readable_by_all},
-    paths,
+    folders::{Request, Source, host_path, readable_by_all},
     reader::Reader,
     yaml::Node,
 };
@@ -41,9 +40,12 @@ pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &N
 fn parse_short_syntax(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
     const EXAMPLE: &str = "./data:/data:ro";
     let text = reader.parsed(at, EXAMPLE, Some)?;
-    // A Windows path such as C:\data is a host folder like any other.
-    let text = match text.split_once(":\\") {
-        Some((drive, rest)) if drive.len() == 1 => format!("/{drive}/{}", rest.replace('\\', "/")),
+    // A Windows path such as C:\data is a host folder like any other. Without a target, c:/data mounts the volume c.
+    let is_path = |rest: &str| rest.starts_with('\\') || (rest.starts_with('/') && rest.contains(":/"));
+    let text = match text.split_once(':') {
+        Some((drive, rest)) if drive.len() == 1 && is_path(rest) => {
+            format!("/{drive}{}", rest.replace('\\', "/"))
+        }
         _ => text.to_owned(),
     };
     let parts: Vec<_> = text.split(':').collect();
@@ -56,7 +58,7 @@ fn parse_short_syntax(reader: &mut Reader, at: &Node, request: &mut Request) -> 
     request.target = reader.target(at, target)?;
     request.source = match source {
         None => Source::Anonymous,
-        Some(path) if path.starts_with(['.', '/', '~']) => Source::Host(paths::normalise(path)),
+        Some(path) if path.starts_with(['.', '/', '~']) => Source::Host(host_path(reader, path)),
         Some(name) => Source::Named(name.to_owned()),
     };
     for option in options.split(',') {
@@ -125,7 +127,7 @@ fn parse_long_syntax(
     request.source = match (reader.text(kind)?, source) {
         ("volume", None) => Source::Anonymous,
         ("volume", Some(name)) => Source::Named(name.to_owned()),
-        ("bind", Some(path)) if !path.is_empty() => Source::Host(paths::normalise(path)),
+        ("bind", Some(path)) if !path.is_empty() => Source::Host(host_path(reader, path)),
         ("tmpfs", None) => {
             options.extend(request.read_only.then(|| "ro".to_owned()));
             service.tmpfs.insert(request.target.clone(), options.join(","));

@@ -28,6 +28,26 @@ fn volume_names_are_stable_and_unique_per_folder() {
 }
 
 #[test]
+fn backslashes_mean_the_same_as_slashes() {
+    let compose = web(r"env_file: .\conf\web.env
+    volumes: ['.\conf:/a:ro', '.\data:/b', '.\data\db:/c', 'C:\srv:/d', {type: bind, source: 'C:\srv', target: /e}]");
+    let files = [("conf/web.env", "A=1\r\n"), ("data/a", "a")];
+    let windows = model(&project(&compose, &files));
+    assert_eq!(windows, model(&project(&compose.replace('\\', "/"), &files)));
+    assert_eq!(windows.volumes.len(), 3);
+    assert_eq!(windows.services["web"].environment["A"], "1");
+}
+
+#[test]
+fn path_with_backslashes_keeps_its_volume_from_an_earlier_release() {
+    let project = project(&web(r"volumes: ['.\data:/data']"), &[]);
+    for name in ["data-f6f147f95d44", "data-3a6eb0790f39"] {
+        let reading = crate::read_for_volumes(Some("shop"), &project, [name.to_owned()].into());
+        assert_eq!(Vec::from_iter(reading.model.unwrap().volumes.into_keys()), [name]);
+    }
+}
+
+#[test]
 fn nested_folder_is_shared_between_services() {
     let compose = web("volumes: ['./data:/srv']") + "  db:\n    image: db\n    volumes: ['./data/db:/db']\n";
     let model = model(&project(&compose, &[]));

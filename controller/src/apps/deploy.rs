@@ -63,17 +63,31 @@ struct Named {
     name: Option<String>,
 }
 
-async fn check(Query(Named { name }): Query<Named>, body: Bytes) -> Result<Json<v1::AppCheck>, V1Error> {
-    let (reading, _) = read(name.filter(|name| !name.is_empty()), read_json(&body)?).await?;
+async fn check(
+    State(apps): State<Apps>,
+    Query(Named { name }): Query<Named>,
+    body: Bytes,
+) -> Result<Json<v1::AppCheck>, V1Error> {
+    let (reading, _) = read(&apps, name.filter(|name| !name.is_empty()), read_json(&body)?).await?;
     Ok(Json(reading.check))
 }
 
 /// Parses a Compose project on a blocking thread, because a large project takes a while on a Pi.
 pub(super) async fn read(
+    apps: &Apps,
     name: Option<String>,
     project: Project,
 ) -> Result<(compose::Reading, Project), ApiError> {
-    let reading = tokio::task::spawn_blocking(move || (compose::read(name.as_deref(), &project), project));
+    let volumes = name
+        .as_deref()
+        .map(|name| apps.volumes_in_use(name))
+        .unwrap_or_default();
+    let reading = tokio::task::spawn_blocking(move || {
+        (
+            compose::read_for_volumes(name.as_deref(), &project, volumes),
+            project,
+        )
+    });
     reading
         .await
         .map_err(|error| ApiError::unavailable(error.to_string()))
@@ -120,7 +134,7 @@ async fn deploy(
         .into());
     }
     check_name(&name)?;
-    let (reading, project) = read(Some(name.clone()), request.project).await?;
+    let (reading, project) = read(&apps, Some(name.clone()), request.project).await?;
     let model = reading.model.ok_or_else(|| refusal(reading.check))?;
     if request.keep_volumes {
         apps.check_volumes_stay(&name, &model)?;

@@ -1,5 +1,7 @@
 //! Prevents a deployment from abandoning volumes by mistake, and deletes unused volumes.
 
+use std::collections::BTreeSet;
+
 use api::{
     apps::{Model, sync::UNUSED_VOLUME_PREFIX},
     message,
@@ -23,13 +25,23 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Fails with 428, which asks for confirmation, if deploying `model` would leave existing volumes unused.
-    pub(super) fn check_volumes_stay(&self, name: &str, model: &Model) -> Result<(), ApiError> {
+    /// Returns the app's volumes in use that `model` would not mount.
+    fn volumes_left_by(&self, name: &str, model: &Model) -> BTreeSet<String> {
         let (state, memory) = (self.bramble.state(), self.bramble.memory());
         let old = state.apps().get(name);
         let home = old.map(|old| &old.home).or(state.apps().kept_for(name));
         let report = home.and_then(|home| memory.apps.copy(home));
-        let left = volumes::left_behind(old.map(|old| &old.outline), report, model);
+        volumes::left_behind(old.map(|old| &old.outline), report, model)
+    }
+
+    /// Returns the volumes that an app uses, or that were kept when it was removed.
+    pub(super) fn volumes_in_use(&self, name: &str) -> BTreeSet<String> {
+        self.volumes_left_by(name, &Model::default())
+    }
+
+    /// Fails with 428, which asks for confirmation, if deploying `model` would leave existing volumes unused.
+    pub(super) fn check_volumes_stay(&self, name: &str, model: &Model) -> Result<(), ApiError> {
+        let left = self.volumes_left_by(name, model);
         if left.is_empty() {
             return Ok(());
         }
