@@ -197,7 +197,7 @@ impl Bramble {
             biased;
             // Waiting any longer would stop the caller from processing reports.
             () = self.standstill.wait_until_active() => return,
-            proposed = self.raft.propose(command) => proposed,
+            proposed = self.commit(command) => proposed,
         };
         match proposed {
             Ok(outcome) => match outcome.into_result() {
@@ -216,7 +216,23 @@ impl Bramble {
 
     /// Proposes an action on the bramble's own behalf, and waits for its outcome.
     pub(crate) async fn propose(&self, action: impl Into<Action>) -> Result<Outcome, ProposeError> {
-        self.raft.propose(self.command(action.into())).await
+        self.commit(self.command(action.into())).await
+    }
+
+    /// Returns whether this is the only node, and its card has become read-only. The next write would stop the
+    /// controller, so this counts as a standstill, in which an admin can still sign in and download a backup.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.state().nodes().len() == 1 && self.memory().reports.failed_cards().contains(&self.id)
+    }
+
+    /// Proposes a command, unless the bramble [is read-only](Self::is_read_only).
+    pub(super) async fn commit(&self, command: Command) -> Result<Outcome, ProposeError> {
+        if self.is_read_only() {
+            // The leader's tasks are still running, and may retry immediately.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            return Err(ProposeError::NoLeader);
+        }
+        self.raft.propose(command).await
     }
 
     fn command(&self, action: Action) -> Command {

@@ -124,7 +124,7 @@ impl Bramble {
         // released early, and the queued calls of removed functions would not be deleted.
         let proposed = tokio::spawn(async move {
             let in_progress = bramble.user_changes.read().await;
-            let proposed = bramble.raft.propose(command).await;
+            let proposed = bramble.commit(command).await;
             drop((reservation, in_progress));
             if let Some(before) = before {
                 bramble.delete_orphaned_calls(&before).await;

@@ -27,7 +27,7 @@ pub(super) fn routes() -> Vec<Route<Leader>> {
 async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Error> {
     let state = bramble.state();
     match state.node(bramble.id) {
-        Some(node) if bramble.is_leader_with_quorum() => Ok(Json(v1::Leader {
+        Some(node) if bramble.is_leader_with_quorum() && !bramble.is_read_only() => Ok(Json(v1::Leader {
             name: node.facts.name.clone(),
         })),
         _ => {

@@ -39,7 +39,7 @@ fn has_working_leader(bramble: &Bramble, now: Moment) -> bool {
         if has_quorum {
             monitor.record_leader_contact(now);
         }
-        return has_quorum;
+        return has_quorum && !bramble.is_read_only();
     }
     monitor.leader_silence(now) < SILENCE_THRESHOLD
 }

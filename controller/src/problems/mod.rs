@@ -118,7 +118,9 @@ impl Problems {
         } else {
             self.survey(&state, &LeaderMemory::new(&state, bramble.clock.now()))
         };
-        if let Some(detected) = bramble.standstill.current() {
+        if let Some(detected) = bramble.standstill.current()
+            && !bramble.is_read_only()
+        {
             let problem = cluster::problems::outage::problem(&state, bramble.id, &detected.standstill);
             survey.add(problem, Onset::ListOnly);
             let no_leader = bramble.memory().apps.no_leader.unwrap_or_default();

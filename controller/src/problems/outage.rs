@@ -8,6 +8,7 @@ use std::{io::Write as _, time::Duration};
 use api::{
     NodeId,
     encoding::versioned::{decode, encode, encode_checked},
+    nodes::sensors::CARD_READ_ONLY,
 };
 use cluster::{
     Moment, ProblemAction,
@@ -94,7 +95,8 @@ impl Problems {
         let bramble = &self.bramble;
         let is_recent =
             |(_, last_contact): (NodeId, Moment)| bramble.clock.now().since(last_contact) < SILENCE_THRESHOLD;
-        bramble.is_leader_with_quorum() || bramble.standstill.last_leader().is_some_and(is_recent)
+        !bramble.is_read_only()
+            && (bramble.is_leader_with_quorum() || bramble.standstill.last_leader().is_some_and(is_recent))
     }
 
     /// Returns the status of every controller that responds. It asks all nodes, since the controllers may have changed.
@@ -150,12 +152,17 @@ impl Witness<'_> {
         let now = bramble.clock.now();
         if self.outage.is_none() && now.since(detected.since) >= delay(&bramble.state(), self.had_leader) {
             let no_leader = bramble.memory().apps.no_leader.unwrap_or_default();
-            let outage = Outage::new(
+            let mut outage = Outage::new(
                 &bramble.state(),
                 bramble.id,
                 &detected.standstill,
                 bramble.clock.wall(),
             );
+            if bramble.is_read_only() {
+                let mut listed = self.problems.current().into_iter();
+                let cause = listed.find(|problem| problem.details.kind == CARD_READ_ONLY);
+                outage.problem = cause.unwrap_or(outage.problem);
+            }
             self.outage = Some(outage.with_apps(&no_leader.stopped_apps(&bramble.displayed_state())));
             if bramble.state().problems().receiver.is_some() {
                 self.save().await;

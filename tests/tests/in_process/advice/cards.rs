@@ -1,7 +1,9 @@
 //! Dead and failing cards.
 
+use api::problems::ProblemKind;
+use serde_json::{Value, json};
 use tests::{
-    advice::{Cleared, Owner, Row, subject},
+    advice::{Cleared, Owner, Pis as _, Row, subject},
     in_process::Nodes,
 };
 
@@ -35,6 +37,26 @@ pub(super) fn read_only_card(row: Row) -> Cleared {
     set_errors(&owner.pis, 1, "1");
     write(&owner.pis, 1, MOUNTS, &format!("{ROOT},emergency_ro"));
     follow_link(owner)
+}
+
+/// This has no row, because the advice ends with a new bramble instead of an all-clear.
+#[test]
+fn only_pi_with_a_read_only_card_sends_an_alert_and_offers_a_backup() {
+    let row = Row {
+        kind: ProblemKind::CardReadOnly,
+        alerts: 1,
+        advice: "Replace this Pi",
+    };
+    let mut owner = start(row, 1);
+    set_errors(&owner.pis, 0, "1");
+    write(&owner.pis, 0, MOUNTS, &format!("{ROOT},emergency_ro"));
+    let path = format!("/api/v1/replacements/{}", subject(&owner.sees_problem()));
+    assert_eq!(owner.request("GET", &path, &Value::Null)["step"], "only_node");
+    let change = owner
+        .pis
+        .exchange(0, "PUT", "/api/v1/name", &json!({"name": "Shed"}));
+    assert_eq!(change.unwrap().status, 503);
+    owner.downloads_backup();
 }
 
 pub(super) fn worn_card(row: Row) -> Cleared {
