@@ -170,10 +170,18 @@ pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Probl
             names = standstill.missing.join(", ")
         )
     });
+    let advice = if standstill.too_few || missing.is_some() {
+        fix()
+    } else {
+        message!(
+            "problems.no-leader-online-fix",
+            "The controllers' Pis are online, so a card may have failed. Leave them switched on, so that their data can be rescued, and recover the bramble in the portal or with `bramble recover`."
+        )
+    };
     let texts = [
         message!("problems.no-leader", "The bramble has lost its quorum"),
         Message::join(" ", [text].into_iter().chain(missing)),
-        fix(),
+        advice,
     ];
     Problem::new("no-leader", Severity::Serious, RECOVERY_PAGE, texts)
 }

@@ -135,7 +135,8 @@ pub(crate) fn stopped(reason: &str) -> Warning {
         message!(
             "nodes.controller-stopped-fix",
             "It retries every ten seconds. If the card is full, free some space; if the card has failed, \
-             replace it."
+             replace it. If this is your only Pi, first unplug it and plug it in again, which may repair the \
+             card, and download a backup. Then restore your newest backup on a new card."
         ),
     )
 }

@@ -80,12 +80,13 @@ function signInButton(label, page, isPrimary) {
   return h("button", { type: "button", class: isPrimary ? "primary" : null, onclick }, label);
 }
 
-/** Offers to replace the lost Pis, once the new leader knows that they are down. */
+/** Offers to replace the lost Pis, once the new leader knows that they are down or have a failed card. */
 async function finish() {
-  /** @type {{ name: string, phase: string }[]} */
+  /** @type {{ name: string, phase: string, problems?: { code: string }[] }[]} */
   const nodes = await json(await sendAsAdmin("GET", "/api/v1/nodes"));
-  const lost = nodes.filter(({ phase }) => phase === "down").map(({ name }) => name);
-  if (missing.some((name) => !lost.includes(name)) && performance.now() - leaderlessAt < SETTLE_MS) return;
+  const lost = nodes.filter(({ phase, problems }) => phase === "down" || problems?.some(({ code }) => code === "card-read-only")).map(({ name }) => name);
+  const isIncomplete = !lost.length || missing.some((name) => !lost.includes(name));
+  if (isIncomplete && performance.now() - leaderlessAt < SETTLE_MS) return;
   byId("replace-next").hidden = !lost.length;
   byId("next").replaceChildren(
     ...lost.map((name, index) => signInButton(t("recover.replace", { name }), `/ui/replace?node=${encodeURIComponent(name)}`, index === 0)),

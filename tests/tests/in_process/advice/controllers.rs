@@ -44,6 +44,15 @@ pub(super) fn dead_leader_of_two(row: Row) -> Cleared {
     lose_leader(row, |owner, leader| owner.pis.unplug(leader))
 }
 
+pub(super) fn unwritable_leader(row: Row) -> Cleared {
+    lose_leader(row, |owner, leader| {
+        owner.unrelated.push(ProblemKind::ControllerStopped);
+        owner.pis.unplug(leader);
+        owner.pis.break_controller(leader);
+        owner.pis.power_on(leader);
+    })
+}
+
 /// There is no leader to report this fault to. The Pi's own page gives the advice, and the alert is about the quorum.
 pub(super) fn damaged_only_voter(row: Row) -> Cleared {
     let alert = Row {

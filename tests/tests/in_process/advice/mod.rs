@@ -32,6 +32,7 @@ tests::advice_table! {
     cards::read_only_system,          RootReadOnly,         1, "Download a backup before you restart";
     cards::file_system_errors,        CardErrors,           1, "Restart this Pi";
     controllers::dead_leader_of_two,  NoLeader,             1, "recover the bramble";
+    controllers::unwritable_leader,   NoLeader,             1, "Leave them switched on";
     controllers::damaged_only_voter,  ControllerLost,       1, "Recover the bramble on another Pi";
     controllers::damaged_follower,    ControllerDamaged,    0, "If this happens again";
     controllers::lagging_follower,    ControllerBehind,     1, "Check its network connection and SD card";
