@@ -87,7 +87,8 @@ function stand(now) {
 /** Buttons that change things are off while nothing can be changed; what was typed beside them stays. */
 function arrange() {
   const isOff = isStill() || (lostAt !== null && !$("banner").hidden);
-  for (const button of document.querySelectorAll(CHANGES)) button.inert = isOff;
+  // A backup needs no leader.
+  for (const button of document.querySelectorAll(CHANGES)) button.inert = isOff && !button.closest("#back-up");
 }
 
 /** Passes the data of an event to `deliver` in the page's language. Events stay in order while translations load. */
