@@ -6,4 +6,5 @@ mod flood;
 pub(crate) mod heartbeat;
 pub(crate) mod members;
 mod reported;
+mod rotation;
 pub(crate) mod sync;

@@ -37,6 +37,7 @@ use crate::{
         heartbeat::Heartbeat,
         members::Members,
         reported::Reported,
+        rotation::Rotation,
     },
     machine::{facts::Machine, light::Stage},
     publish::publish,
@@ -96,7 +97,7 @@ pub(crate) struct SyncLoop {
     shown_code: Option<String>,
     /// Whether the screen explains why this node cannot finish joining.
     shows_join_problem: bool,
-    next_controller: usize,
+    rotation: Rotation,
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     is_disconnected: bool,
     retry_delay: Duration,
@@ -160,7 +161,7 @@ impl SyncLoop {
             unresponsive: None,
             shown_code: None,
             shows_join_problem: false,
-            next_controller: 0,
+            rotation: Rotation::default(),
             is_disconnected: false,
             retry_delay: RETRY_DELAYS.first,
             replace_after: Duration::ZERO,
@@ -240,10 +241,13 @@ impl SyncLoop {
             response = send_request(&self.client, peer, body) => response,
             () = has_changes => return Exchange::Resend,
             () = leader_changed => {
-                (self.leader, self.next_controller) = (None, 0);
+                self.leader = None;
+                self.rotation.restart();
                 return Exchange::Resend;
             }
         };
+        // A redirect also ends the turn, because a controller without a majority may keep naming a lost leader.
+        self.rotation.end_turn(peer.id);
         self.synced_with = None;
         let epoch = self.gateway.routes().revision.epoch;
         match response {
@@ -269,6 +273,7 @@ impl SyncLoop {
                     };
                 }
                 (self.leader, self.unresponsive) = (Some(peer), None);
+                self.rotation.restart();
                 if std::mem::take(&mut self.is_disconnected) {
                     info!(leader = %peer.id, "the leader is responding again");
                 }
@@ -337,7 +342,7 @@ impl SyncLoop {
     }
 
     /// Returns the controller to try next.
-    fn controller(&self) -> Option<Peer> {
+    fn controller(&mut self) -> Option<Peer> {
         let mut all = self.members.controllers();
         if let Some((missed, at)) = self.unresponsive
             && at.elapsed() < SKIP_FOR
@@ -345,14 +350,11 @@ impl SyncLoop {
         {
             all.retain(|(id, _)| *id != missed);
         }
-        let (id, address) = *all.get(self.next_controller % all.len().max(1))?;
-        Some(Peer { id, address })
+        self.rotation.choose(&all)
     }
 
     fn try_next(&mut self) -> Exchange {
-        if self.leader.take().is_none() {
-            self.next_controller = self.next_controller.wrapping_add(1);
-        }
+        self.leader = None;
         Exchange::Retry
     }
 
