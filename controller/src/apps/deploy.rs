@@ -276,6 +276,7 @@ impl Apps {
         };
         // The lost app stays until its replacement has a node. Removing it keeps all its copies.
         if replaces_lost_app {
+            self.label_copies(user).await?;
             let remove = AppAction::change(name, AppChange::Remove { volumes: false });
             bramble.change(user, remove).await?;
         }
