@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{Message, NodeId, message};
 
-use super::App;
+use super::{App, plan::is_up};
 use crate::{state::State, time::Moment};
 
 /// How long a returning controller waits for the other nodes. After a power cut, they may take longer to boot.
@@ -53,6 +53,10 @@ impl RollCall {
 /// Explains why a standby copy makes `app` less available, whether or not it has one yet. With fewer than three
 /// controllers, only the leader has a vote, so no node can succeed it.
 pub(super) fn warning(state: &State, app: &App) -> Option<Message> {
+    // The copy may now hold the only data, so do not advise against it.
+    if !is_up(state, app.home.node) {
+        return None;
+    }
     let controllers = state.nodes().values().filter(|node| node.controller);
     if state.nodes().len() < 2 || controllers.count() >= 3 {
         return None;

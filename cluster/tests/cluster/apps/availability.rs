@@ -6,6 +6,7 @@ use cluster::{
         availability::{ROLL_CALL_TIMEOUT, RollCall},
         view,
     },
+    nodes::NodePhase,
 };
 
 use super::{Leader, harness::assert_contains, pi};
@@ -57,5 +58,13 @@ fn standby_copy_has_a_warning_until_there_are_three_controllers() {
     leader.does(NodeAction::Lead { id: pi(2) });
     assert_contains(leader.warnings(), "If pi-2 fails, you must recover");
     make_controller(&mut leader, 3);
+    assert!(!leader.warnings().contains("less available"));
+}
+
+#[test]
+fn standby_copy_has_no_warning_while_it_may_be_the_only_copy() {
+    let mut leader = Leader::with_standby();
+    leader.does(NodeAction::Lead { id: pi(1) });
+    leader.mark(2, NodePhase::Down);
     assert!(!leader.warnings().contains("less available"));
 }
