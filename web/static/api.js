@@ -4,7 +4,7 @@ import { translate, translateFields } from "./messages.js";
 import { t } from "./texts.js";
 
 /** Turns a clause from the API into a sentence. A name at its start, which is one of the message's arguments, keeps its case. */
-function asSentence(clause, id) {
+export function asSentence(clause, id) {
   const capitalised = clause.replace(/^\p{Ll}+(?=[ ,]|$)/u, (word) => (JSON.stringify(id?.args ?? "").includes(`:"${word}"`) ? word : word[0].toUpperCase() + word.slice(1)));
   return /[.!?…]$|\n/.test(clause) ? capitalised : `${capitalised}.`;
 }

@@ -1,6 +1,6 @@
 // An app of the Pi that is being replaced: the state of its data, and the ways to get it back.
 
-import { send } from "../api.js";
+import { asSentence, send } from "../api.js";
 import { pageOf, pathOf } from "../apps/model.js";
 import { ago } from "../apps/standby.js";
 import { confirmFirst } from "../apps/view.js";
@@ -33,7 +33,7 @@ function sourceRow(recover) {
     /** @param {Offer} offer */
     update(offer) {
       say(title, t("replace.source", { title: offer.title.text, ago: ago(offer.age_seconds) }));
-      sayWithCode(obstacle, (offer.isOffered && offer.cannot_use?.text) || "");
+      sayWithCode(obstacle, offer.isOffered && offer.cannot_use ? asSentence(offer.cannot_use.text) : "");
       newest.hidden = !offer.isNewest;
       use.hidden = !offer.isOffered || offer.kind !== "standby";
       use.disabled = Boolean(offer.cannot_use);

@@ -52,12 +52,13 @@ function addButtons(name, refresh) {
 }
 
 /** @param {Replacement} replacement */
-function showStep({ step, sentence, warnings, apps }) {
+function showStep({ step, sentence, warnings, apps, is_member: isMember }) {
   const steps = Object.keys(STEPS).map((key) => ({ title: STEPS[key], isCurrent: key === step }));
   draw(byId("steps"), step in STEPS ? steps : [], ({ title, isCurrent }) => h("li", { "aria-current": isCurrent && "step" }, title));
   say(byId("step-title"), STEPS[step] ?? t("replace.next"));
   sayWithCode(byId("instructions"), sentence.text);
   draw(byId("warnings"), warnings, ({ text }) => h("li", null, h("span", null, withCode(text))));
+  byId("without-card").hidden = step !== "adopt" || isMember;
   const hasReadableData = apps.some(({ status }) => ["movable", "stuck"].includes(status));
   byId("back-up").hidden = !hasReadableData && !["only_node", "switch_off"].includes(step);
   for (const part of document.querySelectorAll("[data-steps]")) set(part, "hidden", !part.getAttribute("data-steps")?.split(" ").includes(step));
