@@ -19,5 +19,5 @@ COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/bramble/
 COPY --from=build /source/programs/ /usr/local/bin/
 USER 1000
 WORKDIR /home/bramble
-# tini reaps the processes that an unplugged Pi leaves behind.
-ENTRYPOINT ["tini", "--", "bramble", "demo", "--listen", "0.0.0.0:8080", "--data", "/data"]
+# tini reaps the processes that an unplugged Pi leaves behind. The Pis need port 8080 for their functions.
+ENTRYPOINT ["tini", "--", "bramble", "demo", "--listen", "0.0.0.0:8000", "--data", "/data"]

@@ -139,6 +139,12 @@ async fn start(args: DemoArgs) -> Result<()> {
         )
     })?;
     let portal = proxy::url(listener.local_addr().context("failed to read an address")?);
+    if args.listen.ip().is_unspecified() && args.listen.port() == 8080 {
+        println!(
+            "Warning: Jobs and key-value data will fail, because functions reach their virtual Pi on port 8080. \
+             Choose another port, such as --listen 0.0.0.0:8000"
+        );
+    }
 
     let https_listener = match args.https {
         Some(address) => {
