@@ -44,14 +44,18 @@ fn measure(work: &str, builder: DemoBuilder) -> Vec<(&'static str, f64, Option<A
     bramble.wait_for_rest();
     let starts = load::run(&bramble.gateways, functions.iter(), 1, STARTS.into());
     bramble.wait_for_rest();
-    let warm = load::run(&bramble.gateways, iter::repeat(&bramble.warm), 200, 3);
+    let warm = load::run(
+        &bramble.gateways,
+        iter::repeat(&bramble.warm),
+        200,
+        options::seconds(20),
+    );
     bramble.wait_for_rest();
 
     let (before, seconds) = (bramble.meter.read(), options::seconds(20));
     sleep(Duration::from_secs(seconds.into()));
     let after = bramble.meter.read();
-    let written =
-        (after.node_bytes + after.docker_bytes).saturating_sub(before.node_bytes + before.docker_bytes);
+    let kib = |after: u64, before| after.saturating_sub(before) as f64 / 1024.0;
     let cpu_ms = after.node_cpu_ms.saturating_sub(before.node_cpu_ms);
     let figures = vec![
         (
@@ -66,9 +70,15 @@ fn measure(work: &str, builder: DemoBuilder) -> Vec<(&'static str, f64, Option<A
             None,
         ),
         (
-            "Idle writes of the nodes and Docker, KiB",
-            written as f64 / 1024.0,
+            "Idle writes of the nodes, KiB",
+            kib(after.node_bytes, before.node_bytes),
             NO_WORSE,
+        ),
+        // Docker writes a few blocks at irregular times under either build, so a ratio would mean nothing.
+        (
+            "Idle writes of Docker, KiB",
+            kib(after.docker_bytes, before.docker_bytes),
+            None,
         ),
         (
             "Idle CPU time of four nodes, ms per second",
