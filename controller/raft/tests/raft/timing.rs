@@ -89,7 +89,9 @@ async fn killed_leader_is_replaced_faster_than_an_election_timeout() {
 #[tokio::test(start_paused = true)]
 async fn median_failover_takes_at_most_a_second_on_slow_cards() {
     let mut bramble = Bramble::new(3, Timings::default(), Some(SLOW), 7).await;
-    let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 30).await;
+    // openraft's timeouts are not seeded, and any failover that meets a stall exceeds a second. In a small sample, those
+    // can be the majority.
+    let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 151).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
 }
 
