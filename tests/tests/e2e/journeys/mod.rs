@@ -1,13 +1,14 @@
 //! End-to-end user scenarios, called journeys. Three users work on the same bramble in turn, and each leaves their
 //! setup running for the next user.
 //!
-//! The main test suite runs these journeys on Docker. `scripts/boot-test` runs the same code on emulated Pis (see
+//! The long tier runs these journeys on Docker. `scripts/boot-test` runs the same code on emulated Pis (see
 //! [`target`]).
 
 mod class;
 mod events;
 mod game;
 mod homelab;
+mod long;
 mod network;
 mod openfaas;
 mod protection;
@@ -17,34 +18,3 @@ mod sleep;
 mod target;
 mod teacher;
 mod tour;
-
-use std::time::Instant;
-
-use serde_json::json;
-use target::Target;
-
-#[test]
-fn homelab_teacher_and_openfaas_journeys_succeed_on_one_bramble() {
-    let Some(mut target) = Target::start() else {
-        return;
-    };
-    if target.is_slow() {
-        target.send("PUT", "/api/v1/gateway", &json!({"upstream_timeout_s": 600}));
-    }
-    let started = Instant::now();
-    let done = |name: &str| println!("{name}: done after {} s", started.elapsed().as_secs());
-
-    homelab::journey(&mut target);
-    done("the homelab owner's journey");
-    let room = teacher::journey(&mut target);
-    done("the teacher's journey");
-    openfaas::journey(&target);
-    events::audit_deployments(&target);
-    sleep::read_the_log_of_a_sleeping_function(&target);
-    done("the OpenFaaS user's journey");
-    tour::every_page_as_every_role(&target, &room.pupil);
-    done("the tour of the portal");
-    second_week::end_the_term(&target, &room);
-    homelab::assert_everything_works(&target);
-    shop::assert_stock(&target);
-}

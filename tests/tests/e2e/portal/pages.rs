@@ -17,21 +17,6 @@ const UNLABELLED_CONTROLS: &str = "
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
         .filter((e) => !named(e) && (e.checkVisibility() || !e.matches(':is(a, button):empty'))).map((e) => e.outerHTML);";
 
-/// The screens to check for each language. The flag says whether to run axe, the slow accessibility checker, on that
-/// screen. Each language gets a narrow and a wide screen and both colour schemes. German has the longer texts, so it
-/// also gets the tablet.
-const VIEWS: [(&str, &[(Screen, bool)]); 2] = [
-    ("en", &[(Screen::phone(false), true), (DARK_LAPTOP, true)]),
-    (
-        "de",
-        &[
-            (Screen::phone(true), false),
-            (Screen::TABLET, true),
-            (Screen::projector(false), false),
-        ],
-    ),
-];
-
 const DARK_LAPTOP: Screen = Screen {
     dark: true,
     ..Screen::LAPTOP
@@ -54,42 +39,64 @@ pub(super) fn faults(browser: &Browser) -> Vec<Value> {
 }
 
 #[test]
-fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
+fn every_page_fits_the_screen_and_is_accessible_in_german() {
+    // German has the longer texts, so it also gets the tablet.
+    let screens = [
+        (Screen::phone(true), false),
+        (Screen::TABLET, true),
+        (Screen::projector(false), false),
+    ];
+    check_pages("de", &screens, "Hier ist nichts");
+}
+
+mod long {
+    use super::{DARK_LAPTOP, Screen, check_pages};
+
+    #[test]
+    fn every_page_fits_the_screen_and_is_accessible_in_english() {
+        check_pages(
+            "en",
+            &[(Screen::phone(false), true), (DARK_LAPTOP, true)],
+            "Page not found",
+        );
+    }
+}
+
+/// Checks every page on each screen. A screen's flag says whether to run axe, the slow accessibility checker.
+fn check_pages(language: &str, screens: &[(Screen, bool)], not_found_title: &str) {
     let visit = Visit::signed_in_with_nodes(4);
     let browser = &visit.browser;
     populate(&visit.demo);
 
     let mut links = BTreeSet::new();
     let mut found = Vec::new();
-    for (language, screens) in VIEWS {
-        browser.set_language(language);
-        for page in PAGES {
-            browser.open("about:blank");
-            visit.open(page.path);
-            browser.wait(page.path, page.ready_when);
-            if page.name == "settings" {
-                // Check all its pages in one pass, because axe is slow to start.
-                let show_all =
-                    "for (const page of document.querySelector('.settings').children) page.hidden = false";
-                browser.run(show_all, Vec::new());
-            }
-            assert_eq!(browser.value("document.documentElement.lang"), language);
-            for &(screen, with_axe) in screens {
-                browser.screen(screen);
-                let mut faults = faults(browser);
-                if with_axe {
-                    faults.extend(browser.accessibility_violations().into_iter().map(Value::from));
-                }
-                let context = format!("{} ({language}, {})", page.path, screen.name);
-                found.extend(faults.iter().map(|fault| format!("{context}: {fault}")));
-                let dark = "parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128";
-                assert_eq!(browser.value(dark), screen.dark, "{context}");
-            }
-            visit.assert_no_errors(page.path, &[]);
-            let page_links =
-                browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href.split('#')[0])");
-            links.extend(serde_json::from_value::<Vec<String>>(page_links).unwrap());
+    browser.set_language(language);
+    for page in PAGES {
+        browser.open("about:blank");
+        visit.open(page.path);
+        browser.wait(page.path, page.ready_when);
+        if page.name == "settings" {
+            // Check all its pages in one pass, because axe is slow to start.
+            let show_all =
+                "for (const page of document.querySelector('.settings').children) page.hidden = false";
+            browser.run(show_all, Vec::new());
         }
+        assert_eq!(browser.value("document.documentElement.lang"), language);
+        for &(screen, with_axe) in screens {
+            browser.screen(screen);
+            let mut faults = faults(browser);
+            if with_axe {
+                faults.extend(browser.accessibility_violations().into_iter().map(Value::from));
+            }
+            let context = format!("{} ({language}, {})", page.path, screen.name);
+            found.extend(faults.iter().map(|fault| format!("{context}: {fault}")));
+            let dark = "parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128";
+            assert_eq!(browser.value(dark), screen.dark, "{context}");
+        }
+        visit.assert_no_errors(page.path, &[]);
+        let page_links =
+            browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href.split('#')[0])");
+        links.extend(serde_json::from_value::<Vec<String>>(page_links).unwrap());
     }
     assert!(found.is_empty(), "{found:#?}");
 
@@ -104,7 +111,7 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
         assert_eq!(status, 200, "{link} is a broken link");
     }
     visit.open("/ui/nowhere");
-    assert_eq!(browser.text("h1"), "Hier ist nichts");
+    assert_eq!(browser.text("h1"), not_found_title);
     assert_eq!(browser.accessibility_violations(), [""; 0]);
 }
 
