@@ -6,7 +6,7 @@ import { bytes } from "./format.js";
 import { on } from "./live.js";
 import { t } from "./texts.js";
 
-/** Does something about who waits, and says what stands in the way. `old` names the Pi that it would replace. */
+/** Sends a decision about a waiting Pi, and shows any error. `old` names the Pi that it would replace. */
 async function decide(path, body, old) {
   const problem = $("waiting-problem");
   problem.hidden = true;
