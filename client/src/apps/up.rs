@@ -186,7 +186,7 @@ fn context(folder: &Path, build: &Build, out: &Out) -> Result<Context, Failure> 
 
 /// Removes the Dockerfile stages after `stage`, because the image builder always builds the last stage.
 fn up_to(dockerfile: &str, stage: &str) -> Option<String> {
-    let lines: Vec<_> = dockerfile.lines().collect();
+    let lines: Vec<_> = dockerfile.trim_start_matches('\u{feff}').lines().collect();
     let is_from = |line: &&str| {
         line.split_whitespace()
             .next()
@@ -215,5 +215,7 @@ mod tests {
         assert_eq!(up_to(dockerfile, "base").unwrap(), "FROM a AS base\nRUN x\n");
         assert!(up_to(dockerfile, "dev").unwrap().ends_with("RUN y\n"));
         assert_eq!(up_to(dockerfile, "test"), None);
+        let from_windows = "\u{feff}FROM a AS base\r\nFROM base\r\n";
+        assert_eq!(up_to(from_windows, "base").unwrap(), "FROM a AS base\n");
     }
 }
