@@ -8,12 +8,21 @@ use std::{
 
 pub use fixtures::programs::builtin_dir;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::demo::wait_for;
 
 /// The Docker Engine options used in the SD card image.
 const CARD_OPTIONS: &str = include_str!("../../appliance/docker.json");
+
+/// Returns the card's options, with containerd's image store if `scripts/newer-docker` asks for it.
+fn default_options() -> Value {
+    let mut options: Value = serde_json::from_str(CARD_OPTIONS).expect("the card's options are JSON");
+    if std::env::var_os("BRAMBLE_CONTAINERD_IMAGES").is_some() {
+        options["features"] = json!({"containerd-snapshotter": true});
+    }
+    options
+}
 
 /// A running Docker Engine with the same options as in the SD card image.
 #[derive(Debug)]
@@ -32,7 +41,7 @@ impl DockerEngine {
         let address = format!("unix://{}/docker.sock", folder.display());
         let log = File::create(folder.join("dockerd.log")).expect("made above");
         let config = folder.join("daemon.json");
-        fs::write(&config, CARD_OPTIONS).expect("made above");
+        fs::write(&config, default_options().to_string()).expect("made above");
         let child = dockerd
             .arg("--config-file")
             .arg(config)
@@ -67,7 +76,7 @@ impl DockerEngine {
 
     /// Overrides one of the SD card image's Docker options, with effect from the next start of dockerd.
     pub fn set_option(&self, name: &str, value: Value) {
-        let mut options: Value = serde_json::from_str(CARD_OPTIONS).expect("the card's options are JSON");
+        let mut options = default_options();
         options[name] = value;
         fs::write(self.folder.join("daemon.json"), options.to_string()).expect("the folder exists");
     }
