@@ -73,29 +73,45 @@ pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json
 /// of them, and `manifest.json` only the first.
 pub(crate) fn multi_platform(name: &str, images: &[Vec<u8>]) -> Vec<u8> {
     let mut archive = Builder::new(Vec::new());
-    let mut add_blob = |bytes: &[u8]| {
+    let mut add_blob = |kind: &str, bytes: &[u8]| {
         let hash = hex(&Sha256::digest(bytes));
         let path = format!("blobs/sha256/{hash}");
         add_file(&mut archive, &path, 0o644, bytes);
-        (path, serde_json::json!({"digest": format!("sha256:{hash}")}))
+        let descriptor = serde_json::json!({
+            "mediaType": format!("application/vnd.oci.image.{kind}"),
+            "digest": format!("sha256:{hash}"),
+            "size": bytes.len(),
+        });
+        (path, descriptor)
     };
     let (mut manifests, mut listed) = (Vec::new(), Vec::new());
     for image in images {
-        let mut blobs = Vec::new();
+        let mut files = Vec::new();
         let mut image = tar::Archive::new(image.as_slice());
         for entry in image.entries().unwrap().take(2) {
-            let mut bytes = Vec::new();
+            let mut bytes = Vec::<u8>::new();
             io::copy(&mut entry.unwrap(), &mut bytes).unwrap();
-            blobs.push(add_blob(bytes.as_slice()));
+            files.push(bytes);
         }
-        let (layer, config) = (&blobs[0], &blobs[1]);
-        let manifest = serde_json::json!({"config": config.1, "layers": [layer.1]});
-        manifests.push(add_blob(manifest.to_string().as_bytes()).1);
+        let layer = add_blob("layer.v1.tar", files[0].as_slice());
+        let config = add_blob("config.v1+json", files[1].as_slice());
+        let manifest = serde_json::json!({"schemaVersion": 2, "config": config.1, "layers": [layer.1]});
+        let (_, mut descriptor) = add_blob("manifest.v1+json", manifest.to_string().as_bytes());
+        let settings: serde_json::Value = serde_json::from_slice(&files[1]).unwrap();
+        descriptor["platform"] = serde_json::json!({"os": "linux", "architecture": settings["architecture"]});
+        manifests.push(descriptor);
         listed.push(serde_json::json!([{"Config": config.0, "RepoTags": [name], "Layers": [layer.0]}]));
     }
-    let (_, mut list) = add_blob(serde_json::json!({"manifests": manifests}).to_string().as_bytes());
+    let list = serde_json::json!({"schemaVersion": 2, "manifests": manifests});
+    let (_, mut list) = add_blob("index.v1+json", list.to_string().as_bytes());
     list["annotations"] = serde_json::json!({"io.containerd.image.name": name});
-    let index = serde_json::json!({"manifests": [list]});
+    let index = serde_json::json!({"schemaVersion": 2, "manifests": [list]});
+    add_file(
+        &mut archive,
+        "oci-layout",
+        0o644,
+        br#"{"imageLayoutVersion":"1.0.0"}"#,
+    );
     add_file(&mut archive, "index.json", 0o644, index.to_string().as_bytes());
     add_file(
         &mut archive,

@@ -17,6 +17,7 @@ use std::{
 
 use archive::{architecture, image, multi_platform};
 use registry::Registry;
+use rustix::process::Signal;
 use serde_json::json;
 use world::World;
 
@@ -117,6 +118,46 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
         };
         world.nodes.iter().all(gone).then_some(())
     });
+}
+
+#[test]
+fn image_from_a_laptops_docker_runs_on_the_classic_store() {
+    let Some(_lock) = lock_docker() else { return };
+    let world = World::start_with(1, |engine| {
+        engine.stop(Signal::TERM);
+        engine.set_option("features", json!({"containerd-snapshotter": false}));
+        engine.start_again();
+    });
+    let laptop = world::start_engine(world.folder.path().join("laptop"), 1);
+    laptop.wait();
+    let info = laptop.docker(&["info"]).unwrap();
+    let uses_containerd = info.contains("io.containerd.snapshotter");
+    if std::env::var_os("BRAMBLE_CONTAINERD_IMAGES").is_some() {
+        assert!(uses_containerd, "{info}");
+    }
+    let name = "docker.io/team/hello:1";
+    let builds = [
+        image(name, architecture(), "hello", 0),
+        image(name, "s390x", "other", 0),
+    ];
+    let file = world.folder.path().join("hello.tar");
+    std::fs::write(&file, multi_platform(name, &builds)).unwrap();
+    laptop.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
+
+    let (succeeded, output) = world.bramble_with(&laptop, 0, &["image", "push", "team/hello:1"]);
+    assert!(succeeded, "{output}");
+    // The classic store kept only the first platform, so the command has nothing to choose from there.
+    let platform = format!("linux/{}", architecture());
+    let has_chosen = output.contains(&format!("Sending the image for {platform}."));
+    assert_eq!(has_chosen, uses_containerd, "{output}");
+
+    world.deploy("hello", "team/hello:1", &json!({}));
+    world.wait_for_ready("hello", 1);
+    assert_eq!(world.call("hello"), "hello");
+    assert_eq!(
+        world.image("team/hello:1").unwrap()["platforms"],
+        json!([platform])
+    );
 }
 
 #[test]

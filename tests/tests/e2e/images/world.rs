@@ -46,7 +46,7 @@ fn terminate(child: &mut Child) {
 }
 
 /// Starts a Docker Engine without the default bridge, so its only networks are those that the node creates.
-fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
+pub(crate) fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
     // Derive the address range from the pid, because these tests may be running from another Git checkout at the same
     // time.
     let pool = format!(
@@ -66,6 +66,11 @@ fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
 impl World {
     /// Starts this many nodes. Only the first runs a controller.
     pub(crate) fn start(nodes: usize) -> Self {
+        Self::start_with(nodes, |_| {})
+    }
+
+    /// Like [`Self::start`], but passes each engine to `configure` before its node starts.
+    pub(crate) fn start_with(nodes: usize, configure: impl Fn(&mut DockerEngine)) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("bramble-images-")
             .tempdir_in("/tmp")
@@ -85,7 +90,7 @@ impl World {
             .iter()
             .map(|(.., [_, node_port])| node_port.address.to_string())
             .collect();
-        let nodes = engines.into_iter().zip(prepared).map(|(engine, prepared)| {
+        let nodes = engines.into_iter().zip(prepared).map(|(mut engine, prepared)| {
             let (id, state, reserved) = prepared;
             let name = format!("pi-4b-{}", id.tail());
             let card = format!(
@@ -96,6 +101,7 @@ impl World {
             );
             fs::write(state.join("bramble.toml"), card).unwrap();
             engine.wait();
+            configure(&mut engine);
             Node {
                 name,
                 http: reserved[0].address,
@@ -139,13 +145,17 @@ impl World {
 
     /// Runs a `bramble` command against a node. Returns whether it succeeded, and its output.
     pub(crate) fn bramble(&self, node: usize, args: &[&str]) -> (bool, String) {
+        self.bramble_with(&self.nodes[node].engine, node, args)
+    }
+
+    /// Like [`Self::bramble`], with a Docker context that points to `engine`.
+    pub(crate) fn bramble_with(&self, engine: &DockerEngine, node: usize, args: &[&str]) -> (bool, String) {
         let url = format!("http://{}", self.nodes[node].http);
-        // The command finds the node's engine through a Docker context.
         let docker_config = self.folder.path().join(format!("docker-client-{node}"));
         let context = docker_config
             .join("contexts/meta")
             .join(hex(&Sha256::digest("laptop")));
-        let host = self.nodes[node].engine.address();
+        let host = engine.address();
         let meta = json!({"Name": "laptop", "Metadata": {}, "Endpoints": {"docker": {"Host": host}}});
         fs::create_dir_all(&context).unwrap();
         fs::write(context.join("meta.json"), meta.to_string()).unwrap();
