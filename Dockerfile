@@ -9,6 +9,8 @@ COPY . .
 RUN [ -d programs ] || { make build && cd target/debug && install -Ds -t /source/programs bramble functions fwatchdog; }
 
 FROM $BASE_IMAGE
+# The processor to emulate when building for another architecture.
+ARG QEMU_CPU
 COPY image-builder/src/base/kit-packages.txt /tmp/
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive xargs -a /tmp/kit-packages.txt \
