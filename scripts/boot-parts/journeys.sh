@@ -36,6 +36,8 @@ part_journeys() {
   local -A pi_of
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
+  # The journeys also run the `bramble` command. Build both now, because a compiler would starve the emulated Pis.
+  [ -n "${JOURNEYS-}" ] || env -C "$here/.." cargo build --locked --workspace --bin bramble --test e2e
   slow_down_clocks
   for name in near far; do
     flash "$name" --join-key "green otter paper violet" --first-visit-code "$code" --time-zone Asia/Tokyo
