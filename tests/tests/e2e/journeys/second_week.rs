@@ -11,7 +11,7 @@ use crate::portal::{
     beginner::paste,
     code::wait_for_code,
     console::{reply_to_prompt, start, wait_for_exit},
-    home::{open_from_home, wait_for_editor},
+    home::{check, open_from_home, wait_for_editor},
 };
 
 /// Teaches a short lesson to Class 8a. That class's Zoë uses the same device as before, so the teacher does not need to
@@ -60,7 +60,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     start(&tablet, ANSWER);
     reply_to_prompt(&tablet, "Who are you? ", "Zoë");
     wait_for_exit(&tablet, "Done");
-    tablet.click("#check");
+    check(&tablet, "3 of 3 checks");
     room.wait_for_result("zoe-b", "greeting", "3 of 3 checks");
     drop(tablet);
 
@@ -70,7 +70,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     open_from_home(pupil, "greeting");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')");
-    pupil.click("#check");
+    check(pupil, "1 of 3 checks");
     room.wait_for_result("li", "greeting", "1 of 3 checks");
     room.screenshot(pupil, "pupil-arrives-late");
     teacher.click(&format!("{} th button", row("li")));

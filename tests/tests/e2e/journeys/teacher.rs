@@ -18,7 +18,7 @@ use crate::{
         beginner::paste,
         code::write,
         console::{greet, start, wait_for_output},
-        home::{hand_out_first_tasks, open_from_home, open_new_program, solve_first_tasks},
+        home::{check, hand_out_first_tasks, open_from_home, open_new_program, solve_first_tasks},
         visit::invoke,
     },
 };
@@ -197,8 +197,7 @@ fn solve_tasks(target: &Target, room: &Classroom, code: &str) {
     open_from_home(pupil, "greeting");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')\nprint('Hello, name!')");
-    pupil.click("#check");
-    pupil.wait_for_text("#check-summary", "1 of 3 checks");
+    check(pupil, "1 of 3 checks");
     room.screenshot(pupil, "pupil-sees-what-differs");
     start(pupil, "print('Welcome!')\nprint(nmae)");
     wait_for_output(pupil, "Welcome!");

@@ -68,6 +68,14 @@ pub(crate) fn open_from_home(device: &Browser, name: &str) {
     wait_for_editor(device);
 }
 
+/// Presses *Check*, and asserts that the checks end with this score.
+pub(crate) fn check(device: &Browser, score: &str) {
+    device.click("#check");
+    device.wait("the checks' end", "!document.querySelector('#check[aria-busy]')");
+    let results = device.value("document.querySelector('#checks').textContent");
+    assert!(results.to_string().contains(score), "expected {score}: {results}");
+}
+
 /// Calls `join`, and solves the first three tasks. Asserts that the pupil needs only the home page and the editor, and
 /// sees none of an operator's terms.
 pub(crate) fn solve_first_tasks(device: &Browser, namespace: &str, join: impl FnOnce()) {
@@ -91,8 +99,7 @@ pub(crate) fn solve_first_tasks(device: &Browser, namespace: &str, join: impl Fn
         }
         wait_for_exit(device, "Done");
         let pi = device.text("#answer .node");
-        device.click("#check");
-        device.wait_for_text("#check-summary", "3 of 3 checks");
+        check(device, "3 of 3 checks");
         device.click("#back");
         device.wait_for_text(&format!("#my-tasks [data-name={name}]"), "Done");
         device.wait_for_text(&format!("#pi-{pi}.mine"), title);
