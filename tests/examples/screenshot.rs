@@ -138,7 +138,7 @@ fn first_lesson(pictures: &Path) {
     browser.click("form button");
     for task in ["greeting", "web-hello", "blink"] {
         browser.click(&format!("[data-task={task}] .give"));
-        browser.wait_for_text(&format!("[data-task={task}]"), "Handed out");
+        browser.wait_for_text(&format!("[data-task={task}] .give"), "again");
     }
     let answer = include_str!("../../web/course/en/01-greeting/teacher/answer.py");
     let submit = |name: &str, program: &str| {
