@@ -474,7 +474,7 @@ impl<'a> Planner<'a> {
             // The pools may have caused a shortage, so each one halves their room.
             let room = Memory::from_bytes(room.bytes().unbounded_shr(node.shortages));
             // An empty pool cannot wait for a lull.
-            let is_due = |size| node.jobs.is_empty() && (size == 1 || has_settled);
+            let is_due = |size| node.jobs.is_empty() && !node.is_checking && (size == 1 || has_settled);
             self.plan.sandboxes.refill = self.spares.refill(room).filter(|pool| is_due(pool.size));
         }
     }

@@ -25,6 +25,8 @@ pub struct Snapshot<'a> {
     pub shortages: u32,
     /// The functions whose jobs need the processor.
     pub jobs: &'a [FunctionName],
+    /// Whether a check is running. Checks have a low CPU priority and a time limit, so the engine can starve them.
+    pub is_checking: bool,
     /// When a replica was last unloaded.
     pub unloaded_at: Option<Duration>,
     /// When Raft was last seen to commit a change to functions or replicas. More commits usually follow.

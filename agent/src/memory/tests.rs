@@ -103,6 +103,7 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
         jobs: &[],
         unloaded_at: None,
         committed_at: None,
+        is_checking: false,
         engine: EngineHealth::Working,
         pools: &[],
         sandboxes: &NO_SANDBOXES,
@@ -316,6 +317,19 @@ fn refilling_and_clearing_up_wait_for_calls() {
             assert_eq!(plan(&node).sandboxes.refill, None);
             assert!(!plan(&node).sandboxes.is_calm);
         }
+    }
+}
+
+#[test]
+fn refilling_waits_for_a_running_check() {
+    let pools = [class_pool(3)];
+    for is_checking in [false, true] {
+        let node = Snapshot {
+            pools: &pools,
+            is_checking,
+            ..node(Vec::new())
+        };
+        assert_eq!(plan(&node).sandboxes.refill.is_none(), is_checking);
     }
 }
 

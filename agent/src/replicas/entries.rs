@@ -246,6 +246,7 @@ impl Replicas {
             is_short: self.is_short_of_memory,
             shortages: self.shortages,
             jobs: &self.advice.jobs,
+            is_checking: self.tracked.values().any(|tracked| tracked.runs.checks > 0),
             unloaded_at: self.unloaded_at,
             committed_at: self.committed_at,
             engine: self.engine,

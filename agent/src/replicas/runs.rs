@@ -11,6 +11,8 @@ pub(crate) type SetPriority = Box<dyn Fn(&str, bool) + Send + Sync>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct RunCounts {
     pub(super) claims: u32,
+    /// How many of the runs check a pupil's program.
+    pub(super) checks: u32,
     low_priority: u32,
 }
 
@@ -53,9 +55,12 @@ impl SharedReplicas {
     }
 
     /// Keeps a replica running until the returned guard is dropped, even if its function is scaled down or rebalanced.
-    pub(crate) fn claim(&self, replica: ReplicaId) -> impl Send {
-        self.count_until_dropped(replica, |known, step| {
+    pub(crate) fn claim(&self, replica: ReplicaId, is_check: bool) -> impl Send {
+        self.count_until_dropped(replica, move |known, step| {
             known.runs.claims = known.runs.claims.saturating_add_signed(step);
+            if is_check {
+                known.runs.checks = known.runs.checks.saturating_add_signed(step);
+            }
         })
     }
 

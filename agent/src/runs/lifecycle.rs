@@ -63,7 +63,7 @@ impl Lifecycle {
     ) {
         let (reader, mut writer) = tokio::io::split(watchdog);
         let (mut frames, ended) = (frames::read(reader), CancellationToken::new());
-        let _claim = self.host.replicas.claim(self.replica);
+        let _claim = self.host.replicas.claim(self.replica, self.check.is_some());
         let work = async {
             let _ended = ended.drop_guard_ref();
             let send = async {
