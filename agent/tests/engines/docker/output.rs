@@ -1,7 +1,7 @@
 //! Tests that the output of containers reaches their function's tail.
 
 use agent::{
-    engine::{Engine, Step, docker::DockerEngine},
+    engine::{Engine, State, Step, docker::DockerEngine},
     logs::{Logs, Tails},
 };
 use api::{FunctionName, Timestamp, functions::logs::LogsRequest};
@@ -49,6 +49,7 @@ fn each_line_is_kept_once_through_unloading_a_crash_and_removal() {
         let logs = keep_logs(world).await;
         print(world, "1\n1\n").await;
         world.run(Step::Unload { replica: R1 }).await;
+        world.wait_for_state(R1, &State::Unloaded).await;
         print(world, "2\n").await;
         let id = world.list().await[&R1].run.clone();
         world
