@@ -10,17 +10,24 @@ use tests::{
 
 /// A handler that describes how it started, and runs the code in the request.
 const PROBE: &str = r#"
-import ctypes, numpy, os, random, resource, signal, socket, time
+import contextlib, ctypes, numpy, os, random, resource, signal, socket, time
 
-others = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and int(pid) not in (1, os.getpid())]
-parent = min(others, default=None)
+def others():
+    return {int(pid) for pid in os.listdir("/proc") if pid.isdigit()} - {1, os.getpid()}
+
+parent = min(others(), default=None)
+# The parent forks twice, and the process in between may still exist. No other process shares the parent's group.
+for pid in others() - {parent}:
+    with contextlib.suppress(ProcessLookupError):
+        while os.getpgid(pid) == parent:
+            time.sleep(0.01)
 start = {
     "is_fork": os.getcwd() not in open("/proc/self/cmdline").read(),
     "parent": [socket.gethostname(), parent],
     "random": random.random(),
     "numpy": numpy.random.rand(),
     "state": {
-        "others": len(others),
+        "others": len(others()),
         "traces": [hasattr(numpy, "trace_of_a_call"), os.getenv("TRACE"), os.path.exists("/tmp/trace")],
         "settings": [resource.getrlimit(resource.RLIMIT_NOFILE), os.nice(0), sorted(os.sched_getaffinity(0))],
         "family": [os.getppid(), os.getpgrp() == os.getpid()],

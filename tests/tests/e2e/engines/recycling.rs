@@ -33,7 +33,7 @@ def handle(event, context):
 
 /// A handler that reports the state in which it found its sandbox at load time.
 const INSPECTOR: &str = r#"
-import bramble, os, resource, socket
+import bramble, os, resource, socket, time
 
 def read(path):
     try:
@@ -41,18 +41,23 @@ def read(path):
     except OSError as error:
         return error.strerror
 
+def others():
+    return [pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) not in (1, os.getpid())]
+
 needle = "un" + "tidy"
 roots = "/tmp", "/dev/shm", "/dev/mqueue", "/var/openfaas/secrets", "/home/app/function", "/run/sandbox"
 paths = [f"{folder}/{name}" for root in roots for folder, *names in os.walk(root) for name in sum(names, [])]
 sockets = [line.split() for line in read("/proc/net/tcp").splitlines()[1:]]
 limits = "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"
-others = [pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) not in (1, os.getpid())]
 # A parent interpreter may stay, and its memory is added to the limit. Unlike a function's processes, it is unreadable.
-parent = [pid for pid in others if read(f"/proc/{pid}/environ") == "Permission denied"][:1]
+parent = [pid for pid in others() if read(f"/proc/{pid}/environ") == "Permission denied"][:1]
+# The parent forks twice, and the process in between may still exist.
+while parent and any(f"PPid:\t{parent[0]}\n" in read(f"/proc/{pid}/status") for pid in others()):
+    time.sleep(0.01)
 limit = int(read(next(filter(os.path.exists, limits)))) >> 20
 found = {
     "files": [path for path in paths if needle in path or os.path.isfile(path) and needle in read(path)],
-    "processes": [pid for pid in others if pid not in parent],
+    "processes": [pid for pid in others() if pid not in parent],
     "variables": needle in str(os.environ) + read("/proc/1/cmdline"),
     "connections": [row[2] for row in sockets if row[2].endswith(":1F90")],
     "shared memory": read("/proc/sysvipc/shm").splitlines()[1:],
