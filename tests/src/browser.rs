@@ -217,7 +217,7 @@ impl Browser {
                 // `watch_network` turns on the events that a test needs.
                 "perfLoggingPrefs": {"enableNetwork": false, "enablePage": false},
             },
-            "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
+            "goog:loggingPrefs": {"browser": "WARNING", "performance": "ALL"},
             // On a busy machine, an accessibility check takes longer than the default of 30 s.
             "timeouts": {"script": wait::LIMIT.as_secs() * 1000},
         });
