@@ -2,8 +2,9 @@
 
 use std::{
     cell::RefCell,
+    collections::BTreeMap,
     sync::mpsc::{self, RecvTimeoutError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -109,5 +110,18 @@ impl StreamingResponse {
                 return Some((kind, serde_json::from_str(data).expect("events carry JSON")));
             }
         }
+    }
+
+    /// Reads until each of `kinds` has arrived, and returns the first event of every kind that was read. A portal
+    /// sends its kinds in no fixed order, and other events can come between them.
+    pub fn first_events(&self, kinds: &[&str]) -> BTreeMap<String, Value> {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        let mut first = BTreeMap::new();
+        while let Some(missing) = kinds.iter().find(|kind| !first.contains_key(**kind)) {
+            let event = self.event().filter(|_| Instant::now() < deadline);
+            let (kind, data) = event.unwrap_or_else(|| panic!("no {missing} event arrived, only {first:?}"));
+            first.entry(kind).or_insert(data);
+        }
+        first
     }
 }

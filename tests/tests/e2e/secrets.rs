@@ -391,8 +391,7 @@ fn secret_values_do_not_leak_into_responses_events_or_files(demo: &Demo) {
         assert!(!leaks(&response.body, VALUE), "{path}: {}", response.text());
     }
     let events = client.follow("/api/v1/events");
-    for _ in 0..4 {
-        let (kind, data) = events.event().unwrap();
+    for (kind, data) in events.first_events(&["standstill", "nodes", "functions", "activity"]) {
         assert!(!leaks(data.to_string().as_bytes(), VALUE), "{kind}");
     }
 

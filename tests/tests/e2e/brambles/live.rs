@@ -1,7 +1,7 @@
 //! Tests the event stream that updates open portal pages. Any node can serve it. It sends the full state first, and
 //! then each change until the session ends.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 use tests::{
@@ -46,8 +46,7 @@ fn event_stream_sends_the_full_state_and_then_every_change() {
         assert_eq!(page.status, 200, "{name}");
         assert_eq!(page.headers["content-type"], "text/event-stream", "{name}");
         assert_eq!(page.headers["cache-control"], "no-store", "{name}");
-        let first: BTreeMap<String, Value> = (0..4).map(|_| page.event().unwrap()).collect();
-        assert_eq!(first.len(), 4, "every kind is sent immediately: {first:?}");
+        let first = page.first_events(&["standstill", "nodes", "functions", "activity"]);
         assert_eq!(first["standstill"], Value::Null);
         assert_eq!(names(&first["nodes"]).len(), 3);
         assert_eq!(first["functions"], json!([]));
