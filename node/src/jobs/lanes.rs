@@ -1,26 +1,28 @@
 //! Tracks which of a job's workers are free. Times are in milliseconds since the job started.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use api::{NodeId, jobs::protocol::Worker};
+use api::{NodeId, backoff::Backoff, jobs::protocol::Worker};
 use gateway::NoResponse;
 
-/// The initial and maximum backoff for a worker that keeps refusing items. This can happen to a new worker that is not
-/// in the routing table yet.
-const MIN_PAUSE_MS: u64 = 20;
-const MAX_PAUSE_MS: u64 = 2000;
+/// The back-off for a worker that keeps refusing items. This can happen to a new worker that is not in the routing table
+/// yet.
+const AFTER_REFUSAL: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
 
 /// How long to avoid a whole node after one of its workers was lost, so that the interrupted item is retried on another
 /// node.
-const AFTER_LOSS_MS: u64 = 1000;
+const AFTER_LOSS: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     granted: Vec<Worker>,
     /// The lane of each busy worker. Lanes number the items that run concurrently on one node.
     busy: BTreeMap<Worker, u32>,
-    /// The backoff of each failing worker, as (end time, duration).
-    paused: BTreeMap<Worker, (u64, u64)>,
+    /// The pause of each failing worker, as (end time, duration).
+    paused: BTreeMap<Worker, (Duration, Duration)>,
     /// The workers that cannot be used, because they will never have the code version that this job needs.
     unfit: BTreeSet<Worker>,
 }
@@ -45,7 +47,8 @@ impl Lanes {
 
     /// Marks a free worker as busy, and returns the worker and its lane number. Prefers workers that have not failed.
     pub(super) fn occupy(&mut self, now: u64) -> Option<(Worker, u32)> {
-        let free_at = |worker: &&Worker| self.paused.get(worker).map_or(0, |(end, _)| *end);
+        let now = Duration::from_millis(now);
+        let free_at = |worker: &&Worker| self.paused.get(worker).map_or(Duration::ZERO, |(end, _)| *end);
         let idle = self
             .granted
             .iter()
@@ -62,19 +65,20 @@ impl Lanes {
     }
 
     pub(super) fn release(&mut self, worker: Worker, failure: Option<NoResponse>, now: u64) {
+        let now = Duration::from_millis(now);
         self.busy.remove(&worker);
         let before = self.paused.remove(&worker);
         match failure {
             None => {}
             Some(NoResponse::OtherVersion) => _ = self.unfit.insert(worker),
             Some(NoResponse::Refused) => {
-                let pause = before.map_or(MIN_PAUSE_MS, |(_, pause)| (pause * 2).min(MAX_PAUSE_MS));
+                let pause = AFTER_REFUSAL.after(before.map_or(Duration::ZERO, |(_, pause)| pause));
                 self.paused.insert(worker, (now + pause, pause));
             }
             Some(NoResponse::Lost) => {
                 let neighbours = self.granted.iter().filter(|other| other.node == worker.node);
                 self.paused
-                    .extend(neighbours.map(|other| (*other, (now + AFTER_LOSS_MS, AFTER_LOSS_MS))));
+                    .extend(neighbours.map(|other| (*other, (now + AFTER_LOSS, AFTER_LOSS))));
             }
         }
     }
