@@ -14,7 +14,7 @@ use api::v1::STALE;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited, combinators::UnsyncBoxBody};
+use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::body::Incoming;
 use hyper_rustls::HttpsConnector;
 use hyper_util::{
@@ -267,12 +267,12 @@ impl ApiClient {
     /// [`ClientError::Unreachable`] if it is interrupted or larger than 64 MiB.
     pub(crate) async fn read(&self, response: Response<Incoming>) -> Result<ApiResponse, ClientError> {
         let (parts, body) = response.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+        let body = transport::read_body(body, MAX_RESPONSE_BYTES).await;
         Ok(ApiResponse {
             status: parts.status,
             node: responding_node(&parts.headers),
             headers: parts.headers,
-            body: body.map_err(|source| self.unreachable(source))?.to_bytes(),
+            body: body.map_err(|source| self.unreachable(source))?,
         })
     }
 
