@@ -19,7 +19,7 @@
 //! | `problems` | the list of problems, and notifications |
 //! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
-//! | `http`, `outbound` | routing, guards, errors and OpenAPI; connections to hosts outside the bramble |
+//! | `http` | routing, guards, errors and OpenAPI |
 //!
 //! Replication is implemented in `raft`, invocations in `gateway`, and the portal's pages in `web`.
 
@@ -44,7 +44,6 @@ mod leader;
 mod lessons;
 mod names;
 mod nodes;
-mod outbound;
 mod placement;
 mod problems;
 mod protection;

@@ -3,7 +3,7 @@
 //! - [`openfaas`]: the OpenFaaS API for functions, secrets and logs; [`list`]: the more detailed views under `/api/v1/`
 //! - [`mod@patch`]: changing individual settings
 //! - [`source`], [`secrets`]: source code and secrets for the nodes that run a function
-//! - [`images`], [`registry`], [`builds`]: resolving, uploading and building images
+//! - [`images`], [`builds`]: resolving, uploading and building images
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
 
 pub(crate) mod builds;
@@ -13,7 +13,6 @@ mod images;
 mod list;
 pub(crate) mod openfaas;
 mod patch;
-mod registry;
 mod rule_expiry;
 mod secrets;
 mod source;

@@ -29,7 +29,7 @@ use tracing::{info, warn};
 use transport::{Body, Peer};
 
 use super::{Problems, may_record, payload::Notification};
-use crate::{http::NodeRequest, leader::send_to_node, outbound};
+use crate::{http::NodeRequest, leader::send_to_node};
 
 /// The path that returns a controller's [`OutageStatus`]. A request that contains an [`Outage`] succeeds only on the
 /// leader, which records that outage.

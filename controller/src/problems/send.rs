@@ -9,11 +9,11 @@ use api::{Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::{apps::names::portal_url, sealed::Sealed};
 use http::{HeaderMap, Method, Uri};
+use outbound::FetchError;
 use tokio::time::timeout;
 use transport::{Peer, read_body};
 
 use super::{Problems, payload::Notification};
-use crate::outbound::{self, FetchError};
 
 /// The associated data for encrypting notification and heartbeat addresses.
 pub(crate) const URL_PURPOSE: &str = "an address for notifications";

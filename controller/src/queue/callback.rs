@@ -7,10 +7,10 @@ use bytes::Bytes;
 use cluster::{access::visibility::is_private_function, queue::QueuedCall};
 use gateway::Gateway;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
+use outbound::{FetchError, open, open_at, origin};
 use tokio::time::{sleep, timeout};
 
 use super::{EGRESS_OWNER, Queue, callers::Callers, egress, requests::StoredRequest};
-use crate::outbound::{FetchError, open, open_at, origin};
 
 /// The request header with the URL for the call's result.
 pub(super) const URL: HeaderName = HeaderName::from_static("x-callback-url");

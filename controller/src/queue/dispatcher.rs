@@ -12,6 +12,7 @@ use cluster::queue::{AttemptResponse, CallbackSlot, Settled, Verdict};
 use gateway::{Admitted, Gateway};
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::BodyExt;
+use outbound::retry_after;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
@@ -25,7 +26,6 @@ use super::{
     calls::request_lost,
     results::ResultError,
 };
-use crate::outbound::retry_after;
 
 /// How long a function may take to start its response, unless its own time limit is longer. The timeout is generous,
 /// because queued calls are meant for slow work.

@@ -12,9 +12,8 @@ use api::{
 use cluster::State;
 use http::{HeaderName, HeaderValue, Uri};
 use if_addrs::IfAddr;
+use outbound::host_and_port;
 use tokio::net::lookup_host;
-
-use crate::outbound::host_and_port;
 
 /// The header that names the function whose egress rules apply to a callback. Only nodes set it, and functions never
 /// receive this value. It shares its name with [`CALLER_HEADER`], because older nodes and stored calls use that name.

@@ -11,6 +11,7 @@ use axum::{
 };
 use cluster::{access::permissions::Permission::ChangeFunctions, queue::QueuedCall};
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
+use outbound::origin;
 
 use super::{
     EGRESS_OWNER, Queue, callback, egress,
@@ -21,7 +22,6 @@ use crate::{
     access::Visitor,
     http::{Allow, ApiError, Route, SignedIn, Tag, delete, post},
     leader::{Bramble, delete_calls},
-    outbound::origin,
 };
 
 /// The maximum body size of a queued call.

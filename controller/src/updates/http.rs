@@ -24,6 +24,7 @@ use futures_util::TryStreamExt as _;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::BodyDataStream;
 use hyper::body::Incoming;
+use outbound::{FetchError, open};
 use tokio::time::timeout;
 use transport::Client;
 
@@ -34,7 +35,6 @@ use super::{
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
     leader::Bramble,
-    outbound::{FetchError, open},
 };
 
 /// The maximum number of redirects.

@@ -15,15 +15,13 @@ use cluster::{
     Action, FunctionAction, State,
     functions::images::{Resolution, fact_updates, from_registries, resolve_name},
 };
+use outbound::registry::{RegistryError, look_up};
 use tokio::{task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::credentials;
-use crate::{
-    functions::registry::{RegistryError, look_up},
-    leader::{Bramble, Vault},
-};
+use crate::leader::{Bramble, Vault};
 
 /// The interval between passes while the state does not change.
 const TICK: Duration = Duration::from_secs(1);

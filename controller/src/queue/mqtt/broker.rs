@@ -6,13 +6,13 @@ use api::{Message, message};
 use bytes::{Buf, Bytes, BytesMut};
 use cluster::queue::topics::CERTIFICATE;
 use http::Uri;
+use outbound::connection::{self, Stream, Trust, connect};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::{Instant, timeout},
 };
 
 use super::packets::{ConnectionInfo, DISCONNECT, PING, Received, Version, acknowledgement};
-use crate::outbound::connection::{self, Stream, Trust, connect};
 
 /// How long a broker may take to accept a connection or a packet.
 const TIMEOUT: Duration = Duration::from_secs(8);

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use cluster::{State, packages::Index};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use hyper::body::Incoming;
+use outbound::FetchError;
 use tokio::time::timeout;
 use url::Url;
 
 use crate::{
     leader::{Vault, VaultError},
-    outbound::{self, FetchError},
     storage::store::IDLE_TIMEOUT,
 };
 

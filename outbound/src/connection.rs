@@ -23,13 +23,13 @@ use known::KnownCertVerifier;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A connection, encrypted or not.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// The certificates to trust.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) enum Trust {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trust {
     /// The system's certificate authorities.
     System,
     /// Only these PEM certificates, and certificates signed by them.
@@ -37,7 +37,7 @@ pub(crate) enum Trust {
 }
 
 /// Connects to a host, using TLS if `trust` is set.
-pub(crate) async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::Result<Box<dyn Stream>> {
+pub async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::Result<Box<dyn Stream>> {
     connect_at((host, port), host, trust).await
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn connect_at(
 }
 
 /// Starts TLS with `host` on `socket` if `trust` is set.
-pub(super) async fn secure(
+pub(crate) async fn secure(
     socket: TcpStream,
     host: &str,
     trust: Option<Trust>,
@@ -66,7 +66,7 @@ pub(super) async fn secure(
     Ok(Box::new(stream))
 }
 
-pub(super) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let timed_out = |_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
@@ -77,7 +77,7 @@ pub(super) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -
 }
 
 /// Explains a connection error in terms that non-experts understand.
-pub(crate) fn describe_error(error: &io::Error) -> Message {
+pub fn describe_error(error: &io::Error) -> Message {
     if let Some(message) = error.get_ref().and_then(|error| error.downcast_ref::<Message>()) {
         return message.clone();
     }
@@ -118,7 +118,7 @@ pub(crate) fn describe_error(error: &io::Error) -> Message {
 }
 
 /// Returns the certificate problem that caused `error`, if any.
-pub(crate) fn refused_certificate(error: &io::Error) -> Option<&CertificateError> {
+pub fn refused_certificate(error: &io::Error) -> Option<&CertificateError> {
     match error.get_ref()?.downcast_ref::<rustls::Error>()? {
         rustls::Error::InvalidCertificate(problem) => Some(problem),
         _ => None,

@@ -9,7 +9,7 @@
 //!   redirect    where redirects and passwords may go (pure)
 //! ```
 //!
-//! [`crate::functions::images`] decides when to look up a name. The agent's engine pulls the images.
+//! The controller decides when to look up a name. The agent's engine pulls the images.
 
 mod challenge;
 mod manifest;
@@ -35,7 +35,7 @@ use url::{Origin, Url};
 use challenge::Challenge;
 use manifest::{Entry, Manifest};
 
-use crate::outbound::{FetchError, HttpResponse, fetch, retry_after};
+use crate::{FetchError, HttpResponse, fetch, retry_after};
 
 /// Time limit for a whole look-up. Even a slow school connection handles a few small requests in a fraction of this.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,7 +56,7 @@ const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 /// Why a registry look-up failed. The message is a sentence fragment, which callers combine with the image's name.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
-pub(crate) enum RegistryError {
+pub enum RegistryError {
     /// The registry did not respond.
     Unreachable {
         registry: String,
@@ -153,7 +153,7 @@ struct Lookup<'a> {
 ///
 /// # Errors
 /// [`RegistryError`], with a message for users.
-pub(crate) async fn look_up(
+pub async fn look_up(
     reference: &Reference,
     known: &[Arc<ImageFacts>],
     credentials: Option<&RegistryCredentials>,

@@ -2,8 +2,9 @@
 //!
 //! These requests are rare, so each uses a new connection.
 
-pub(crate) mod connection;
+pub mod connection;
 mod proxy;
+pub mod registry;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -18,22 +19,22 @@ use percent_encoding::percent_decode_str;
 use tokio::net::ToSocketAddrs;
 use transport::read_body;
 
-use crate::outbound::connection::{Trust, connect_at, describe_error};
+use crate::connection::{Trust, connect_at, describe_error};
 
 /// The size limit for a response. Manifests and image configurations are only a few kilobytes.
 const MAX_BYTES: usize = 4 << 20;
 
 /// A response with its complete body.
 #[derive(Debug)]
-pub(crate) struct HttpResponse {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Vec<u8>,
+pub struct HttpResponse {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
 }
 
 /// Why a request failed.
 #[derive(Debug)]
-pub(crate) enum FetchError {
+pub enum FetchError {
     /// The host cannot be reached, with a short reason.
     Unreachable(Message),
     /// The response exceeds the limit.
@@ -41,7 +42,7 @@ pub(crate) enum FetchError {
 }
 
 /// Sends a request and reads the whole response. The caller must reject plain `http` where it is not allowed.
-pub(crate) async fn fetch(
+pub async fn fetch(
     method: &Method,
     uri: &Uri,
     headers: HeaderMap,
@@ -63,7 +64,7 @@ pub(crate) async fn fetch(
 }
 
 /// Like [`fetch`], but leaves the body for the caller to stream.
-pub(crate) async fn open(
+pub async fn open(
     method: &Method,
     uri: &Uri,
     headers: HeaderMap,
@@ -74,7 +75,7 @@ pub(crate) async fn open(
 }
 
 /// Like [`open`], but connects only to these `addresses`. It never uses the proxy, which would look up the host again.
-pub(crate) async fn open_at(
+pub async fn open_at(
     addresses: &[SocketAddr],
     method: &Method,
     uri: &Uri,
@@ -86,7 +87,7 @@ pub(crate) async fn open_at(
 
 /// Returns whether the host of `uri` accepts a connection. If that host is reached through a proxy, checks the proxy
 /// instead.
-pub(crate) async fn can_connect(uri: &Uri) -> bool {
+pub async fn can_connect(uri: &Uri) -> bool {
     let (host, port) = host_and_port(uri);
     match proxy::for_host(host) {
         Ok(Some(proxy)) => proxy::connect(&proxy, (host, port), None).await.is_ok(),
@@ -96,7 +97,7 @@ pub(crate) async fn can_connect(uri: &Uri) -> bool {
 }
 
 /// Returns the host of `uri`, without the brackets of an IPv6 address, and its port.
-pub(crate) fn host_and_port(uri: &Uri) -> (&str, u16) {
+pub fn host_and_port(uri: &Uri) -> (&str, u16) {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let default = if uri.scheme_str() == Some("https") {
         443
@@ -115,7 +116,7 @@ fn split_authority(uri: &Uri) -> (Option<&str>, &str) {
 
 /// Returns the scheme, host and port of `uri`, for use in messages. The other parts are omitted, because they can
 /// contain credentials.
-pub(crate) fn origin(uri: &Uri) -> String {
+pub fn origin(uri: &Uri) -> String {
     format!(
         "{}://{}",
         uri.scheme_str().unwrap_or("http"),
@@ -190,7 +191,7 @@ async fn send(
 
 /// Returns the delay requested by a response's `Retry-After` header, given in seconds or as a date. A date is compared
 /// with the response's `Date` header, because a Pi's clock may be wrong.
-pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name)?.to_str().ok();
     let after = text(header::RETRY_AFTER)?;
     if let Ok(seconds) = after.trim().parse() {

@@ -22,7 +22,7 @@ use super::connection::{Stream, Trust, describe_error, secure, with_timeout};
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
 /// Returns the proxy for `host`, or `None` if the host is reached directly.
-pub(super) fn for_host(host: &str) -> Result<Option<Proxy>, Message> {
+pub(crate) fn for_host(host: &str) -> Result<Option<Proxy>, Message> {
     let variable = |name| env::var(name).unwrap_or_default();
     select(&variable(PROXY_VARIABLE), &variable(EXCEPTIONS_VARIABLE), host)
 }
@@ -54,12 +54,12 @@ fn select(proxy: &str, exceptions: &str, host: &str) -> Result<Option<Proxy>, Me
 }
 
 /// Returns the value of the `Proxy-Authorization` header, if the proxy has credentials.
-pub(super) fn authorization(proxy: &Proxy) -> Option<String> {
+pub(crate) fn authorization(proxy: &Proxy) -> Option<String> {
     Some(format!("Basic {}", STANDARD.encode(proxy.credentials()?)))
 }
 
 /// Connects to the proxy. With `trust`, also opens a tunnel to the host and starts TLS in it.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     proxy: &Proxy,
     (host, port): (&str, u16),
     trust: Option<Trust>,
@@ -103,7 +103,7 @@ async fn tunnel(socket: &mut TcpStream, proxy: &Proxy, target: &str) -> io::Resu
 }
 
 /// Explains the proxy's own error response.
-pub(super) fn refusal(proxy: &Proxy, status: StatusCode) -> Message {
+pub(crate) fn refusal(proxy: &Proxy, status: StatusCode) -> Message {
     match status {
         StatusCode::PROXY_AUTHENTICATION_REQUIRED => message!(
             "outbound.proxy-credentials",
@@ -127,7 +127,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::outbound::{FetchError, send};
+    use crate::{FetchError, send};
 
     #[test]
     fn local_and_excluded_hosts_bypass_the_proxy() {
