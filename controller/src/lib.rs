@@ -17,7 +17,7 @@
 //! | `protection` | checking the callers of protected functions |
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
 //! | `problems` | the list of problems, and notifications |
-//! | `helpers` | calls and MQTT messages that functions send |
+//! | `helpers`, `mirror` | calls and MQTT messages that functions send; the files that every controller stores |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http` | routing, guards, errors and OpenAPI |
 //!
@@ -31,7 +31,6 @@ mod config;
 mod controller;
 mod doctor;
 mod error;
-mod expiry;
 mod features;
 mod functions;
 #[doc(hidden)]
@@ -42,6 +41,7 @@ mod jobs;
 mod kv;
 mod leader;
 mod lessons;
+mod mirror;
 mod names;
 mod nodes;
 mod placement;

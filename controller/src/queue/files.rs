@@ -25,7 +25,10 @@ use super::{
     FILES_PREFIX, Queue,
     requests::{StoredRequest, from_file},
 };
-use crate::http::NodeRequest;
+use crate::{
+    http::NodeRequest,
+    mirror::{Folder, Names},
+};
 
 /// The maximum file size, which allows for a full batch, one more request, and their headers.
 const MAX_BYTES: usize = 16 << 20;
@@ -61,17 +64,14 @@ impl Files {
     pub(super) async fn write(&self, name: String, bytes: Bytes) -> io::Result<()> {
         let path = self.path(&name)?;
         let dir = self.dir.clone();
-        self.written.store(true, Relaxed);
+        let written = Arc::clone(&self.written);
         let write = move || {
             fs::create_dir_all(dir)?;
-            replace(&path, 0o600, |file| file.write_all(&bytes))
+            let result = replace(&path, 0o600, |file| file.write_all(&bytes));
+            written.store(true, Relaxed);
+            result
         };
         spawn_blocking(write).await.map_err(io::Error::other)?
-    }
-
-    /// Returns whether a file was written since the last call, or since startup.
-    pub(super) fn were_written(&self) -> bool {
-        self.written.swap(false, Relaxed)
     }
 
     async fn read(&self, name: &str) -> io::Result<Bytes> {
@@ -81,13 +81,13 @@ impl Files {
     }
 
     /// Deletes files, ignoring any that do not exist.
-    pub(super) async fn remove(&self, names: Vec<String>) {
+    async fn remove(&self, names: Vec<String>) {
         let paths: Vec<_> = names.iter().filter_map(|name| self.path(name).ok()).collect();
         _ = spawn_blocking(move || paths.iter().for_each(|path| _ = fs::remove_file(path))).await;
     }
 
     /// Returns the names of all files.
-    pub(super) async fn list(&self) -> BTreeSet<String> {
+    async fn list(&self) -> BTreeSet<String> {
         let dir = self.dir.clone();
         let list = move || -> io::Result<BTreeSet<String>> {
             let names = fs::read_dir(dir)?.filter_map(|file| file.ok()?.file_name().into_string().ok());
@@ -136,7 +136,7 @@ impl Queue {
         requests.get(index).cloned()
     }
 
-    /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the `keeper` loop
+    /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the `mirror` loop
     /// fetches it again.
     async fn local_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
@@ -150,7 +150,7 @@ impl Queue {
     }
 
     /// Gets a whole file from another controller.
-    pub(super) async fn fetch_file(&self, name: &str) -> Option<Bytes> {
+    async fn fetch_file(&self, name: &str) -> Option<Bytes> {
         for peer in self.other_members() {
             let request = Request::get(format!("{FILES_PREFIX}{name}")).body(transport::Body::empty());
             let request = request.ok()?;
@@ -176,6 +176,34 @@ impl Queue {
         let members = self.bramble.raft.members();
         let others = self.bramble.other_nodes(|_| true).into_iter();
         others.filter(|peer| members.has(&peer.id)).collect()
+    }
+}
+
+impl Folder for Queue {
+    const GRACE: Duration = Duration::from_secs(60);
+
+    fn needed(state: &cluster::State) -> Names {
+        state.queue().files().map(str::to_owned).collect()
+    }
+
+    /// While calls are queued, any of their files may turn out to be damaged and be removed.
+    fn may_have_changed(&self) -> bool {
+        self.files.written.swap(false, Relaxed) || self.bramble.state().queue().files().next().is_some()
+    }
+
+    async fn stored(&self) -> Names {
+        self.files.list().await
+    }
+
+    async fn delete(&self, names: Vec<String>) {
+        self.files.remove(names).await;
+    }
+
+    async fn obtain(&self, name: &str) -> bool {
+        match self.fetch_file(name).await {
+            Some(file) => self.files.write(name.to_owned(), file).await.is_ok(),
+            None => false,
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 //!                                              the result to `X-Callback-Url` ◄──┘
 //! ```
 //!
-//! `files` and `requests` store the requests on the card, `keeper` reconciles them on every controller, and [`mod@backup`]
+//! `files` and `requests` store the requests on the card, [`crate::mirror`] keeps them on every controller, and [`mod@backup`]
 //! includes them in backups. `events` queues calls for the bramble's own events.
 
 mod backup;
@@ -22,7 +22,6 @@ mod events;
 mod files;
 mod http;
 mod intake;
-mod keeper;
 mod mqtt;
 mod requests;
 mod results;
@@ -41,6 +40,7 @@ use crate::{
     access::Permits,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
+    mirror,
     protection::Protection,
 };
 use events::EventRelay;
@@ -128,7 +128,7 @@ impl Queue {
         let others = async {
             tokio::join!(
                 intake::run(self),
-                keeper::run(self),
+                mirror::run(&self.bramble, self),
                 self.outbox.run(),
                 stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Scheduler(self))),
                 stop.run_until_cancelled(run_while_leading(&self.bramble, stop, EventRelay::new(self))),

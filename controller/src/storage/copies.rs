@@ -11,24 +11,18 @@ use cluster::nodes::NodePhase;
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 use transport::Peer;
 
 use super::{Incoming, Storage, store::IDLE_TIMEOUT};
 use crate::{
-    expiry::{Deadlines, expired},
     http::{ApiError, NodeRequest},
+    mirror::{Folder, Names},
 };
-
-/// The interval between checks of the files.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long an unreferenced file is kept, so that retrying a failed save does not download the file again.
 pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
-
-/// The shorter grace period for the files of a pupil who has been removed.
-const PUPIL_GRACE: Duration = Duration::from_secs(60);
 
 /// How long a change waits for the other controllers to copy its wheels.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,19 +53,6 @@ impl Storage {
     fn other_controllers(&self) -> Vec<Peer> {
         self.bramble
             .other_nodes(|node| node.controller && node.phase != NodePhase::Down)
-    }
-
-    /// Fetches a wheel from another controller if it is missing here. Returns whether it is now stored locally.
-    pub(super) async fn obtain(&self, sha256: &str) -> bool {
-        if self.store.has(sha256) {
-            return true;
-        }
-        for peer in self.other_controllers() {
-            if self.copy_from(peer, sha256).await.is_some() {
-                return true;
-            }
-        }
-        false
     }
 
     async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
@@ -126,60 +107,46 @@ impl Storage {
         }
         Some(())
     }
+}
 
-    fn listed_files(&self) -> BTreeSet<String> {
-        let state = self.bramble.state();
+impl Folder for Storage {
+    const GRACE: Duration = GRACE;
+
+    fn needed(state: &cluster::State) -> Names {
         let data = state.data_in_use().map(|file| &file.sha256);
         state.packages().wheels.keys().chain(data).cloned().collect()
     }
 
-    fn pupils(&self) -> BTreeSet<String> {
-        let state = self.bramble.state();
-        let pupils = state.lessons().keys().flat_map(|code| state.pupils(code));
-        pupils.map(|(namespace, _)| namespace.to_owned()).collect()
+    fn may_have_changed(&self) -> bool {
+        self.store.has_changed()
     }
 
-    /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
-    /// changes.
-    pub(super) async fn sync_files(&self) {
-        // Start from the state stored on this card, in order to detect pupils who were removed while this controller
-        // was off.
-        let (mut needed, mut pupils) = (self.listed_files(), self.pupils());
-        let mut unneeded = Deadlines::new();
-        loop {
-            sleep(CHECK_INTERVAL).await;
-            if self.bramble.raft.leadership().borrow().leader.is_none() {
-                // Postpone deletions, because the state may not list the latest wheels until there is a leader.
-                unneeded
-                    .values_mut()
-                    .for_each(|due| *due = Instant::now() + GRACE);
-                continue;
-            }
-            let earlier_pupils = std::mem::replace(&mut pupils, self.pupils());
-            let (listed, renewed) = (self.listed_files(), self.store.take_renewed());
-            let is_settled = listed == needed && unneeded.is_empty() && self.memory().lost.is_empty();
-            if !self.store.has_changed() && is_settled {
-                continue;
-            }
-            if !earlier_pupils.is_subset(&pupils) {
-                let due = Instant::now() + PUPIL_GRACE;
-                unneeded.extend(needed.difference(&listed).map(|name| (name.clone(), due)));
-            }
-            needed = listed;
-            let stored = self.store.list();
-            unneeded.retain(|name, _| !renewed.contains(name));
-            let expired = expired(&mut unneeded, &stored - &needed, GRACE);
-            if !expired.is_empty() {
-                self.store.remove(expired).await;
-            }
-            let mut lost = BTreeSet::new();
-            for sha256 in needed.difference(&stored) {
-                if !self.obtain(sha256).await {
-                    lost.insert(sha256.clone());
-                }
-            }
-            self.memory().lost = lost;
+    fn take_renewed(&self) -> Names {
+        self.store.take_renewed()
+    }
+
+    async fn stored(&self) -> Names {
+        self.store.list()
+    }
+
+    async fn delete(&self, names: Vec<String>) {
+        self.store.remove(names).await;
+    }
+
+    async fn obtain(&self, sha256: &str) -> bool {
+        if self.store.has(sha256) {
+            return true;
         }
+        for peer in self.other_controllers() {
+            if self.copy_from(peer, sha256).await.is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn report_lost(&self, names: &Names) {
+        self.memory().lost.clone_from(names);
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
     access::Permits,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
+    mirror,
 };
 pub(crate) use packages::index::{open_index, seal_index};
 use packages::{http, locking};
@@ -90,7 +91,7 @@ impl Storage {
         // point.
         let all = async {
             tokio::join!(
-                Box::pin(self.sync_files()),
+                Box::pin(mirror::run(&self.bramble, self)),
                 Box::pin(completer),
                 Box::pin(expirer)
             )

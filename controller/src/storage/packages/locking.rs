@@ -27,7 +27,7 @@ use super::{
     index::Indexes,
     pip::{Run, too_complex},
 };
-use crate::{access::Permit, http::ApiError, leader::LeaderTask, storage::Storage};
+use crate::{access::Permit, http::ApiError, leader::LeaderTask, mirror::Folder as _, storage::Storage};
 
 /// The time limit for one run of pip.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
