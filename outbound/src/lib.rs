@@ -17,60 +17,17 @@ use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use tokio::net::ToSocketAddrs;
-use transport::read_body;
 
 use crate::connection::{Trust, connect_at, describe_error};
 
-/// The size limit for a response. Manifests and image configurations are only a few kilobytes.
-const MAX_BYTES: usize = 4 << 20;
-
-/// A response with its complete body.
-#[derive(Debug)]
-pub struct HttpResponse {
-    pub status: StatusCode,
-    pub headers: HeaderMap,
-    pub body: Vec<u8>,
-}
-
-/// Why a request failed.
-#[derive(Debug)]
-pub enum FetchError {
-    /// The host cannot be reached, with a short reason.
-    Unreachable(Message),
-    /// The response exceeds the limit.
-    TooLong,
-}
-
-/// Sends a request and reads the whole response. The caller must reject plain `http` where it is not allowed.
-pub async fn fetch(
-    method: &Method,
-    uri: &Uri,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Result<HttpResponse, FetchError> {
-    let (parts, body) = open(method, uri, headers, body).await?.into_parts();
-    let body = read_body(body, MAX_BYTES).await.map_err(|error| {
-        if error.is::<http_body_util::LengthLimitError>() {
-            FetchError::TooLong
-        } else {
-            FetchError::Unreachable(error.to_string().into())
-        }
-    })?;
-    Ok(HttpResponse {
-        status: parts.status,
-        headers: parts.headers,
-        body: body.into(),
-    })
-}
-
-/// Like [`fetch`], but leaves the body for the caller to stream.
+/// Sends a request, and leaves the body for the caller to read. The caller must reject plain `http` where it is not allowed.
 pub async fn open(
     method: &Method,
     uri: &Uri,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Response<Incoming>, FetchError> {
-    let proxy = proxy::for_host(host_and_port(uri).0).map_err(FetchError::Unreachable)?;
+) -> Result<Response<Incoming>, Message> {
+    let proxy = proxy::for_host(host_and_port(uri).0)?;
     send(host_and_port(uri), proxy.as_ref(), method, uri, headers, body).await
 }
 
@@ -81,7 +38,7 @@ pub async fn open_at(
     uri: &Uri,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Response<Incoming>, FetchError> {
+) -> Result<Response<Incoming>, Message> {
     send(addresses, None, method, uri, headers, body).await
 }
 
@@ -149,7 +106,7 @@ async fn send(
     uri: &Uri,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Response<Incoming>, FetchError> {
+) -> Result<Response<Incoming>, Message> {
     let trust = (uri.scheme_str() == Some("https")).then_some(Trust::System);
     // The proxy sees the request itself only if it is not encrypted.
     let forwarder = proxy.filter(|_| trust.is_none());
@@ -157,8 +114,8 @@ async fn send(
         Some(proxy) => proxy::connect(proxy, host_and_port(uri), trust).await,
         None => connect_at(addresses, host_and_port(uri).0, trust).await,
     };
-    let stream = stream.map_err(|error| FetchError::Unreachable(describe_error(&error)))?;
-    let unreachable = |error: hyper::Error| FetchError::Unreachable(error.to_string().into());
+    let stream = stream.map_err(|error| describe_error(&error))?;
+    let unreachable = |error: hyper::Error| Message::from(error.to_string());
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
         .map_err(unreachable)?;
@@ -171,7 +128,7 @@ async fn send(
         .uri(target)
         .header(header::USER_AGENT, concat!("bramble/", env!("CARGO_PKG_VERSION")))
         .body(Full::new(body))
-        .map_err(|error| FetchError::Unreachable(error.to_string().into()))?;
+        .map_err(|error| Message::from(error.to_string()))?;
     request.headers_mut().extend(headers);
     set_host_and_auth(uri, request.headers_mut());
     if let Some(Ok(value)) = forwarder
@@ -183,7 +140,7 @@ async fn send(
     let response = sender.send_request(request).await.map_err(unreachable)?;
     match forwarder {
         Some(proxy) if response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED => {
-            Err(FetchError::Unreachable(proxy::refusal(proxy, response.status())))
+            Err(proxy::refusal(proxy, response.status()))
         }
         _ => Ok(response),
     }

@@ -127,7 +127,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::{FetchError, send};
+    use crate::send;
 
     #[test]
     fn local_and_excluded_hosts_bypass_the_proxy() {
@@ -183,10 +183,7 @@ mod tests {
         let (received, outcome) = tokio::join!(serve, request);
         let outcome = outcome
             .map(|response| response.status().as_u16())
-            .map_err(|error| match error {
-                FetchError::Unreachable(reason) => reason.to_string(),
-                FetchError::TooLong => unreachable!(),
-            });
+            .map_err(|error| error.to_string());
         assert!(received.contains(&STANDARD.encode("anna:hunter2")), "{received}");
         (received, outcome)
     }

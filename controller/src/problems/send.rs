@@ -9,7 +9,6 @@ use api::{Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::{apps::names::portal_url, sealed::Sealed};
 use http::{HeaderMap, Method, Uri};
-use outbound::FetchError;
 use tokio::time::timeout;
 use transport::{Peer, read_body};
 
@@ -119,7 +118,7 @@ impl Problems {
 async fn request(method: Method, url: Uri, headers: HeaderMap, body: Bytes) -> Result<(), SendError> {
     let response = match timeout(TIME_LIMIT, Box::pin(outbound::open(&method, &url, headers, body))).await {
         Ok(Ok(response)) => response,
-        Ok(Err(FetchError::Unreachable(reason))) => {
+        Ok(Err(reason)) => {
             return Err(message!(
                 "problems.unreachable",
                 "the server cannot be reached: {reason}",
@@ -127,7 +126,7 @@ async fn request(method: Method, url: Uri, headers: HeaderMap, body: Bytes) -> R
             )
             .into());
         }
-        Ok(Err(FetchError::TooLong)) | Err(_) => {
+        Err(_) => {
             return Err(message!("problems.timeout", "the server did not respond in time").into());
         }
     };

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::{access::visibility::is_private_function, queue::QueuedCall};
 use gateway::Gateway;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
-use outbound::{FetchError, open, open_at, origin};
+use outbound::{open, open_at, origin};
 use tokio::time::{sleep, timeout};
 
 use super::{EGRESS_OWNER, Queue, callers::Callers, egress, requests::StoredRequest};
@@ -243,14 +243,9 @@ impl Queue {
                 open_at(&addresses, &Method::POST, &url, headers, body).await
             }
         };
-        response.map(|response| response.status()).map_err(|error| {
-            Failure::Temporary(match error {
-                FetchError::Unreachable(reason) => reason,
-                FetchError::TooLong => {
-                    message!("queue.callback-response-too-large", "the response is too large")
-                }
-            })
-        })
+        response
+            .map(|response| response.status())
+            .map_err(Failure::Temporary)
     }
 
     /// Delivers a result by queueing a call to another function. The original call is not repeated, even if the new one

@@ -24,7 +24,7 @@ use futures_util::TryStreamExt as _;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::BodyDataStream;
 use hyper::body::Incoming;
-use outbound::{FetchError, open};
+use outbound::open;
 use tokio::time::timeout;
 use transport::Client;
 
@@ -223,10 +223,7 @@ async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
         .await;
         let response =
             response.map_err(|_| failed(message!("updates.fetch-timeout", "no response within a minute")))?;
-        let response = response.map_err(|error| match error {
-            FetchError::Unreachable(reason) => failed(reason),
-            FetchError::TooLong => failed(message!("updates.fetch-too-large", "the response is too large")),
-        })?;
+        let response = response.map_err(failed)?;
         if response.status().is_success() {
             return Ok(response);
         }

@@ -1,4 +1,4 @@
-//! Resolves image names at registries (OCI distribution, version 2). It makes a few small requests and never downloads a layer.
+//! Resolves image names at registries (OCI distribution, version 2). A look-up takes a few small requests.
 //!
 //! Docker Hub counts every GET of a manifest towards its low pull limit, but not HEAD. If the bramble already knows images from
 //! registries, a name is therefore tried with HEAD first. For a manifest list, only the list is fetched.
@@ -9,7 +9,8 @@
 //!   redirect    where redirects and passwords may go (pure)
 //! ```
 //!
-//! The controller decides when to look up a name. The agent's engine pulls the images.
+//! The controller decides when to look up a name. Docker pulls the images, and the agent downloads only the layers that
+//! Docker skips.
 
 mod challenge;
 mod manifest;
@@ -27,18 +28,23 @@ use api::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{HeaderMap, Method, Response, StatusCode, header};
+use hyper::body::{Body as _, Incoming};
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
+use transport::read_body;
 use url::{Origin, Url};
 
 use challenge::Challenge;
 use manifest::{Entry, Manifest};
 
-use crate::{FetchError, HttpResponse, fetch, retry_after};
+use crate::{open, retry_after};
 
 /// Time limit for a whole look-up. Even a slow school connection handles a few small requests in a fraction of this.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The size limit for a response other than a layer. Manifests and image configurations are only a few kilobytes.
+const MAX_BYTES: usize = 4 << 20;
 
 /// The maximum number of redirects. Registries redirect blob requests to a file store.
 const MAX_REDIRECTS: usize = 4;
@@ -159,22 +165,41 @@ pub async fn look_up(
     credentials: Option<&RegistryCredentials>,
     now: Timestamp,
 ) -> Result<ImageFacts, RegistryError> {
-    let mut lookup = Lookup {
-        reference,
-        credentials,
-        authorizations: HashMap::new(),
-    };
-    match timeout(LOOKUP_TIMEOUT, lookup.look_up(known, now)).await {
-        Ok(found) => found,
-        Err(_) => Err(lookup.unreachable(message!(
-            "images.registry-timeout",
-            "no response within {seconds} s",
-            seconds = LOOKUP_TIMEOUT.as_secs()
-        ))),
-    }
+    let mut lookup = Lookup::new(reference, credentials);
+    let found = timeout(LOOKUP_TIMEOUT, lookup.look_up(known, now)).await;
+    found.map_err(|_| lookup.timed_out())?
 }
 
-impl Lookup<'_> {
+/// Starts to download a layer from the repository of `reference`. Returns its size, and its unverified content.
+///
+/// # Errors
+/// [`RegistryError`], with a message for users.
+pub async fn open_layer(
+    reference: &Reference,
+    digest: &str,
+    credentials: Option<&RegistryCredentials>,
+) -> Result<(u64, Incoming), RegistryError> {
+    let mut lookup = Lookup::new(reference, credentials);
+    let response = timeout(LOOKUP_TIMEOUT, lookup.open_blob(digest)).await;
+    let layer = response.map_err(|_| lookup.timed_out())??.into_body();
+    let size = layer.size_hint().exact().ok_or_else(|| {
+        lookup.invalid_response(message!(
+            "images.registry-layer-without-size",
+            "it does not specify a layer's size"
+        ))
+    })?;
+    Ok((size, layer))
+}
+
+impl<'a> Lookup<'a> {
+    fn new(reference: &'a Reference, credentials: Option<&'a RegistryCredentials>) -> Self {
+        Self {
+            reference,
+            credentials,
+            authorizations: HashMap::new(),
+        }
+    }
+
     async fn look_up(
         &mut self,
         known: &[Arc<ImageFacts>],
@@ -192,39 +217,39 @@ impl Lookup<'_> {
             });
         }
         let response = self.request(&Method::GET, &path).await?;
-        let digest = sha256(&response.body);
+        let manifest = self.read(response).await?;
+        let digest = sha256(&manifest);
         if tag_or_digest.starts_with("sha256:") && tag_or_digest != digest {
             return Err(self.invalid_response(message!(
                 "images.registry-digest-mismatch",
                 "the image does not match the requested digest"
             )));
         }
-        let variants =
-            match Manifest::parse(&response.body).map_err(|reason| self.invalid_response(reason))? {
-                Manifest::Image { config, size_bytes } => {
-                    let bytes = self.blob(&config).await?;
-                    let platform =
-                        manifest::platform_of(&bytes).map_err(|reason| self.invalid_response(reason))?;
+        let variants = match Manifest::parse(&manifest).map_err(|reason| self.invalid_response(reason))? {
+            Manifest::Image { config, size_bytes } => {
+                let bytes = self.blob(&config).await?;
+                let platform =
+                    manifest::platform_of(&bytes).map_err(|reason| self.invalid_response(reason))?;
+                let variant = ImageVariant {
+                    ids: [config, digest.clone()].into(),
+                    size_bytes,
+                    ..ImageVariant::default()
+                };
+                [(platform, variant)].into()
+            }
+            Manifest::List(entries) => {
+                let variant = |entry: Entry| {
                     let variant = ImageVariant {
-                        ids: [config, digest.clone()].into(),
-                        size_bytes,
+                        ids: [entry.digest].into(),
                         ..ImageVariant::default()
                     };
-                    [(platform, variant)].into()
-                }
-                Manifest::List(entries) => {
-                    let variant = |entry: Entry| {
-                        let variant = ImageVariant {
-                            ids: [entry.digest].into(),
-                            ..ImageVariant::default()
-                        };
-                        (entry.platform, variant)
-                    };
-                    // Reverse the entries so that the first one wins if several have the same platform, as it does in
-                    // container engines.
-                    entries.into_iter().rev().map(variant).collect()
-                }
-            };
+                    (entry.platform, variant)
+                };
+                // Reverse the entries so that the first one wins if several have the same platform, as it does in
+                // container engines.
+                entries.into_iter().rev().map(variant).collect()
+            }
+        };
         Ok(ImageFacts {
             digest,
             source: ImageSource::Registry,
@@ -238,7 +263,10 @@ impl Lookup<'_> {
     async fn digest(&mut self, path: &str) -> Result<Option<String>, RegistryError> {
         match self.request(&Method::HEAD, path).await {
             Ok(response) => {
-                let digest = response.headers.get(DIGEST).and_then(|value| value.to_str().ok());
+                let digest = response
+                    .headers()
+                    .get(DIGEST)
+                    .and_then(|value| value.to_str().ok());
                 Ok(digest.map(str::to_owned))
             }
             Err(RegistryError::InvalidResponse { .. }) => Ok(None),
@@ -246,21 +274,26 @@ impl Lookup<'_> {
         }
     }
 
-    async fn blob(&mut self, digest: &str) -> Result<Vec<u8>, RegistryError> {
+    async fn open_blob(&mut self, digest: &str) -> Result<Response<Incoming>, RegistryError> {
         let path = format!("/v2/{}/blobs/{digest}", self.reference.repository());
-        let response = self.request(&Method::GET, &path).await?;
-        if sha256(&response.body) != digest {
+        self.request(&Method::GET, &path).await
+    }
+
+    async fn blob(&mut self, digest: &str) -> Result<Bytes, RegistryError> {
+        let response = self.open_blob(digest).await?;
+        let bytes = self.read(response).await?;
+        if sha256(&bytes) != digest {
             return Err(self.invalid_response(message!(
                 "images.registry-config-damaged",
                 "the image's configuration is damaged"
             )));
         }
-        Ok(response.body)
+        Ok(bytes)
     }
 
     /// Requests `path`, follows redirects, and authenticates to each server that requires it. The user's credentials
     /// are used only if the registry itself asks for them. Other servers are accessed anonymously.
-    async fn request(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
+    async fn request(&mut self, method: &Method, path: &str) -> Result<Response<Incoming>, RegistryError> {
         let mut url = self.url(path)?;
         let registry_origin = url.origin();
         let mut redirects = 0;
@@ -269,12 +302,12 @@ impl Lookup<'_> {
             let origin = url.origin();
             let authorization = self.authorizations.get(&origin).map(String::as_str);
             let response = self.fetch(method, &url, ACCEPTED, authorization).await?;
-            let refusal = match response.status {
+            let refusal = match response.status() {
                 StatusCode::OK => return Ok(response),
                 StatusCode::UNAUTHORIZED if !challenged => {
                     challenged = true;
                     let credentials = self.credentials.filter(|_| origin == registry_origin);
-                    match self.authorize(&url, &response.headers, credentials).await {
+                    match self.authorize(&url, response.headers(), credentials).await {
                         Ok(authorization) => {
                             self.authorizations.insert(origin, authorization);
                             continue;
@@ -285,10 +318,10 @@ impl Lookup<'_> {
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
                     challenged = false;
-                    url = self.redirect_target(&url, &response.headers)?;
+                    url = self.redirect_target(&url, response.headers())?;
                     continue;
                 }
-                status => self.status_error(status, &response.headers),
+                status => self.status_error(status, response.headers()),
             };
             return Err(match refusal {
                 RegistryError::Denied { .. } if origin != registry_origin => RegistryError::Denied {
@@ -378,9 +411,9 @@ impl Lookup<'_> {
         loop {
             let basic = basic.filter(|_| url.origin() == realm);
             let response = self.fetch(&Method::GET, &url, "*/*", basic).await?;
-            match response.status {
+            match response.status() {
                 StatusCode::OK => {
-                    return challenge::token(&response.body).ok_or_else(|| {
+                    return challenge::token(&self.read(response).await?).ok_or_else(|| {
                         self.invalid_response(message!(
                             "images.registry-token-invalid",
                             "its token is not valid"
@@ -389,9 +422,9 @@ impl Lookup<'_> {
                 }
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
-                    url = self.redirect_target(&url, &response.headers)?;
+                    url = self.redirect_target(&url, response.headers())?;
                 }
-                status => return Err(self.status_error(status, &response.headers)),
+                status => return Err(self.status_error(status, response.headers())),
             }
         }
     }
@@ -402,7 +435,7 @@ impl Lookup<'_> {
         url: &Url,
         accept: &'static str,
         authorization: Option<&str>,
-    ) -> Result<HttpResponse, RegistryError> {
+    ) -> Result<Response<Incoming>, RegistryError> {
         let uri = url.as_str().parse();
         let uri = uri.map_err(|_| {
             self.invalid_response(message!(
@@ -416,14 +449,29 @@ impl Lookup<'_> {
             value.set_sensitive(true);
             headers.insert(header::AUTHORIZATION, value);
         }
-        let response = fetch(method, &uri, headers, Bytes::new()).await;
-        response.map_err(|error| match error {
-            FetchError::Unreachable(reason) => self.unreachable(reason),
-            FetchError::TooLong => self.invalid_response(message!(
-                "images.registry-response-too-large",
-                "the response is too large for a manifest"
-            )),
+        let response = open(method, &uri, headers, Bytes::new()).await;
+        response.map_err(|reason| self.unreachable(reason))
+    }
+
+    async fn read(&self, response: Response<Incoming>) -> Result<Bytes, RegistryError> {
+        read_body(response.into_body(), MAX_BYTES).await.map_err(|error| {
+            if error.is::<http_body_util::LengthLimitError>() {
+                self.invalid_response(message!(
+                    "images.registry-response-too-large",
+                    "the response is too large for a manifest"
+                ))
+            } else {
+                self.unreachable(error.to_string().into())
+            }
         })
+    }
+
+    fn timed_out(&self) -> RegistryError {
+        self.unreachable(message!(
+            "images.registry-timeout",
+            "no response within {seconds} s",
+            seconds = LOOKUP_TIMEOUT.as_secs()
+        ))
     }
 
     fn registry(&self) -> String {

@@ -185,6 +185,25 @@ async fn manifest_list_provides_all_platforms_in_one_request() {
 }
 
 #[tokio::test]
+async fn layer_is_downloaded_with_a_token_and_through_a_redirect() {
+    let registry = registry(AuthMode::Token).await;
+    let reference = format!("{}/team/hello:1", registry.address).parse().unwrap();
+    let digest = sha256(&registry.config);
+    let refused = open_layer(&reference, &digest, None).await;
+    assert!(
+        matches!(refused, Err(RegistryError::Denied { .. })),
+        "{refused:?}"
+    );
+    let credentials = RegistryCredentials {
+        username: "ada".to_owned(),
+        password: "lovelace".to_owned(),
+    };
+    let (size, layer) = open_layer(&reference, &digest, Some(&credentials)).await.unwrap();
+    assert_eq!(size, registry.config.len() as u64);
+    assert_eq!(read_body(layer, MAX_BYTES).await.unwrap(), registry.config);
+}
+
+#[tokio::test]
 async fn a_known_image_is_checked_without_a_download() {
     let registry = registry(AuthMode::Token).await;
     let password = Some("lovelace");

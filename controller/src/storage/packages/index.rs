@@ -6,7 +6,6 @@ use bytes::Bytes;
 use cluster::{State, packages::Index};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use hyper::body::Incoming;
-use outbound::FetchError;
 use tokio::time::timeout;
 use url::Url;
 
@@ -160,7 +159,7 @@ impl Indexes {
             .await
             {
                 Ok(Ok(response)) => response,
-                Ok(Err(FetchError::Unreachable(reason))) => return Err(unreachable(&url, reason)),
+                Ok(Err(reason)) => return Err(unreachable(&url, reason)),
                 _ => {
                     return Err(unreachable(
                         &url,
