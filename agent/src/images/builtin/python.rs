@@ -193,6 +193,23 @@ mod tests {
     }
 
     #[test]
+    fn interpreters_own_time_zones_are_included() {
+        let zones = tempfile::tempdir().unwrap();
+        let like_conda = format!(
+            "import sysconfig\nsysconfig.get_config_vars()['TZPATH'] = '/nonexistent:{}'\n",
+            zones.path().display()
+        );
+        let script = like_conda + include_str!("python.py");
+        let output = Command::new("python3")
+            .args(["-I", "-S", "-c", &script])
+            .args(EXCLUDED)
+            .output();
+        let needs = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+        let python = collect_files(&needs).unwrap();
+        assert!(python.files.iter().any(|file| file == zones.path()), "{python:?}");
+    }
+
+    #[test]
     fn patching_a_library_changes_the_version_hash() {
         let folder = tempfile::tempdir().unwrap();
         let library = folder.path().join("libssl.so.3");
