@@ -9,6 +9,7 @@ mod layers;
 mod marks;
 pub(super) mod pages;
 pub(super) mod pinned;
+mod repair;
 
 use std::{
     collections::{BTreeSet, HashMap},

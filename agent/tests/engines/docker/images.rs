@@ -191,7 +191,7 @@ async fn copy_of(world: &World, content: &str) -> Option<HeldImage> {
 
 /// The lock that makes the tests that copy images run one at a time. Otherwise one test could remove another test's
 /// image as unused.
-const COPY_LOCK: &str = "docker-copies";
+pub(crate) const COPY_LOCK: &str = "docker-copies";
 
 #[test]
 fn disk_cleanup_removes_a_copied_image_only_if_it_is_unused() {

@@ -11,6 +11,7 @@ mod networks;
 mod output;
 mod registry;
 mod root;
+mod shared_layers;
 mod sleeping;
 mod world;
 

@@ -1,6 +1,6 @@
 //! A minimal image registry. It listens on loopback, where Docker allows plain HTTP.
 
-use std::{convert::Infallible, io::Read, net::SocketAddr, sync::Arc};
+use std::{collections::BTreeMap, convert::Infallible, io::Read, net::SocketAddr, sync::Arc};
 
 use agent::images::builtin::{Archive, Builtins};
 use api::text::hex;
@@ -12,18 +12,32 @@ use hyper_util::rt::TokioIo;
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 
-const MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
-const LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
+pub(crate) const MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
+pub(crate) const LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
+
+/// Content with its media type.
+type Blob = (Bytes, &'static str);
 
 struct Blobs {
-    config: Bytes,
-    layer: Bytes,
-    manifest: Bytes,
-    /// An image for a CPU architecture that no node has.
-    foreign: Bytes,
+    all: Vec<Blob>,
+    /// The request path of each tag, with its manifest's digest.
+    tags: Vec<(&'static str, String)>,
 }
 
-fn digest(bytes: &[u8]) -> String {
+/// Unpacks a tar archive.
+pub(crate) fn files_in(archive: &[u8]) -> BTreeMap<String, Bytes> {
+    let mut files = BTreeMap::new();
+    for entry in tar::Archive::new(archive).entries().unwrap() {
+        let mut entry = entry.unwrap();
+        let name = entry.path().unwrap().display().to_string();
+        let mut bytes = Vec::new();
+        entry.read_to_end(&mut bytes).unwrap();
+        files.insert(name, Bytes::from(bytes));
+    }
+    files
+}
+
+pub(crate) fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
@@ -36,14 +50,7 @@ pub(crate) async fn start() -> SocketAddr {
         .unwrap()
         .write(&mut archive)
         .unwrap();
-    let mut files = std::collections::BTreeMap::new();
-    for entry in tar::Archive::new(archive.as_slice()).entries().unwrap() {
-        let mut entry = entry.unwrap();
-        let name = entry.path().unwrap().display().to_string();
-        let mut bytes = Vec::new();
-        entry.read_to_end(&mut bytes).unwrap();
-        files.insert(name, Bytes::from(bytes));
-    }
+    let files = files_in(&archive);
     let index: serde_json::Value = serde_json::from_slice(&files["manifest.json"]).unwrap();
     let name = |pointer: &str| index.pointer(pointer).unwrap().as_str().unwrap();
     let (config, layer) = (
@@ -75,12 +82,24 @@ pub(crate) async fn start() -> SocketAddr {
             "platform": {"os": "linux", "architecture": "s390x"},
         }],
     });
-    let stored = Arc::new(Blobs {
-        config,
-        layer,
-        manifest,
-        foreign: Bytes::from(foreign.to_string()),
-    });
+    let foreign = Bytes::from(foreign.to_string());
+    let tags = vec![
+        ("/v2/team/env/manifests/1", digest(&manifest)),
+        ("/v2/team/foreign/manifests/1", digest(&foreign)),
+    ];
+    let binary = "application/octet-stream";
+    let all = vec![
+        (config, binary),
+        (layer, binary),
+        (manifest, MANIFEST),
+        (foreign, LIST),
+    ];
+    serve(all, tags).await
+}
+
+/// Starts a registry in which every repository has `all` blobs and manifests.
+pub(crate) async fn serve(all: Vec<Blob>, tags: Vec<(&'static str, String)>) -> SocketAddr {
+    let stored = Arc::new(Blobs { all, tags });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -98,21 +117,15 @@ pub(crate) async fn start() -> SocketAddr {
 
 impl Blobs {
     fn respond(&self, path: &str) -> Response<Full<Bytes>> {
-        let by_digest = |wanted: &str| {
-            [&self.config, &self.layer, &self.manifest]
-                .into_iter()
-                .find(|b| digest(b) == wanted)
-        };
+        let tag = self.tags.iter().find(|(tag, _)| *tag == path);
+        let wanted = tag.map_or(path, |(_, digest)| digest);
         let found = match path {
             "/v2/" => Some((Bytes::from_static(b"{}"), "application/json")),
-            "/v2/team/env/manifests/1" => Some((self.manifest.clone(), MANIFEST)),
-            "/v2/team/foreign/manifests/1" => Some((self.foreign.clone(), LIST)),
-            path if path.ends_with(&digest(&self.foreign)) => Some((self.foreign.clone(), LIST)),
-            path if path.contains("/manifests/sha256:") => {
-                by_digest(path.rsplit('/').next().unwrap()).map(|bytes| (bytes.clone(), MANIFEST))
-            }
-            path => by_digest(path.rsplit('/').next().unwrap())
-                .map(|bytes| (bytes.clone(), "application/octet-stream")),
+            _ => self
+                .all
+                .iter()
+                .find(|(bytes, _)| wanted.ends_with(&digest(bytes)))
+                .cloned(),
         };
         let response = Response::builder();
         match found {

@@ -23,7 +23,7 @@ const FLOORS: [u64; 3] = [CARD_RESERVE / 4 * 3, CARD_RESERVE / 4, CARD_RESERVE /
 pub(super) struct ImageDisk {
     /// The folders that may hold the images. The first one that exists does.
     folders: Vec<PathBuf>,
-    uses_containerd: bool,
+    pub(super) uses_containerd: bool,
 }
 
 impl ImageDisk {

@@ -76,7 +76,7 @@ impl DockerImageStore {
     }
 
     /// Exports the image `id` as an archive that does not include the image's names.
-    fn archive(docker: &Docker, id: &str) -> Bytestream {
+    pub(super) fn archive(docker: &Docker, id: &str) -> Bytestream {
         // The stream borrows from the connection, so both move into a separate task.
         let (docker, id) = (docker.clone(), id.to_owned());
         let (sender, receiver) = mpsc::channel::<Result<Bytes, BoxError>>(BUFFERED_CHUNKS);

@@ -1,7 +1,7 @@
 //! Detects images that can run but cannot be exported.
 //!
-//! When containerd's store pulls an image, it skips the layers that it has already unpacked from another source
-//! (<https://github.com/moby/moby/issues/49784>). An export then omits them without an error.
+//! [`super::repair`] completes an image after its pull. This check covers images that were pulled in another way, and
+//! those whose repair failed.
 
 use api::{Message, functions::images::HeldImage, message};
 use bollard::{

@@ -126,7 +126,7 @@ impl Images {
             }
         }
         let id = disk
-            .watch(Box::pin(self.pull(docker, requested, progress)))
+            .watch(Box::pin(self.pull(docker, &disk, requested, progress)))
             .await
             .map_err(EngineError::NoRoom)?
             .map_err(|error| match (error, copy_error) {
@@ -138,9 +138,6 @@ impl Images {
                 )),
                 (other, _) => other,
             })?;
-        mark(docker, &id, ImageOrigin::Fetched)
-            .await
-            .map_err(|error| failed(message!("engine.tag-image", "failed to tag the image"), error))?;
         self.by_id(docker, &id).await
     }
 
@@ -262,6 +259,7 @@ impl Images {
     async fn pull(
         &self,
         docker: &Docker,
+        disk: &ImageDisk,
         requested: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<String, EngineError> {
@@ -286,16 +284,13 @@ impl Images {
         if variant != best {
             options = options.platform(&text);
         }
-        let credentials = self
-            .sources
-            .credentials(image, requested.function)
-            .await
-            .map(|login| DockerCredentials {
-                username: Some(login.username),
-                password: Some(login.password),
-                serveraddress: Some(reference.registry().to_owned()),
-                ..DockerCredentials::default()
-            });
+        let login = self.sources.credentials(image, requested.function).await;
+        let credentials = login.clone().map(|login| DockerCredentials {
+            username: Some(login.username),
+            password: Some(login.password),
+            serveraddress: Some(reference.registry().to_owned()),
+            ..DockerCredentials::default()
+        });
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
         let mut meter = PullProgress::default();
         while let Some(message) = pulling.next().await {
@@ -311,13 +306,32 @@ impl Images {
             }
         }
         let found = inspect(docker, &pinned_name).await?;
-        found.and_then(|image| image.id).ok_or_else(|| {
+        let id = found.and_then(|image| image.id).ok_or_else(|| {
             EngineError::Refused(message!(
                 "images.removed-after-pull",
                 "image `{image}` was removed right after it was pulled; retrying",
                 image
             ))
-        })
+        })?;
+        // Mark the image first, so that it can be cleaned up even if its repair is interrupted.
+        mark(docker, &id, ImageOrigin::Fetched)
+            .await
+            .map_err(|error| failed(message!("engine.tag-image", "failed to tag the image"), error))?;
+        if disk.uses_containerd
+            && let Err(error) = self.image_store.repair(&id, &reference, login.as_ref()).await
+        {
+            warn!(image, %error, "failed to add the layers that Docker skipped");
+            // If Docker lists the incomplete image, it can at least run on this node.
+            if self.by_id(docker, &id).await.is_err() {
+                return Err(EngineError::Refused(message!(
+                    "images.layers-missing",
+                    "failed to download some layers of image `{image}`: {error}; if this continues, upload it with `bramble image push`",
+                    image,
+                    error
+                )));
+            }
+        }
+        Ok(id)
     }
 }
 
