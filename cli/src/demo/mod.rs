@@ -333,7 +333,7 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
 /// Whether every node that is plugged in reaches the leader.
 async fn all_reach_leader(nodes: &[VirtualPi]) -> bool {
     for node in nodes.iter().filter(|node| !node.folder.is_unplugged()) {
-        let Ok(client) = ApiClient::new(&format!("http://{}", node.http), USER, "") else {
+        let Ok(client) = ApiClient::anonymous(&format!("http://{}", node.http)) else {
             return false;
         };
         let response = client.send(http::Method::GET, "/api/v1/leader", "").await;

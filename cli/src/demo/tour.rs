@@ -161,12 +161,11 @@ impl Tour<'_> {
         }
     }
 
+    /// Calls the function as `curl` would, on a new connection. An existing one might lead to the unplugged Pi.
     async fn invoke(&self) -> Result<()> {
+        let client = ApiClient::anonymous(self.portal)?;
         let started = Instant::now();
-        let response = self
-            .client
-            .send(Method::POST, "/function/sh", "elbmarb olleh")
-            .await?;
+        let response = client.send(Method::POST, "/function/sh", "elbmarb olleh").await?;
         if !response.status.is_success() {
             bail!(
                 "the function returned {}: {}",
@@ -208,5 +207,41 @@ impl Tour<'_> {
         Ok(nodes
             .iter()
             .find(|node| !is_leader(&node.name) && function.placements.iter().any(|p| p.node == node.name)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpStream},
+    };
+
+    use super::*;
+
+    /// Imitates a Pi that responds once and is then unplugged. The client notices only when it sends another request.
+    async fn respond_once(mut stream: TcpStream) {
+        let mut request = Vec::new();
+        while !request.ends_with(b"olleh") {
+            request.push(stream.read_u8().await.unwrap());
+        }
+        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+        stream.write_all(response).await.unwrap();
+        _ = stream.read_u8().await;
+    }
+
+    #[tokio::test]
+    async fn invocation_does_not_use_a_connection_to_an_unplugged_pi() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let portal = &format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(respond_once(stream));
+            }
+        });
+        let client = &ApiClient::new(portal, "admin", "secret").unwrap();
+        let tour = Tour { client, portal };
+        tour.invoke().await.unwrap();
+        tour.invoke().await.unwrap();
     }
 }

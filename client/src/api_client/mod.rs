@@ -178,6 +178,14 @@ impl ApiClient {
         Self::with_token(base, Some(&token), Trust::System)
     }
 
+    /// Creates a client for `base` that sends no credentials.
+    ///
+    /// # Errors
+    /// The same as for [`Self::new`].
+    pub fn anonymous(base: &str) -> Result<Self, ClientError> {
+        Self::with_token(base, None, Trust::System)
+    }
+
     /// Creates a client for `base`. `token` is `user:password` in base64, or `None` for anonymous requests.
     ///
     /// # Errors

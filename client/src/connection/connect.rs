@@ -354,7 +354,7 @@ pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
     for _ in 0..MAX_REDIRECTS {
         let failure = |error| Failure::from_client_error(error, &url, false);
         let (base, path) = split(&url)?;
-        let client = ApiClient::with_token(base, None, Trust::System).map_err(failure)?;
+        let client = ApiClient::anonymous(base).map_err(failure)?;
         let response = client
             .send_with(
                 Method::GET,
