@@ -20,7 +20,7 @@ use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_util::io::{StreamReader, SyncIoBridge};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::image_store::DockerImageStore;
 use crate::images::{Bytestream, body_stream};
@@ -76,6 +76,7 @@ impl DockerImageStore {
         // An error proves nothing: Docker stores the layer, and then complains that the archive has no image.
         let result = self.load(docker, archive).await;
         if path.ends_with(&hex(&hash.lock().finalize_reset())) {
+            debug!(path, ?result, "passed a layer to Docker");
             return Ok(());
         }
         warn!(path, ?result, "a layer did not arrive intact");
