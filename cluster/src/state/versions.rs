@@ -19,13 +19,15 @@ pub enum Release {
     V0_7,
     /// Adds the `.local` name, data files, and app updates that can be rolled back.
     V0_8,
-    /// The release in development.
+    /// Adds replacing a Pi, earlier copies and files, an app's extra names, and the cache of sleeping replicas.
     V0_9,
+    /// The release in development.
+    V0_10,
 }
 
 impl Release {
     /// The release of this program.
-    pub(crate) const CURRENT: Self = Self::V0_9;
+    pub(crate) const CURRENT: Self = Self::V0_10;
 
     /// Returns the latest release that a node with this version fully supports.
     pub fn of(version: &str) -> Self {
@@ -35,7 +37,8 @@ impl Release {
             (0, 6) => Self::V0_6,
             (0, 7) => Self::V0_7,
             (0, 8) => Self::V0_8,
-            _ => Self::V0_9,
+            (0, 9) => Self::V0_9,
+            _ => Self::V0_10,
         }
     }
 
@@ -56,6 +59,7 @@ impl Release {
             Self::V0_7 => 2,
             Self::V0_8 => 3,
             Self::V0_9 => 4,
+            Self::V0_10 => 5,
         }
     }
 
@@ -66,6 +70,7 @@ impl Release {
             Self::V0_7 => 6,
             Self::V0_8 => 7,
             Self::V0_9 => 8,
+            Self::V0_10 => 9,
         }
     }
 }
@@ -155,6 +160,7 @@ mod tests {
         assert_eq!(Release::of("0.6.2"), Release::V0_6);
         assert_eq!(Release::of("0.7.0"), Release::V0_7);
         assert_eq!(Release::of("0.8.1"), Release::V0_8);
+        assert_eq!(Release::of("0.9.0"), Release::V0_9);
         for new in ["0.10.3", "1.0.0", env!("CARGO_PKG_VERSION")] {
             assert_eq!(Release::of(new), Release::CURRENT, "{new}");
         }
