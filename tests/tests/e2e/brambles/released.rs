@@ -2,7 +2,7 @@
 //!
 //! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and
 //! passwords. The JSON file beside it records the responses of the 0.6 API for that data, without the values that
-//! change at run time. These files never change. The 0.7 and 0.8 data extend the 0.6 data, and use its JSON file.
+//! change at run time. These files never change. Later releases' data extends the 0.6 data, and uses its JSON file.
 
 use std::{fs, path::Path, process::Command};
 
@@ -30,9 +30,9 @@ fn unpack(release: &str) -> (TempDir, Value) {
     (folder, serde_json::from_slice(&record).unwrap())
 }
 
-fn start(folder: &Path) -> Demo {
+fn start(folder: &Path, engine: &'static str) -> Demo {
     let demo = Demo::builder().data(&folder.join("data"));
-    demo.nodes(4).controllers(3).engine("process").start()
+    demo.nodes(4).controllers(3).engine(engine).start()
 }
 
 /// Returns whether `actual` has everything that `expected` has, apart from the `ignored` fields. Objects may have gained
@@ -125,7 +125,7 @@ fn data_from_version_0_1_opens_without_loss() {
     // /run.
     let _lock = fixtures::lock("released-4e2c220");
     let (folder, record) = unpack("4e2c220");
-    let demo = start(folder.path());
+    let demo = start(folder.path(), "process");
     assert_responses(&demo, &record, &[]);
     assert_events(&demo, &record);
     assert_eq!(call(&demo, "shout", "hello"), "HELLO");
@@ -136,7 +136,7 @@ fn data_from_version_0_1_opens_without_loss() {
 fn data_from_version_0_6_opens_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("869adf19");
-    let demo = start(folder.path());
+    let demo = start(folder.path(), "process");
     assert_responses(&demo, &record, &[]);
     assert_events(&demo, &record);
     demo.wait("the stored number of calls", || {
@@ -204,8 +204,7 @@ fn data_from_version_0_7_opens_without_loss() {
     // Take the same lock as the 0.6 test, because both archives have the same node ids. The app also uses a fixed port.
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("982c826a");
-    let demo = Demo::builder().data(&folder.path().join("data"));
-    let demo = demo.nodes(4).controllers(3).engine("docker").start();
+    let demo = start(folder.path(), "docker");
     assert_responses(&demo, &record, &[FUNCTIONS]);
     assert_contents_of_0_7_work(&demo);
 }
@@ -276,14 +275,17 @@ fn assert_contents_of_0_8_work(demo: &Demo) {
 fn data_from_version_0_8_opens_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("e162c446");
-    let demo = Demo::builder().data(&folder.path().join("data"));
-    let demo = demo.nodes(4).controllers(3).engine("docker").start();
+    let demo = start(folder.path(), "docker");
     assert_responses(&demo, &record, &EXTENDED_IN_0_8);
     assert_contents_of_0_8_work(&demo);
 
     // Rolling back needs the images, so check only that the earlier copy is offered and intact.
     let app = demo.client().get("/api/v1/apps/notes").json();
     assert_eq!(app["updates"]["rollback"]["volumes"], "1.142", "{app}");
+    assert_earlier_copy_is_intact(&demo);
+}
+
+fn assert_earlier_copy_is_intact(demo: &Demo) {
     let copy = "apps/fc04d2fe24e938f4f74959e9cc56cf58/notes-1.142/volumes/data/version";
     assert_eq!(
         fs::read_to_string(demo.node_file("pi-3b-d271", copy)).unwrap(),
@@ -299,4 +301,45 @@ fn backup_from_version_0_8_is_restored_without_loss() {
     restore(&demo, &folder.path().join("e162c446.bramble"));
     assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
     assert_contents_of_0_8_work(&demo);
+}
+
+/// Checks the earlier files, chosen port and extra name from version 0.9. They are in both the data folder and the backup.
+fn assert_contents_of_0_9_work(demo: &Demo) {
+    assert_contents_of_0_8_work(demo);
+    let admin = demo.client();
+
+    let earlier = "/api/v1/functions/openfaas-fn/diary/earlier-files";
+    let sets = admin.get(earlier).json()["sets"].take();
+    let set = json!([{"by": "admin", "cause": "restore"}]);
+    assert!(includes(&sets, &set, &[]), "{sets}");
+    let file = admin.get(&format!("{earlier}/{}/files/diary.txt", sets[0]["id"]));
+    assert_eq!(file.text(), "sunday\n");
+
+    let names = admin.get("/api/v1/apps/broker/names").json();
+    assert_eq!(names["port"], json!({"service": "mosquitto", "target": 1883}));
+    assert_eq!(names["extra"], json!(["broker.home.arpa"]));
+}
+
+#[test]
+fn data_from_version_0_9_opens_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("cc369997");
+    let demo = start(folder.path(), "docker");
+    assert_responses(&demo, &record, &EXTENDED_IN_0_8);
+    assert_contents_of_0_9_work(&demo);
+
+    let copies = demo.client().get("/api/v1/apps/notes").json()["updates"]["copies"].take();
+    let copy = json!([{"id": "1.142", "reason": {"text": "Replaced by an earlier copy"}}]);
+    assert!(includes(&copies, &copy, &[]), "{copies}");
+    assert_earlier_copy_is_intact(&demo);
+}
+
+#[test]
+fn backup_from_version_0_9_is_restored_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("cc369997");
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    restore(&demo, &folder.path().join("cc369997.bramble"));
+    assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
+    assert_contents_of_0_9_work(&demo);
 }
