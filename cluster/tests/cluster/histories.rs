@@ -444,6 +444,82 @@ fn the_next_plan_drains_the_excess_of_overlapping_plans() {
     assert_eq!(staying(&history), Memory::from_mib(200));
 }
 
+/// Returns a Pi with 663 MiB for replicas, and these functions: `f0` has five reserved replicas and an update to 290 MiB
+/// that no plan has begun, and the pupil's `f3` has two cached replicas of 11 MiB.
+fn before_an_update_that_cannot_finish() -> History {
+    let put = |function, mib| Event::Put {
+        function,
+        mib,
+        min: None,
+    };
+    let mut history = History::new();
+    history.run(Event::Admit { node: 0, mib: 863 });
+    let capacity = capacity::for_replicas(&history.state.node(node_id(0)).unwrap().facts);
+    assert_eq!(capacity.memory, Memory::from_mib(663));
+    for (function, mib, replicas) in [(0, 21, 5), (3, 11, 2)] {
+        history.run(put(function, mib));
+        history.run(Event::Scale { function, replicas });
+    }
+    history.settle();
+    history.run(put(0, 290));
+    history
+}
+
+/// Returns the memory of each replica of `function` that is not draining, in MiB.
+fn sizes(history: &History, function: u8) -> Vec<u64> {
+    let name = function_name(function);
+    let function = history.state.function(&name).unwrap();
+    let replicas = history.state.replicas_of(&name).map(|(_, replica)| replica);
+    replicas
+        .filter(|replica| !replica.is_draining())
+        .map(|replica| {
+            function
+                .spec_of(replica.version)
+                .unwrap()
+                .memory_request()
+                .bytes()
+                >> 20
+        })
+        .collect()
+}
+
+#[test]
+fn old_replicas_of_a_stalled_update_count_against_the_cache() {
+    let mut history = before_an_update_that_cannot_finish();
+    history.settle();
+    history.check_settled();
+    assert_eq!(sizes(&history, 0), [21, 21, 21, 290, 290]);
+    assert_eq!(sizes(&history, 3), [11], "the cache has only 20 MiB");
+}
+
+#[test]
+fn old_replicas_count_against_the_cache_while_the_new_version_is_not_ready() {
+    // With the smaller size, the old and new replicas overlap beyond the capacity.
+    for mib in [863, 862] {
+        let mut history = before_an_update_that_cannot_finish();
+        history.run(Event::Put {
+            function: 0,
+            mib: 558,
+            min: None,
+        });
+        history.converge();
+        history.run(Event::Shrink { node: 0, mib });
+        history.converge();
+        assert_eq!(sizes(&history, 0), [21, 21, 21, 21, 21, 558]);
+        assert_eq!(
+            sizes(&history, 3),
+            [11],
+            "four old replicas and the new one leave room for one"
+        );
+
+        // The new replica fails, so the fifth old one stays too.
+        history.report(node_id(0), &[2, 2, 2, 2, 2, 2, 0], true);
+        history.converge();
+        assert_eq!(sizes(&history, 0), [21, 21, 21, 21, 21, 558]);
+        assert!(sizes(&history, 3).is_empty());
+    }
+}
+
 proptest! {
     #[test]
     fn every_history_preserves_the_invariants_and_settles(

@@ -27,8 +27,18 @@ pub(super) fn find(draft: &Draft<'_>, is_quick: bool) -> BTreeSet<ReplicaId> {
         .collect()
 }
 
-/// Fills `node` again, reservations first and oldest first, and returns the replicas that are left over. An old replica
-/// that runs alongside its replacement is ignored until the replacement is ready, and then comes last.
+/// The progress of the replicas that replace an older one on the same node.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Successors {
+    None,
+    Ready,
+    /// The older replica stays even if it does not fit, because the two versions may overlap.
+    NotReady,
+}
+
+/// Fills `node` again, reservations first and oldest first, and returns the replicas that are left over. A replica that
+/// is being replaced comes after the others of its sort. If it is surplus, it comes last, so that an update's brief
+/// overlap displaces nothing.
 fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaId> {
     let state = draft.state;
     let mut room = Room::new(state, node);
@@ -38,19 +48,18 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
         .filter(|(_, replica)| !replica.is_draining())
     {
         let footprint = capacity::footprint(state, replica);
-        let replaced = if footprint.is_leaving {
-            is_replaced(state, replica)
+        let successors = if footprint.is_leaving {
+            successors(state, replica)
         } else {
-            None
+            Successors::None
         };
-        if replaced != Some(false) {
-            replicas.push((replaced, id, replica, footprint));
-        }
+        replicas.push((successors, id, replica, footprint));
     }
-    replicas.sort_by_key(|(replaced, id, _, footprint)| {
+    replicas.sort_by_cached_key(|(successors, id, replica, footprint)| {
         (
-            *replaced,
+            *successors != Successors::None && is_surplus(state, *id, replica),
             room.caches(footprint) || footprint.request == Amounts::default(),
+            *successors,
             *id,
         )
     });
@@ -59,7 +68,7 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
     let mut unclaimed = room.cache_with(Amounts::default());
     let mut shared = unclaimed;
     let mut excess = Vec::new();
-    for (_, id, replica, footprint) in replicas {
+    for (successors, id, replica, footprint) in replicas {
         let stored = capacity::request_of(replica);
         let spec = state
             .function(&replica.function)
@@ -68,7 +77,7 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
         let is_stranded = unloadable.is_some_and(|spec| !capacity::request(spec).fits(shared));
         let overdraws =
             checks_stored && !stored.fits(unclaimed) && draft.residence(node, id) != Residence::Busy;
-        if !room.fits(&footprint) || is_stranded || overdraws {
+        if successors != Successors::NotReady && (!room.fits(&footprint) || is_stranded || overdraws) {
             excess.push(id);
             continue;
         }
@@ -81,15 +90,34 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
     excess
 }
 
-/// Whether the function's current version is ready on the same node as this older replica. Returns `None` if that node
-/// has no replica of the current version.
-fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
-    let current = state.function(&replica.function)?.version;
+/// Returns the progress of the function's current version on the node of this older replica.
+fn successors(state: &State, replica: &Replica) -> Successors {
+    let current = state.function(&replica.function).map(|function| function.version);
     let is_current = |other: &&Replica| {
-        other.function == replica.function && other.version == current && !other.is_draining()
+        other.function == replica.function && Some(other.version) == current && !other.is_draining()
     };
     let on_node = state.replicas_on(replica.node).map(|(_, other)| other);
     let mut newer = on_node.filter(is_current).peekable();
-    let has_newer = replica.version != current && newer.peek().is_some();
-    has_newer.then(|| newer.all(|other| other.phase == Phase::Ready))
+    if newer.peek().is_none() {
+        Successors::None
+    } else if newer.all(|other| other.phase == Phase::Ready) {
+        Successors::Ready
+    } else {
+        Successors::NotReady
+    }
+}
+
+/// Whether the function has enough replicas that are ready or starting, without this older one and without those that
+/// leave its node first.
+fn is_surplus(state: &State, id: ReplicaId, replica: &Replica) -> bool {
+    state.function(&replica.function).is_some_and(|function| {
+        let remains = |(other_id, other): &(ReplicaId, &Replica)| {
+            let leaves = other.node == replica.node && other.version != function.version && *other_id >= id;
+            let is_up = state
+                .node(other.node)
+                .is_some_and(|node| node.phase != NodePhase::Down);
+            !leaves && is_up && !other.is_draining() && other.phase != Phase::Failing
+        };
+        state.replicas_of(&replica.function).filter(remains).count() >= state.wanted(function) as usize
+    })
 }
