@@ -40,6 +40,9 @@ FILENAME ~ /\/left-out$/ { sub(/\t/, ": "); left_out[++left_out_count] = $0; nex
   reason_lines = 6
 }
 
+# A property's smallest case is long, and has already been printed.
+/^minimal failing input/ { reason_lines = 0 }
+
 # The start of each failure's message is repeated, because the end of the output is often all that CI shows.
 reason_lines {
   reason_lines = /<\/(failure|error)>|\/>$/ ? 0 : reason_lines - 1

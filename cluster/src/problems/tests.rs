@@ -195,7 +195,7 @@ fn repeated_outage_takes_longer_to_count_as_resolved() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
     fn flapping_problem_causes_only_a_few_notifications(present in 2..100_u64, absent in 2..110_u64) {

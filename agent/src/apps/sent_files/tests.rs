@@ -188,11 +188,6 @@ fn any_files(texts: [&'static str; 2]) -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
-
     #[test]
     fn retry_after_a_power_cut_at_any_step_gives_the_same_result(
         earlier in option::of((any_files(["1", "2"]), any_files(["live", ""]))),

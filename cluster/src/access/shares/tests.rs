@@ -286,7 +286,7 @@ fn calls_to_unknown_namespaces_share_one_queue_limit() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(30), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn saved_source_code_stays_within_its_own_namespace_share(

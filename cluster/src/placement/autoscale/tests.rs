@@ -227,7 +227,7 @@ fn labels_configure_the_scaling_policy() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
+    #![proptest_config(ProptestConfig::with_cases(50))]
 
     #[test]
     fn recommended_replica_count_rises_with_load_within_its_limits(

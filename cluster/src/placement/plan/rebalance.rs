@@ -306,7 +306,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
+        #![proptest_config(ProptestConfig::with_cases(50))]
 
         #[test]
         fn rebalancing_always_terminates(

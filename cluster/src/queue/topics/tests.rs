@@ -6,12 +6,7 @@ use std::{
 };
 
 use api::{FunctionName, Timestamp, queue::topic};
-use proptest::{
-    collection::vec,
-    prelude::*,
-    sample::select,
-    test_runner::{Config, RngSeed},
-};
+use proptest::{collection::vec, prelude::*, sample::select};
 
 use super::*;
 use crate::{
@@ -505,8 +500,6 @@ fn check_history(style: Style, events: Vec<Event>) {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(7), ..Config::default() })]
-
     #[test]
     fn every_message_runs_each_matching_function_exactly_once(
         identifiers: bool,
