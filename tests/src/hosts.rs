@@ -80,7 +80,7 @@ impl Lan {
         let address = Ipv4Addr::new(10, 77, 0, LAPTOP);
         let laptop = Laptop::new(Machine::start()?, address);
         let mut leases: Vec<u8> = (2..LAPTOP).collect();
-        fastrand::shuffle(&mut leases);
+        fastrand::Rng::with_seed(fixtures::seeds(1).start).shuffle(&mut leases);
         let lan = Self {
             hosts: Vec::new(),
             laptop,

@@ -16,7 +16,7 @@ mod scenarios;
 mod script;
 mod world;
 
-use std::{collections::BTreeMap, env, fmt::Write};
+use std::{collections::BTreeMap, fmt::Write};
 
 use world::World;
 
@@ -45,17 +45,12 @@ const EXPECTED: [&str; 18] = [
     "unused sandbox",
 ];
 
-fn number(variable: &str) -> Option<u64> {
-    env::var(variable).ok().map(|text| text.parse().unwrap())
-}
-
 #[test]
 fn invariants_hold_in_random_histories() {
-    let first = number("BRAMBLE_SIM_SEED");
-    let count = number("BRAMBLE_SIM_SEEDS").unwrap_or(first.map_or(SEEDS, |_| 1));
+    let seeds = fixtures::seeds(SEEDS);
     let mut failures: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let mut counts: BTreeMap<_, u32> = BTreeMap::new();
-    for seed in (0..count).map(|offset| first.unwrap_or(0) + offset) {
+    for seed in seeds.clone() {
         let outcome = World::run(random::script(seed));
         if let Some(violation) = outcome.violation {
             let line = format!("  seed {seed} {}", violation.details);
@@ -77,7 +72,7 @@ fn invariants_hold_in_random_histories() {
     );
     for event in EXPECTED {
         assert!(
-            count < SEEDS || counts.contains_key(event),
+            seeds.end - seeds.start < SEEDS || counts.contains_key(event),
             "no history has this event: {event}"
         );
     }

@@ -1,15 +1,12 @@
 //! Simulated Pis that are switched on together form exactly one bramble.
 
-use super::env_number;
 use tests::sim::founding::{Founded, Founding, FoundingBug, found};
 
 /// Returns the seeds to run: a quarter of `seeds` by default, or all of them if `BRAMBLE_SIM_SEEDS` is set.
 fn seed_range(seeds: u64) -> std::ops::Range<u64> {
-    0..if env_number("BRAMBLE_SIM_SEEDS").is_some() {
-        seeds
-    } else {
-        seeds.div_ceil(4)
-    }
+    let is_full = std::env::var_os("BRAMBLE_SIM_SEEDS").is_some();
+    let first = fixtures::seeds(seeds).start;
+    first..first + if is_full { seeds } else { seeds.div_ceil(4) }
 }
 
 /// Runs a scenario with each seed, and returns the results or the first violation.

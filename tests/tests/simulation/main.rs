@@ -4,22 +4,9 @@
 //! `BRAMBLE_SIM_SEEDS=1000 cargo test -p tests --test simulation` runs more seeds, as `make test-all` does.
 //! `BRAMBLE_SIM_SEED=17` repeats a single seed.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod founding;
 
 use tests::sim::{Bug, Scenario, Summary, Violation, run};
-
-fn env_number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().unwrap())
-}
-
-fn seeds(default_count: u64) -> std::ops::Range<u64> {
-    match env_number("BRAMBLE_SIM_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..env_number("BRAMBLE_SIM_SEEDS").unwrap_or(default_count),
-    }
-}
 
 /// Runs up to `seeds` simulations with `bug` injected, and returns the first invariant violation.
 fn first_violation(bug: Bug, seeds: u64) -> Option<Violation> {
@@ -29,7 +16,8 @@ fn first_violation(bug: Bug, seeds: u64) -> Option<Violation> {
 #[test]
 fn cluster_keeps_its_invariants_and_converges_despite_faults() {
     let mut total = Summary::default();
-    for seed in seeds(40) {
+    let seeds = fixtures::seeds(40);
+    for seed in seeds.clone() {
         let summary = run(&Scenario::new(seed)).unwrap_or_else(|violation| panic!("{violation}"));
         total.controller_crashes += summary.controller_crashes;
         total.node_crashes += summary.node_crashes;
@@ -45,7 +33,7 @@ fn cluster_keeps_its_invariants_and_converges_despite_faults() {
         total.settled_after_ms = total.settled_after_ms.max(summary.settled_after_ms);
     }
     println!("{total:?}");
-    if env_number("BRAMBLE_SIM_SEED").is_none() {
+    if seeds.count() > 1 {
         assert!(total.controller_crashes > 0 && total.node_crashes > 0 && total.lost_messages > 0);
         assert!(
             total.invocations > 0 && total.stale > 0 && total.scaled > 0 && total.sandboxes > 0,

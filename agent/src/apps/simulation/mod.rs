@@ -283,17 +283,16 @@ impl Simulation {
 
 #[test]
 fn app_invariants_hold_under_random_faults() {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    if let Some(seed) = number("BRAMBLE_SIM_SEED") {
-        return println!("{:?}", Simulation::run(seed, None).unwrap());
-    }
-    let seeds = number("BRAMBLE_SIM_SEEDS").unwrap_or(16);
+    let seeds = fixtures::seeds(16);
     let run = |seed| Simulation::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let mut events = BTreeMap::<_, u32>::new();
-    for id in (0..seeds).flat_map(run) {
+    for id in seeds.clone().flat_map(run) {
         *events.entry(id).or_default() += 1;
     }
     println!("{events:?}");
+    if seeds.count() == 1 {
+        return;
+    }
     for id in [
         "apps.moved",
         "apps.move-failed",

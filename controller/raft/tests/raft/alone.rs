@@ -312,7 +312,7 @@ async fn child_process_for_the_kill_test() {
 
 #[test]
 fn acknowledged_commands_survive_a_kill_at_any_moment() {
-    let seed = fastrand::u64(..);
+    let seed = fixtures::seeds(1).start;
     println!("seed {seed}");
     let mut random = fastrand::Rng::with_seed(seed);
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -52,11 +52,10 @@ fn run(copy_mib: u64, steps: &[Step]) -> Result<usize, String> {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a variable sets the number of seeds")]
 fn acknowledged_writes_stay_in_some_complete_copy() {
-    let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(24, |text| text.parse().unwrap());
+    let seeds = fixtures::seeds(24);
     let (mut thinned, mut violations) = (0, Vec::new());
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let mut rng = Rng::with_seed(seed);
         let (copy_mib, good_run) = (rng.choice([1, 1, 600]).unwrap(), rng.u32(2..6));
         let steps = Vec::from_iter((0..50).map(|_| random_step(&mut rng, good_run)));
@@ -66,7 +65,7 @@ fn acknowledged_writes_stay_in_some_complete_copy() {
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n"));
-    assert!(thinned > 0, "no history thinned out a copy");
+    assert!(thinned > 0 || seeds.count() == 1, "no history thinned out a copy");
 }
 
 #[test]
