@@ -3,7 +3,7 @@ name: Scheduled tests
 
 on:
   schedule:
-    - cron: "17 2 * * 1,4"
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions: {}
@@ -15,6 +15,8 @@ jobs:
       matrix:
         command:
           - scripts/test long
+          - scripts/test-all seeds
+          - SEEDS=2000 scripts/test-all simulation
           - scripts/test-all versions
           - scripts/test-all desktop
           - scripts/tool cargo-deny --locked check advisories
