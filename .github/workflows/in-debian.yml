@@ -50,7 +50,8 @@ jobs:
         env:
           COMMAND: ${{ inputs.command }}
         run: |
-          docker run --rm --init --privileged --cgroupns host --volume "$PWD:/bramble" --volume /tmp --workdir /bramble \
+          docker run --rm --init --privileged --cgroupns host --shm-size 2g \
+            --volume "$PWD:/bramble" --volume /tmp --workdir /bramble \
             --volume "$RUNNER_TEMP/cache/build:/cache" --env BRAMBLE_BUILD_CACHE=/cache \
             --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
             --env CI --env COMMAND rust:1.95.0-bookworm bash -ec '

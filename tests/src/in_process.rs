@@ -15,7 +15,8 @@ use std::{
     fs,
     net::SocketAddr,
     os::unix::fs::symlink,
-    path::PathBuf,
+    path::{Path, PathBuf},
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -126,6 +127,15 @@ impl Drop for Clients {
     }
 }
 
+/// Creates the folder for the nodes' cards. It is in memory if there is room, because every disk sync stalls all nodes.
+fn state_folder() -> tempfile::TempDir {
+    let memory = Path::new("/dev/shm");
+    // Nodes keep several hundred megabytes of a card free, and other tests fill the same file system.
+    let has_room = room::Space::at(memory).is_ok_and(|space| space.free >= 1 << 30);
+    let in_memory = has_room.then(|| tempfile::tempdir_in(memory).ok()).flatten();
+    in_memory.unwrap_or_else(|| tempfile::tempdir().unwrap())
+}
+
 impl Nodes {
     /// Creates `count` powered-off nodes, with `card` as their `bramble.toml`.
     pub fn new(count: usize, card: &str) -> Self {
@@ -146,14 +156,7 @@ impl Nodes {
             Arc::clone(&latency_ms),
             Arc::clone(&received),
         ));
-        // Prefer a folder in memory, because every disk sync stalls all nodes.
-        let memory = PathBuf::from("/dev/shm");
-        let folder = if memory.is_dir() {
-            tempfile::tempdir_in(memory)
-        } else {
-            tempfile::tempdir()
-        };
-        let folder = folder.unwrap();
+        let folder = state_folder();
         fs::write(folder.path().join("update.pub"), PUBLIC_KEY).unwrap();
         // Store program updates on disk, because `/dev/shm` may be mounted `noexec`.
         let versions = tempfile::tempdir().unwrap();
