@@ -66,7 +66,7 @@ pub(super) fn options(reader: &mut Reader, at: &Node, service: &mut Service) {
         match text.split_once([':', '=']).unwrap_or((text, "true")) {
             ("no-new-privileges", value @ ("true" | "false")) => service.no_new_privileges = value == "true",
             (_, "unconfined") => reader.unsafe_setting(item),
-            // SELinux is not in use.
+            // Containers have no SELinux labels.
             ("label", _) => reader.no_effect(item),
             // Docker applies this profile anyway, wherever AppArmor is enabled.
             ("apparmor", "docker-default") => reader.no_effect(item),

@@ -17,4 +17,5 @@ mod journeys;
 mod main_job;
 mod memory;
 mod portal;
+mod relay;
 mod secrets;

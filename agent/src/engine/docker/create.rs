@@ -13,7 +13,7 @@ use api::{
 };
 use bollard::models::{
     ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, ResourcesUlimits, RestartPolicy,
-    RestartPolicyNameEnum,
+    RestartPolicyNameEnum, SystemInfo,
 };
 
 use super::labels::{Labels, MEMORY_LIMIT};
@@ -48,6 +48,8 @@ pub(super) struct Capabilities {
     pub(super) cores: u32,
     /// The node's memory for replicas; `None` where the kernel does not limit memory.
     pub(super) memory: Option<Memory>,
+    /// Whether Docker gives containers SELinux labels.
+    pub(super) selinux: bool,
 }
 
 impl Capabilities {
@@ -60,6 +62,23 @@ impl Capabilities {
             // Docker accepts at least a hundredth of a core, and at most the node's cores.
             .map(|cpu| Cpu::from_millis(cpu.millis().clamp(10, self.cores.max(1).saturating_mul(1000))))
     }
+}
+
+/// Whether Docker gives containers SELinux labels, as Fedora's does.
+pub(super) fn uses_selinux(info: &SystemInfo) -> bool {
+    let mut options = info.security_options.iter().flatten();
+    options.any(|option| option.split(',').next() == Some("name=selinux"))
+}
+
+/// Turns off the container's SELinux label if it would get one, because the label denies it all mounts from the node.
+/// Relabelling the mounts is not possible, since some are system folders.
+pub(super) fn unlabelled(mut body: ContainerCreateBody, selinux: bool) -> ContainerCreateBody {
+    if selinux {
+        let host = body.host_config.get_or_insert_default();
+        let options = host.security_opt.get_or_insert_default();
+        options.push("label=disable".to_owned());
+    }
+    body
 }
 
 /// Returns the name of a replica's container.

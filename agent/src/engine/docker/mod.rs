@@ -67,8 +67,10 @@ use api::{
     functions::images::HeldImage, leader::sync::DesiredReplica, message, nodes::facts::memory_for_replicas,
 };
 use bollard::{
-    Docker, errors::Error, models::SystemInfoCgroupDriverEnum,
-    query_parameters::ContainerArchiveInfoOptionsBuilder,
+    Docker,
+    errors::Error,
+    models::{ContainerCreateBody, SystemInfoCgroupDriverEnum},
+    query_parameters::{ContainerArchiveInfoOptionsBuilder, CreateContainerOptionsBuilder},
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
@@ -176,6 +178,15 @@ struct Connection {
     events: Arc<events::Listener>,
 }
 
+impl Connection {
+    /// Creates a container, and returns its id.
+    async fn create_container(&self, name: &str, body: ContainerCreateBody) -> Result<String, Error> {
+        let options = CreateContainerOptionsBuilder::new().name(name).build();
+        let body = create::unlabelled(body, self.capabilities.selinux);
+        Ok(self.docker.create_container(Some(options), body).await?.id)
+    }
+}
+
 impl DockerEngine {
     /// Creates an engine that is not connected yet.
     pub fn new(config: DockerConfig) -> Self {
@@ -255,6 +266,7 @@ impl Engine for DockerEngine {
             version.arch.as_deref().unwrap_or_default(),
             "",
         );
+        let selinux = create::uses_selinux(&info);
         let log_drivers = info.plugins.and_then(|plugins| plugins.log).unwrap_or_default();
         let capabilities = Capabilities {
             log_local: log_drivers.iter().any(|driver| driver == "local"),
@@ -271,6 +283,7 @@ impl Engine for DockerEngine {
                 .filter(|_| info.memory_limit != Some(false))
                 .map(|bytes| memory_for_replicas(Memory::from_bytes(bytes)))
                 .filter(|memory| *memory > Memory::ZERO),
+            selinux,
         };
         let mut warnings = BTreeSet::new();
         if info.memory_limit == Some(false) {

@@ -23,7 +23,7 @@ use hardware::doctor::{CallTimes, DockerTest, LimitTest, RedactedText, TEST_LIMI
 use tokio::time::{Instant, timeout};
 
 use super::{
-    connect,
+    connect, create,
     ending::{KILLED, read_last_output},
     host_firewall::is_listening,
     images::{BuiltinImages, card::python_binds, inspect},
@@ -274,6 +274,7 @@ impl Tester {
             }),
             ..ContainerCreateBody::default()
         };
+        let body = create::unlabelled(body, create::uses_selinux(&self.docker.info().await?));
         let options = CreateContainerOptionsBuilder::default().name(&self.name).build();
         let id = self.docker.create_container(Some(options), body).await?.id;
         self.docker

@@ -8,7 +8,7 @@ use api::{
 use bollard::{
     errors::Error,
     models::{ContainerCreateBody, ContainerSummary},
-    query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
+    query_parameters::StartContainerOptions,
 };
 use tokio::time::timeout;
 
@@ -160,7 +160,6 @@ impl DockerEngine {
     ) -> Result<(), EngineError> {
         let _change = self.listing.change();
         let image = body.image.clone().unwrap_or_default();
-        let options = CreateContainerOptionsBuilder::default().name(name).build();
         let display_name = desired.map_or(&image, |desired| &desired.spec.image);
         let refused = |error: Error| match status(&error) {
             Some(409) => EngineError::Refused(message!(
@@ -171,12 +170,7 @@ impl DockerEngine {
             _ if is_unreachable(&error) => self.convert_error(Message::default(), error),
             _ => start_failed(display_name, &connection.platform, error),
         };
-        let id = connection
-            .docker
-            .create_container(Some(options), body)
-            .await
-            .map_err(refused)?
-            .id;
+        let id = connection.create_container(name, body).await.map_err(refused)?;
         if let Some(desired) = desired
             && let Err(error) = self.check_page_size(connection, desired, &id, &image).await
         {

@@ -3,10 +3,8 @@
 use serde_json::{Value, json};
 use tests::demo::Demo;
 
-use super::{
-    lab::{COUNTER, Lab, image, may_sleep, sized, source, waiting_handler},
-    relay::{Fault, Relay},
-};
+use super::lab::{COUNTER, Lab, image, may_sleep, sized, source, waiting_handler};
+use crate::relay::{Fault, Relay};
 
 fn start_behind(relay: &Relay, nodes: u16) -> Lab {
     Lab::start_with(Demo::builder().nodes(nodes).env("DOCKER_HOST", relay.address()))

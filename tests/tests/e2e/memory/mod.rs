@@ -6,5 +6,4 @@ mod elsewhere;
 mod lab;
 mod long;
 mod nested;
-mod relay;
 mod sharing;

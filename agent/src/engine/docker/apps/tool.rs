@@ -11,8 +11,7 @@ use bollard::{
     errors::Error,
     models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount},
     query_parameters::{
-        CreateContainerOptionsBuilder, CreateImageOptionsBuilder, ListContainersOptionsBuilder,
-        RemoveContainerOptionsBuilder,
+        CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
     },
 };
 use bytes::Bytes;
@@ -148,8 +147,7 @@ impl DockerEngine {
         body: ContainerCreateBody,
     ) -> Result<String, Error> {
         remove(&connection.docker, name).await?;
-        let options = CreateContainerOptionsBuilder::new().name(name).build();
-        Ok(connection.docker.create_container(Some(options), body).await?.id)
+        connection.create_container(name, body).await
     }
 
     /// Runs a tool, and returns whether it succeeded. If the future is dropped, the tool keeps running until it is replaced
