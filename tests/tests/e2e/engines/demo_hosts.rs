@@ -307,6 +307,49 @@ mod long {
     }
 
     #[test]
+    fn demo_uses_processes_beside_docker_desktop() {
+        without_docker("docker-desktop", "Docker Desktop").check();
+    }
+
+    #[test]
+    fn demo_keeps_docker_on_fedora() {
+        Host {
+            name: "fedora",
+            ..DOCKER_GROUP
+        }
+        .check();
+    }
+
+    #[test]
+    fn demo_uses_processes_on_ubuntu() {
+        Host {
+            isolates: false,
+            ..without_docker("ubuntu", "not responding")
+        }
+        .check();
+    }
+
+    #[test]
+    fn tests_ask_for_no_package_that_apt_lacks_and_for_no_second_docker() {
+        let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts");
+        let needs = |host: &str| {
+            let mut command = Command::new(format!("{scripts}/as-host"));
+            let output = command
+                .arg(host)
+                .arg(format!("{scripts}/test-needs"))
+                .output()
+                .unwrap();
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        };
+        assert_eq!(
+            needs("ubuntu"),
+            "These packages are missing, and apt cannot install them here: chromium-headless-shell chromium-driver\n"
+        );
+        let on_wsl = needs("docker-desktop");
+        assert!(!on_wsl.contains("missing"), "{on_wsl}");
+    }
+
+    #[test]
     fn demo_uses_processes_beside_podman() {
         without_docker("podman", "Podman is not supported").check();
     }
