@@ -323,7 +323,8 @@ fn watchdog_listens_only_on_the_configured_address() {
     let variables = [("fprocess", "cat"), ("bramble_listen_address", "127.0.0.2")];
     let watchdog = Watchdog::start(&variables);
 
-    assert!(TcpStream::connect(("127.0.0.1", watchdog.port)).is_err());
+    // Another test may have the same port on 127.0.0.1, but none listens on this address.
+    assert!(TcpStream::connect(("127.0.0.99", watchdog.port)).is_err());
     assert!(TcpStream::connect(("127.0.0.2", watchdog.port)).is_ok());
 }
 
