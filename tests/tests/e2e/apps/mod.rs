@@ -11,6 +11,7 @@ mod names;
 mod ports;
 mod redeploying;
 mod servers;
+mod spoofing;
 mod surroundings;
 mod updates;
 

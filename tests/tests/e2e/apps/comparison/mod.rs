@@ -15,7 +15,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    net::UdpSocket,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -248,29 +247,6 @@ impl Comparison {
             .succeeds(&format!("app up --no-wait bramble/{project}"));
         self.compose(project, "up --detach --pull never");
     }
-
-    /// Returns whether the service `raw` can send the node a datagram with a spoofed source address.
-    fn can_spoof_address(&self, labels: [&str; 2]) -> bool {
-        let host = &self.bramble.lan.hosts[0];
-        host.run("sysctl -w net.ipv4.conf.all.rp_filter=2");
-        let socket = host.inside(|| UdpSocket::bind("0.0.0.0:0").unwrap());
-        socket.set_read_timeout(Some(wait::LIMIT)).unwrap();
-        let to = format!(
-            "UDP-SENDTO:{}:{}",
-            host.address(),
-            socket.local_addr().unwrap().port()
-        );
-        let script = format!(
-            "printf foreign | socat -u - {to},ip-transparent,bind=10.213.0.2; printf own | socat -u - {to}"
-        );
-        let containers = self.containers("processes", labels).unwrap();
-        let (_, raw) = containers.iter().find(|(service, _)| service == "raw").unwrap();
-        self.docker(&["exec", raw["Id"].as_str().unwrap(), "sh", "-ec", &script])
-            .unwrap();
-        let mut first = [0; 16];
-        let length = socket.recv(&mut first).unwrap();
-        &first[..length] == b"foreign"
-    }
 }
 
 mod long {
@@ -310,17 +286,5 @@ mod long {
                 }
             }
         }
-
-        comparison
-            .docker(&[
-                "network",
-                "create",
-                "--subnet=10.213.0.0/24",
-                "--gateway=10.213.0.1",
-                "other",
-            ])
-            .unwrap();
-        assert!(comparison.can_spoof_address(COMPOSE_LABELS));
-        assert!(!comparison.can_spoof_address(BRAMBLE_LABELS));
     }
 }
