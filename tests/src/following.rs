@@ -7,21 +7,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper_util::client::legacy::{Client as Pool, connect::HttpConnector};
+use http::{HeaderMap, Response, StatusCode};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::{demo::STEP_TIMEOUT, http_client::runtime};
+use crate::demo::STEP_TIMEOUT;
 
 /// A response that is read line by line in the background. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct StreamingResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
-    lines: mpsc::Receiver<String>,
+    pub(crate) lines: mpsc::Receiver<String>,
     /// The lines read so far, for the failure message if a wait times out.
     read: RefCell<Vec<String>>,
     reader: JoinHandle<()>,
@@ -34,13 +33,11 @@ impl Drop for StreamingResponse {
 }
 
 impl StreamingResponse {
-    pub(crate) fn start(pool: &Pool<HttpConnector, Full<Bytes>>, request: Request<Full<Bytes>>) -> Self {
-        let response = runtime()
-            .block_on(pool.request(request))
-            .expect("the server responds");
+    /// Starts to read `response` on the current runtime.
+    pub(crate) fn new(response: Response<Incoming>) -> Self {
         let (parts, mut body) = response.into_parts();
         let (sender, lines) = mpsc::channel();
-        let reader = runtime().spawn(async move {
+        let reader = tokio::spawn(async move {
             let mut buffer = Vec::new();
             while let Some(Ok(frame)) = body.frame().await {
                 buffer.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
@@ -101,15 +98,7 @@ impl StreamingResponse {
 
     /// Returns the name and data of the next server-sent event, or `None` at the end of the stream.
     pub fn event(&self) -> Option<(String, Value)> {
-        let mut kind = String::new();
-        loop {
-            let line = self.line()?;
-            if let Some(name) = line.strip_prefix("event: ") {
-                kind = name.to_owned();
-            } else if let Some(data) = line.strip_prefix("data: ") {
-                return Some((kind, serde_json::from_str(data).expect("events carry JSON")));
-            }
-        }
+        next_event(|| self.line())
     }
 
     /// Reads until each of `kinds` has arrived, and returns the first event of every kind that was read. A portal
@@ -123,5 +112,18 @@ impl StreamingResponse {
             first.entry(kind).or_insert(data);
         }
         first
+    }
+}
+
+/// Reads lines until it has the name and data of a server-sent event. Returns `None` at the end of the stream.
+pub(crate) fn next_event(mut next_line: impl FnMut() -> Option<String>) -> Option<(String, Value)> {
+    let mut kind = String::new();
+    loop {
+        let line = next_line()?;
+        if let Some(name) = line.strip_prefix("event: ") {
+            kind = name.to_owned();
+        } else if let Some(data) = line.strip_prefix("data: ") {
+            return Some((kind, serde_json::from_str(data).expect("events carry JSON")));
+        }
     }
 }

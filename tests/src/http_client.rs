@@ -141,7 +141,13 @@ impl Client {
 
     /// Sends a GET request and returns the lines of the streaming response as they arrive.
     pub fn follow(&self, path: &str) -> StreamingResponse {
-        StreamingResponse::start(&self.pool, self.request("GET", path, Bytes::new()))
+        runtime().block_on(self.start_following(path))
+    }
+
+    /// Like [`Self::follow`], but on any runtime.
+    pub(crate) async fn start_following(&self, path: &str) -> StreamingResponse {
+        let response = self.pool.request(self.request("GET", path, Bytes::new()));
+        StreamingResponse::new(response.await.expect("the server responds"))
     }
 
     /// Sends a GET request, and returns the streaming body if it succeeds.

@@ -10,6 +10,7 @@ mod hardware;
 mod program;
 mod replica;
 mod slots;
+mod streams;
 
 use std::{
     fs,
@@ -30,7 +31,12 @@ use bytes::Bytes;
 use fixtures::update::PUBLIC_KEY;
 use node::{ExitReason, Network};
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, runtime::Runtime, task::JoinHandle, time::sleep};
+use tokio::{
+    net::TcpListener,
+    runtime::Runtime,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::Dispatch;
 
@@ -219,6 +225,20 @@ impl Nodes {
         }
     }
 
+    /// Advances time until `future`, which runs outside the nodes, completes.
+    pub fn run<T>(&mut self, future: impl Future<Output = T>) -> T {
+        let (mut future, until) = (pin!(future), self.now + TIMEOUT);
+        loop {
+            assert!(self.now < until, "timed out{}", self.last_lines());
+            self.nodes.iter_mut().for_each(Node::step);
+            let polled = self.outside.block_on(async { timeout(STEP, &mut future).await });
+            self.now += STEP;
+            if let Ok(output) = polled {
+                return output;
+            }
+        }
+    }
+
     /// Advances time by this many seconds. In each second, every replica uses the given CPU time.
     pub fn work(&mut self, seconds: u32, busy: Duration) {
         for _ in 0..seconds {
@@ -321,6 +341,16 @@ impl Nodes {
         Client::new(&format!("http://{}", self.nodes[node].http))
     }
 
+    /// Returns a client for a node, with the admin's credentials.
+    pub fn admin(&self, node: usize) -> Client {
+        self.visitor(node).signed_in("admin", PASSWORD)
+    }
+
+    /// Returns the address on which a node listens for other nodes.
+    pub fn node_port(&self, node: usize) -> SocketAddr {
+        self.nodes[node].node_port
+    }
+
     /// Returns a client that has signed in to the portal through a node.
     pub fn signed_in(&mut self, node: usize, user: &str, password: &str) -> Client {
         let form = format!("user={user}&password={}", password.replace(' ', "+"));
@@ -361,18 +391,30 @@ impl Nodes {
 
     /// Sends a request to a node as admin, and returns the response.
     pub fn request(&mut self, node: usize, method: &str, path: &str, body: &Value) -> TestResponse {
-        let admin = self.visitor(node).signed_in("admin", PASSWORD);
+        let admin = self.admin(node);
         self.request_as(&admin, method, path, body)
+    }
+
+    /// Like [`Self::request_as`], but with a raw body.
+    pub fn request_bytes(
+        &mut self,
+        client: &Client,
+        method: &str,
+        path: &str,
+        body: impl Into<Bytes>,
+    ) -> TestResponse {
+        let sent = self.send_bytes(client, method, path, body);
+        self.wait_for_response(sent).expect("the node responds")
+    }
+
+    /// Sends a GET request with `client`, and returns the response.
+    pub fn get(&mut self, client: &Client, path: &str) -> TestResponse {
+        self.request_as(client, "GET", path, &Value::Null)
     }
 
     /// Uploads a file to a node as admin, and returns the response.
     pub fn upload(&mut self, node: usize, path: &str, file: Vec<u8>) -> TestResponse {
-        let admin = self.visitor(node).signed_in("admin", PASSWORD);
-        let sent = {
-            let _outside = self.outside.enter();
-            PendingRequest(self.outside.spawn(admin.exchange("POST", path, file.into())))
-        };
-        self.wait_for_response(sent).expect("the node responds")
+        self.request_bytes(&self.admin(node), "POST", path, file)
     }
 
     /// Sends a request as admin, and asserts that it succeeds.
@@ -432,7 +474,7 @@ impl Nodes {
 
     /// Fetches a JSON array as admin. Returns an empty list if the request fails.
     pub fn list(&mut self, node: usize, path: &str) -> Vec<Value> {
-        let admin = self.visitor(node).signed_in("admin", PASSWORD);
+        let admin = self.admin(node);
         let response = self.try_send(&admin, "GET", path, &Value::Null);
         let list = response.filter(|response| response.status == 200);
         list.map_or_else(Vec::new, |response| {
@@ -440,14 +482,18 @@ impl Nodes {
         })
     }
 
-    /// Sets the admin password with the first-visit code.
-    pub fn first_visit(&mut self, node: usize) {
-        let code = self.wait("the first-visit code", |nodes| {
+    /// Waits for the first-visit code in a node's log.
+    pub fn code(&mut self, node: usize) -> String {
+        self.wait("the first-visit code", |nodes| {
             let log = nodes.log(node);
             let (_, code) = log.rsplit_once("with the code ")?;
             Some(code.lines().next()?.trim().to_owned())
-        });
-        let visit = json!({"code": code, "password": PASSWORD});
+        })
+    }
+
+    /// Sets the admin password with the first-visit code.
+    pub fn first_visit(&mut self, node: usize) {
+        let visit = json!({"code": self.code(node), "password": PASSWORD});
         let response = self.request(node, "POST", "/api/v1/first-visit", &visit);
         assert_eq!(response.status, 204, "{}", response.text());
     }

@@ -267,7 +267,7 @@ fn card_worn(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
 }
 
 /// The write latencies above which a card counts as slow. They match the thresholds for choosing controllers, so that
-/// the warning explains why a Pi was not chosen. `tests/tests/e2e/brambles/lights.rs` checks that the two sets agree.
+/// the warning explains why a Pi was not chosen. `tests/tests/in_process/lights.rs` checks that the two sets agree.
 const SLOW_P50: Duration = Duration::from_millis(50);
 const SLOW_P99: Duration = Duration::from_millis(200);
 

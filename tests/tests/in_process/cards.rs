@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{env, name};
+use crate::{deploy_and_wait, env, name, running, wait_for_voters};
 
 #[test]
 fn node_survives_a_flipped_bit_in_every_file() {
@@ -101,4 +101,54 @@ fn replicas_move_off_a_node_whose_sd_card_becomes_read_only() {
         succeeded > 0 && failed == 0,
         "{succeeded} succeeded, {failed} failed"
     );
+}
+
+#[test]
+fn controller_with_a_damaged_raft_log_recovers_from_its_peers() {
+    let mut nodes = running(3);
+    wait_for_voters(&mut nodes, 3);
+    deploy_and_wait(&mut nodes, &env(3));
+
+    nodes.unplug(2);
+    nodes.damage_log(2);
+    nodes.power_on(2);
+
+    let is_damaged = |node: &Value| node["problems"].to_string().contains("controller-damaged");
+    nodes.wait("the damage to be reported", |nodes| {
+        nodes.up(0).iter().any(is_damaged).then_some(())
+    });
+    nodes.wait("the damaged node's gateway to respond", |nodes| {
+        nodes.invoke(2, "env").then_some(())
+    });
+    // The node stays listed as a voter, but does not vote until it has a complete copy of the state.
+    nodes.wait("its copy to be complete", |nodes| {
+        let is_intact = |node: &&Value| node["uptime_seconds"].is_number() && !is_damaged(node);
+        (nodes.up(0).iter().filter(is_intact).count() == 3).then_some(())
+    });
+    wait_for_voters(&mut nodes, 3);
+    // The repaired controller and one other form a quorum.
+    nodes.unplug(0);
+    nodes.wait("a change to be accepted", |nodes| {
+        let change = json!({"serviceName": "env", "replicas": 2});
+        (nodes
+            .request(2, "POST", "/system/scale-function/env", &change)
+            .status
+            == 202)
+            .then_some(())
+    });
+}
+
+#[test]
+fn sole_controller_with_a_damaged_log_shows_recovery_instructions() {
+    let mut nodes = running(1);
+    nodes.unplug(0);
+    nodes.damage_log(0);
+    nodes.power_on(0);
+    let page = nodes.wait("the portal to report the damage", |nodes| {
+        let sent = nodes.send(&nodes.visitor(0), "GET", "/ui/", &Value::Null);
+        let response = nodes.wait_for_response(sent)?;
+        (response.status == 503 && response.text().contains("is damaged")).then(|| response.text())
+    });
+    assert!(page.contains("`bramble restore`"), "{page}");
+    assert!(nodes.log(0).contains("`bramble restore`"));
 }

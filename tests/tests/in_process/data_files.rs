@@ -1,20 +1,23 @@
 //! Tests that a function's data files get from the API to the controllers' SD cards, and into the folders that replicas
 //! read.
 
-use std::{fs, io::Read as _, time::Duration};
+use std::{fs, io::Read as _, sync::Arc, time::Duration};
 
-use api::{NodeId, functions::source::MAX_DATA_BYTES};
-use serde_json::{Value, json};
-use tests::{
-    demo::TestResponse,
-    in_process::Nodes,
-    table::{KEY, PASSWORD},
+use api::{
+    FunctionName, NodeId,
+    encoding::versioned::encode,
+    functions::source::{DATA_PREFIX, DataFile, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles},
 };
+use http::{Method, Request};
+use serde_json::{Value, json};
+use tests::{demo::TestResponse, in_process::Nodes, table::KEY};
+use transport::{Body, Identity, Peer};
 
 use super::{
     backup::{PASSPHRASE, back_up, fresh_bramble, restore},
-    find_node,
+    deploy_and_wait, find_node,
     lessons::pupil_client,
+    running,
 };
 
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/quiz/source";
@@ -27,9 +30,12 @@ fn quiz(code: &str) -> Value {
 }
 
 fn upload(nodes: &mut Nodes, name: &str, contents: &[u8]) -> TestResponse {
-    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
-    let sent = nodes.send_bytes(&admin, "PUT", &format!("{FILES}/{name}"), contents.to_vec());
-    nodes.wait_for_response(sent).unwrap()
+    nodes.request_bytes(
+        &nodes.admin(0),
+        "PUT",
+        &format!("{FILES}/{name}"),
+        contents.to_vec(),
+    )
 }
 
 fn deploy_with_picture(nodes: &mut Nodes) {
@@ -202,4 +208,80 @@ fn pupils_can_access_only_their_own_copies_of_data_files() {
     assert_eq!(files[format!("{code}/ada/quiz/cat.png")], "42");
     assert_eq!(files[format!("{code}/ada/quiz/handler.py")], "one");
     node::traces::forget_secrets(id(&nodes.up(0)[0]));
+}
+
+/// Sends a request from `node` to the leader, and returns the status.
+fn send_as(nodes: &mut Nodes, node: usize, method: Method, path: &str, body: Vec<u8>) -> u16 {
+    let leader = find_node(&nodes.up(0), "leader", true);
+    let leader = Peer {
+        id: id(&leader),
+        address: nodes.node_port(nodes.number(&leader)),
+    };
+    let identity = Identity::load(&nodes.folder(node).join("identity")).unwrap();
+    let request = Request::builder().method(method).uri(path).body(Body::from(body));
+    nodes.run(async {
+        let client = transport::Client::new(Arc::new(identity));
+        client
+            .request(leader, request.unwrap())
+            .await
+            .unwrap()
+            .status()
+            .as_u16()
+    })
+}
+
+#[test]
+fn node_can_access_data_files_only_for_functions_it_hosts() {
+    let mut nodes = running(2);
+    let admin = nodes.admin(0);
+    deploy_and_wait(&mut nodes, &quiz("print(1)"));
+    let host = (0..2).find(|node| nodes.replicas(*node) == 1).unwrap();
+    let other = 1 - host;
+    let mut diary = quiz("print(1)");
+    diary["service"] = json!("diary");
+    deploy_and_wait(&mut nodes, &diary);
+    let private = "/api/v1/functions/openfaas-fn/diary/files/scores.txt";
+    nodes.wait("the second controller to accept files", |nodes| {
+        (nodes.request_bytes(&admin, "PUT", private, "private").status == 200).then_some(())
+    });
+    let base = upload(&mut nodes, "scores.txt", b"old").json()["version"]
+        .as_u64()
+        .unwrap();
+
+    for (node, contents, status) in [(host, "old", 200), (other, "old", 404), (host, "private", 404)] {
+        let path = format!(
+            "{DATA_PREFIX}quiz.openfaas-fn/{}",
+            DataFile::of(contents.as_bytes()).sha256
+        );
+        assert_eq!(
+            send_as(&mut nodes, node, Method::GET, &path, Vec::new()),
+            status,
+            "{node}: {contents}"
+        );
+    }
+    for (node, user, contents) in [
+        (other, "admin", "old"),
+        (host, "nobody", "old"),
+        (host, "admin", "new"),
+    ] {
+        let run = RunFiles {
+            function: FunctionName::new("quiz", "openfaas-fn").unwrap(),
+            user: user.to_owned(),
+            base,
+            changes: [("scores.txt".to_owned(), Some(b"new".to_vec()))].into(),
+            killed: false,
+            failed: false,
+            emptied: Default::default(),
+            lost: false,
+        };
+        let status = send_as(&mut nodes, node, Method::POST, RUN_FILES_PATH, encode(&run));
+        assert_eq!(
+            matches!(status, 401 | 403),
+            contents == "old",
+            "{user} on {node}: {status}"
+        );
+        assert_eq!(nodes.get(&admin, &format!("{FILES}/scores.txt")).text(), contents);
+    }
+    // The other node may have run the function before an outage, so its files were set aside.
+    assert_eq!(nodes.get(&admin, EARLIER).json()["sets"][0]["cause"], "refused");
 }

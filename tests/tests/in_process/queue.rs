@@ -8,7 +8,7 @@ use std::{
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, find_node};
+use super::{assert_status, deploy_and_wait, env, find_node, running, wait_for_calls};
 
 /// Starts `count` nodes, and deploys `env` with three replicas.
 pub(super) fn with_function(count: usize) -> Nodes {
@@ -215,4 +215,114 @@ fn accepted_calls_survive_leader_loss_and_a_total_power_cut() {
         let received: BTreeSet<String> = received.collect();
         accepted.is_subset(&received).then_some(())
     });
+}
+
+#[test]
+fn dead_letter_can_be_read_retried_and_deleted() {
+    let mut nodes = running(1);
+    let admin = nodes.admin(0);
+    // With this policy, status 200 counts as a failure.
+    let mut function = env(1);
+    function["annotations"] = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
+    deploy_and_wait(&mut nodes, &function);
+    let caller = admin.clone().with("x-call-id", "mine");
+    assert_eq!(
+        nodes
+            .request_bytes(&caller, "POST", "/async-function/env/path?q=1", "text")
+            .status,
+        202
+    );
+    let failed = "/api/v1/calls?function=env&state=failed";
+    let dead_letter_after = |nodes: &mut Nodes, calls| {
+        wait_for_calls(nodes, 0, "env", calls);
+        nodes.wait("the call to become a dead letter", |nodes| {
+            nodes.list(0, failed).pop()
+        })
+    };
+    let call = dead_letter_after(&mut nodes, 1);
+    assert_eq!((&call["id"], &call["state"]), (&json!("mine"), &json!("failed")));
+    assert_eq!(call["reason"], "it failed with status 200");
+    let path = format!("/api/v1/calls/{}", call["number"]);
+    let request = nodes.get(&admin, &path).json();
+    assert_eq!(
+        (&request["path"], &request["body"]),
+        (&json!("/function/env/path?q=1"), &json!("text"))
+    );
+    assert!(
+        !request["headers"].to_string().contains("authorization"),
+        "{request}"
+    );
+
+    assert_status(&mut nodes, "POST", &format!("{path}/retry"), &Value::Null, 204);
+    dead_letter_after(&mut nodes, 2);
+    assert_status(&mut nodes, "DELETE", &path, &Value::Null, 204);
+    assert_eq!(nodes.get(&admin, failed).json(), json!([]));
+    assert_eq!(nodes.get(&admin, &path).status, 404);
+}
+
+#[test]
+fn invalid_async_call_is_rejected_with_a_reason() {
+    let mut nodes = running(1);
+    let (admin, stranger) = (nodes.admin(0), nodes.visitor(0));
+    let large = nodes.request_bytes(&admin, "POST", "/async-function/env", vec![b'x'; (1 << 20) + 1]);
+    assert!(
+        large.status == 413 && large.text().contains("1048576 bytes"),
+        "{large:?}"
+    );
+
+    let relative_callback = admin.clone().with("x-callback-url", "/function/env");
+    let long_callback = admin
+        .clone()
+        .with("x-callback-url", &format!("http://{}/", "a".repeat(256)));
+    let long_id = admin.clone().with("x-call-id", &"1".repeat(10_000));
+    for (client, method, function, status, reason) in [
+        (&relative_callback, "POST", "env", 400, "X-Callback-Url"),
+        (&long_callback, "POST", "env", 400, ""),
+        (&admin, "GET", "env", 405, ""),
+        (&admin, "POST", "No!", 404, ""),
+        (&admin, "DELETE", "nobodys", 404, ""),
+        (&stranger, "DELETE", "x", 401, ""),
+        (&long_id, "POST", "unknown", 202, ""),
+    ] {
+        let response = nodes.request_bytes(client, method, &format!("/async-function/{function}"), "");
+        assert!(
+            response.status == status && response.text().contains(reason),
+            "{method} {function}: {response:?}"
+        );
+    }
+    assert_eq!(nodes.list(0, "/api/v1/calls")[0]["id"], "1".repeat(256));
+    // As in OpenFaaS, a call can be queued before its function exists. Connectors rely on this behaviour.
+    assert_eq!(
+        nodes
+            .request_bytes(&stranger, "POST", "/async-function/later", "")
+            .status,
+        202
+    );
+}
+
+#[test]
+fn scheduled_function_runs_automatically() {
+    let mut nodes = running(1);
+    let function = |schedule: &str| {
+        json!({
+            "service": "bell",
+            "image": "bramble/env:latest",
+            "annotations": {"topic": "cron-function", "schedule": schedule},
+        })
+    };
+    deploy_and_wait(&mut nodes, &function("@every 1s"));
+    nodes.wait_for_schedule("three scheduled runs", |nodes| nodes.received().len() >= 3);
+    let trigger = nodes
+        .request(0, "GET", "/api/v1/functions/openfaas-fn/bell", &Value::Null)
+        .json()["trigger"]
+        .take();
+    assert_eq!(trigger["by"], "the schedule @every 1s");
+    assert!(trigger["last"].as_str() < trigger["next"].as_str(), "{trigger}");
+    let response = nodes.request(0, "PUT", "/system/functions", &function("at noon"));
+    assert_eq!(response.status, 400);
+    assert!(
+        response.text().contains("`at noon` is not a valid schedule"),
+        "{}",
+        response.text()
+    );
 }

@@ -1,6 +1,4 @@
-//! Tests controllers with damaged or full SD cards. The affected node must keep running and report the problem. A
-//! damaged controller must fetch a complete copy of the state from the others, if there are any. The nodes are real
-//! processes.
+//! Tests controllers with full SD cards. The nodes are real processes, whose files the kernel limits in size.
 
 use std::time::{Duration, Instant};
 
@@ -27,69 +25,6 @@ fn deploy(pi: &Pi, function: &Value) {
 fn responds(pi: &Pi) -> bool {
     let response = pi.client().try_send("GET", "/function/env", "");
     response.is_some_and(|response| response.status == 200)
-}
-
-fn has_problem(pi: &Pi, code: &str) -> Option<()> {
-    let nodes = pi.nodes();
-    let mut problems = nodes
-        .iter()
-        .flat_map(|node| node["problems"].as_array())
-        .flatten();
-    problems.any(|problem| problem["code"] == code).then_some(())
-}
-
-#[test]
-fn controller_with_a_damaged_raft_log_recovers_from_its_peers() {
-    let mut table = start_controllers(3);
-    let function =
-        json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
-    deploy(&table.pis[0], &function);
-    wait_for("the function to respond", || {
-        responds(&table.pis[2]).then_some(())
-    });
-
-    table.pis[2].unplug();
-    table.pis[2].damage_log();
-    table.pis[2].power_on();
-
-    wait_for("the damage to be reported", || {
-        has_problem(&table.pis[0], "controller-damaged")
-    });
-    wait_for("the damaged node's gateway to respond", || {
-        responds(&table.pis[2]).then_some(())
-    });
-    // The node stays listed as a voter, but does not vote until it has a complete copy of the state.
-    wait_for("its copy to be complete", || {
-        let nodes = table.pis[0].nodes();
-        let is_intact = |node: &Value| {
-            node["uptime_seconds"].is_number() && !node.to_string().contains("controller-damaged")
-        };
-        (nodes.iter().filter(|node| is_intact(node)).count() == 3).then_some(())
-    });
-    table.wait_for_votes();
-    // The repaired controller and one other form a quorum.
-    table.pis[0].unplug();
-    wait_for("a change to be accepted", || {
-        let change = json!({"serviceName": "env", "replicas": 2}).to_string();
-        let response = table.pis[2]
-            .admin()
-            .try_send("POST", "/system/scale-function/env", change)?;
-        (response.status == 202).then_some(())
-    });
-}
-
-#[test]
-fn sole_controller_with_a_damaged_log_shows_recovery_instructions() {
-    let mut table = start_controllers(1);
-    table.pis[0].unplug();
-    table.pis[0].damage_log();
-    table.pis[0].power_on();
-    let page = wait_for("the portal to report the damage", || {
-        let response = table.pis[0].client().try_send("GET", "/ui/", "")?;
-        (response.status == 503 && response.text().contains("is damaged")).then(|| response.text())
-    });
-    assert!(page.contains("`bramble restore`"), "{page}");
-    assert!(table.pis[0].log().contains("`bramble restore`"));
 }
 
 #[test]

@@ -1,11 +1,8 @@
 //! Tests brambles whose nodes are real processes. Tests that run both with and without Docker are in `engines`.
 
-mod attackers;
 mod controllers;
-mod counts;
 mod greedy;
 mod lights;
-mod live;
 mod logs;
 mod metrics;
 mod mqtt;

@@ -1,92 +1,12 @@
-//! Pis with identical SD cards form a bramble, wait for the first visit and survive the loss of their leader. The nodes
-//! are real processes; `in_process` covers more failure scenarios.
+//! Real node processes start, report to systemd, and survive being killed. `in_process` covers more failure scenarios.
 
 use std::{collections::BTreeSet, os::unix::net::UnixDatagram, time::Instant};
 
 use serde_json::json;
 use tests::{
-    demo::{Client, wait_for},
-    table::{KEY, PASSWORD, Pi, Table},
+    demo::wait_for,
+    table::{KEY, Pi, Table},
 };
-
-#[test]
-fn identical_pis_form_one_bramble_with_one_first_visit_code() {
-    let mut table = Table::new(4, &format!("bramble = \"garden\"\n{KEY}"));
-    table.power_on();
-    let [first, .., last] = &table.pis[..] else {
-        unreachable!()
-    };
-
-    // Every Pi shows the same code, which is required to set the password.
-    let code = first.code();
-    assert!(table.pis.iter().all(|pi| pi.code() == code));
-    wait_for("the code to appear on every screen", || {
-        table
-            .pis
-            .iter()
-            .all(|pi| pi.screen().contains(&code))
-            .then_some(())
-    });
-    let visit = |code: &str, password: &str| {
-        let visit = json!({"code": code, "password": password});
-        last.client().post_json("/api/v1/first-visit", &visit)
-    };
-    let wrong = visit("k7q2-m9fd", PASSWORD);
-    assert_eq!(wrong.status, 403, "{}", wrong.text());
-    let short = visit(&code, "short");
-    assert_eq!(short.status, 400, "{}", short.text());
-    assert_eq!(
-        last.admin().get("/api/v1/nodes").status,
-        401,
-        "signing in is not possible yet"
-    );
-    assert_eq!(
-        visit(&code.to_uppercase().replace('-', " "), PASSWORD).status,
-        204
-    );
-    assert_eq!(
-        visit(&code, "another one").status,
-        409,
-        "the code works only once"
-    );
-    wait_for("the code to disappear from every screen", || {
-        table.pis.iter().all(|pi| pi.screen().is_empty()).then_some(())
-    });
-
-    let nodes = wait_for("all four to be up", || {
-        let nodes = first.nodes();
-        (nodes.iter().filter(|node| node["phase"] == "up").count() == 4).then_some(nodes)
-    });
-    assert_eq!(nodes.iter().filter(|node| node["leader"] == true).count(), 1);
-    let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
-    assert_eq!(names.len(), 4, "names are unique: {names:?}");
-    wait_for("three controllers", || {
-        let controllers = first
-            .nodes()
-            .into_iter()
-            .filter(|node| node["controller"] == true);
-        (controllers.count() == 3).then_some(())
-    });
-    assert!(
-        table.pis.iter().all(|pi| !pi.log().contains("otter")),
-        "the key is never revealed"
-    );
-}
-
-#[test]
-fn preset_password_hash_makes_the_first_visit_code_unnecessary() {
-    let hash = password::hash(PASSWORD).unwrap();
-    let mut table = Table::new(2, &format!("{KEY}admin_password_hash = \"{hash}\"\n"));
-    table.power_on();
-    wait_for("the admin to see both nodes", || {
-        table.pis.iter().all(|pi| pi.nodes().len() == 2).then_some(())
-    });
-    for pi in &table.pis {
-        assert_eq!(pi.screen(), "", "its screen has no message to show");
-        let log = pi.log();
-        assert!(!log.contains("with the code") && !log.contains("argon2"), "{log}");
-    }
-}
 
 #[test]
 fn node_sends_ready_and_watchdog_notifications_to_systemd() {
@@ -113,29 +33,6 @@ fn node_sends_ready_and_watchdog_notifications_to_systemd() {
     // Watchdog messages are sent in every state: while searching for other nodes, as a member, and without a leader.
     let beats = (0..5).filter(|_| receive() == "WATCHDOG=1\n").count();
     assert!(beats >= 3, "{beats}");
-}
-
-#[test]
-fn wrong_first_visit_codes_lock_out_only_the_guessing_client() {
-    let mut table = Table::new(2, KEY);
-    table.power_on();
-    let code = table.pis[0].code();
-    table.pis[1].code();
-    let (first, second) = (table.pis[0].portal(), table.pis[1].portal());
-    let visit = |portal: &str, from: u8, code: &str| {
-        let client = Client::new(portal).from_address([127, 0, 0, from].into());
-        let visit = json!({"code": code, "password": PASSWORD});
-        client.post_json("/api/v1/first-visit", &visit).status.as_u16()
-    };
-    for _ in 0..5 {
-        assert_eq!(visit(&first, 2, "k7q2-m9fd"), 403);
-    }
-    // The lockout applies at every node, because nodes forward the client's address.
-    for portal in [&first, &second] {
-        assert_eq!(visit(portal, 2, &code), 429, "even with the correct code");
-    }
-    assert_eq!(visit(&second, 3, "k7q2-m9fd"), 403, "another client may try");
-    assert_eq!(visit(&first, 3, &code), 204);
 }
 
 /// Starts a bramble of four Pis, three of which run controllers.

@@ -49,6 +49,7 @@ fn demo_stops_cleanly_and_restores_its_state_on_restart() {
     let nodes = demo.nodes();
     let is_docker = engine() == "docker";
     assert!(!is_docker || !containers_of(&nodes).is_empty());
+    let _open_page = demo.client().follow("/api/v1/events");
     assert_eq!(demo.end(), Some(0));
     assert_eq!(
         processes_of(folder.path()),

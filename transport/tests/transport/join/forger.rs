@@ -116,6 +116,8 @@ impl Forger {
     ) -> std::io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
         let name = ServerName::try_from("anyone.bramble").unwrap();
         let socket = TcpStream::connect(to).await?;
+        // The kernel would otherwise hold small messages back for what are seconds on a simulated clock.
+        socket.set_nodelay(true)?;
         tokio_rustls::TlsConnector::from(self.config(protocol))
             .connect(name, socket)
             .await
@@ -167,6 +169,7 @@ impl Forger {
         config.alpn_protocols = vec![ALPN.to_vec()];
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
+                socket.set_nodelay(true).unwrap();
                 let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.clone()));
                 if let (Ok(mut inner), Ok(mut outer)) = (acceptor.accept(socket).await, self.dial(to).await) {
                     _ = copy_bidirectional(&mut inner, &mut outer).await;

@@ -1,10 +1,8 @@
 //! The behaviour that OpenFaaS clients expect (docs/reference/openfaas.md). Most cases are a single request and response,
 //! and are listed in the tables of [`table`].
 
-mod connectors;
 mod invocations;
 mod kv;
-mod queued;
 mod store;
 mod syntax;
 pub(crate) mod table;
