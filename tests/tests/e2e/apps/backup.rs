@@ -104,56 +104,6 @@ fn backup_from_version_0_7_can_be_restored() {
     assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "hello");
 }
 
-#[test]
-fn backup_is_compatible_with_the_standard_age_and_tar_tools() {
-    let Some(bramble) = start(2) else { return };
-    deploy(&bramble, "notes", NOTES, 1);
-    bramble.exec("notes", FILL);
-    let before = bramble.exec("notes", DESCRIBE);
-    // Sign in to the second host, which forwards requests to the leader.
-    let operator = Operator::new();
-    let folder = operator.home.path();
-    sign_in(&operator, &bramble, 1);
-    operator.write_file("passphrase", PASSPHRASE);
-    operator.succeeds("backup ours.bramble --passphrase-file passphrase");
-
-    let manual = include_str!("../../../../docs/operating/backup.md");
-    let (_, commands) = manual.split_once("\nage --decrypt").unwrap();
-    let (commands, _) = commands.split_once("```").unwrap();
-    let commands = commands
-        .replace("class-4b-2026-11-21", "ours")
-        .replace("guestbook", "notes");
-    in_terminal(folder, &format!("set -e; age --decrypt{commands}"));
-    let read = |path: &str| fs::read(folder.join(path)).unwrap();
-    assert_eq!(read("volumes/data/note"), b"hello\n");
-    assert_eq!(read("apps/notes/compose.yaml"), NOTES.as_bytes());
-
-    remove_app(&bramble);
-    let backup = read("ours.bramble");
-    let truncated = restore(&bramble, backup[..backup.len() - 1_000_000].to_vec());
-    assert!(
-        truncated.status == 400 && truncated.text().contains("incomplete"),
-        "{}",
-        truncated.text()
-    );
-    assert_eq!(bramble.app("notes")["status"], "restoring");
-    assert_eq!(bramble.containers("notes"), []);
-
-    in_terminal(
-        folder,
-        "tar --format=pax --sort=name -c manifest.json records.* apps | age --passphrase --output theirs.bramble",
-    );
-    operator.succeeds("restore theirs.bramble --passphrase-file passphrase --yes");
-    bramble.wait_for_status("notes", "running");
-    assert_eq!(bramble.exec("notes", DESCRIBE), before);
-
-    bramble.exec("notes", "echo newer >/data/note");
-    let again = restore(&bramble, backup).json();
-    assert_eq!(again["added"], json!([]), "{again}");
-    assert!(again["kept"].as_array().unwrap().contains(&json!("app notes")));
-    assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "newer");
-}
-
 fn write(root: &Path, file: &str, text: &str) {
     fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
     fs::write(root.join(file), text).unwrap();
@@ -287,26 +237,6 @@ pub(super) fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
     bramble.wait("the stick to have a backup", || poll_stick(&root, stick))
 }
 
-#[test]
-fn both_usb_backup_formats_include_app_volumes() {
-    let Some(bramble) = start_with_disk() else { return };
-    let settings = json!({"usb": true, "passphrase": PASSPHRASE});
-    bramble.change("PUT", "/api/v1/backup/settings", &settings);
-    deploy(&bramble, "notes", NOTES, 0);
-    bramble.exec("notes", FILL);
-    let before = bramble.exec("notes", DESCRIBE);
-    let native = back_up_to_stick(&bramble, "sdb");
-    by_app::expect_backup_advice(&bramble, &[]);
-    bramble.change("PUT", "/api/v1/backup/settings", &settings);
-    let age = back_up_to_stick(&bramble, "sdc");
-    assert!(native.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
-    for file in [native, age] {
-        remove_app(&bramble);
-        restore_app(&bramble, file);
-        assert_eq!(bramble.exec("notes", DESCRIBE), before);
-    }
-}
-
 mod long {
     use super::*;
 
@@ -423,5 +353,75 @@ mod long {
         let restored = restore(&bramble, file).json();
         assert_eq!(restored["skipped_apps"], json!(["notes"]));
         assert!(restored["kept"].as_array().unwrap().contains(&json!("app wiki")));
+    }
+
+    #[test]
+    fn backup_is_compatible_with_the_standard_age_and_tar_tools() {
+        let Some(bramble) = start(2) else { return };
+        deploy(&bramble, "notes", NOTES, 1);
+        bramble.exec("notes", FILL);
+        let before = bramble.exec("notes", DESCRIBE);
+        // Sign in to the second host, which forwards requests to the leader.
+        let operator = Operator::new();
+        let folder = operator.home.path();
+        sign_in(&operator, &bramble, 1);
+        operator.write_file("passphrase", PASSPHRASE);
+        operator.succeeds("backup ours.bramble --passphrase-file passphrase");
+
+        let manual = include_str!("../../../../docs/operating/backup.md");
+        let (_, commands) = manual.split_once("\nage --decrypt").unwrap();
+        let (commands, _) = commands.split_once("```").unwrap();
+        let commands = commands
+            .replace("class-4b-2026-11-21", "ours")
+            .replace("guestbook", "notes");
+        in_terminal(folder, &format!("set -e; age --decrypt{commands}"));
+        let read = |path: &str| fs::read(folder.join(path)).unwrap();
+        assert_eq!(read("volumes/data/note"), b"hello\n");
+        assert_eq!(read("apps/notes/compose.yaml"), NOTES.as_bytes());
+
+        remove_app(&bramble);
+        let backup = read("ours.bramble");
+        let truncated = restore(&bramble, backup[..backup.len() - 1_000_000].to_vec());
+        assert!(
+            truncated.status == 400 && truncated.text().contains("incomplete"),
+            "{}",
+            truncated.text()
+        );
+        assert_eq!(bramble.app("notes")["status"], "restoring");
+        assert_eq!(bramble.containers("notes"), []);
+
+        in_terminal(
+            folder,
+            "tar --format=pax --sort=name -c manifest.json records.* apps | age --passphrase --output theirs.bramble",
+        );
+        operator.succeeds("restore theirs.bramble --passphrase-file passphrase --yes");
+        bramble.wait_for_status("notes", "running");
+        assert_eq!(bramble.exec("notes", DESCRIBE), before);
+
+        bramble.exec("notes", "echo newer >/data/note");
+        let again = restore(&bramble, backup).json();
+        assert_eq!(again["added"], json!([]), "{again}");
+        assert!(again["kept"].as_array().unwrap().contains(&json!("app notes")));
+        assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "newer");
+    }
+
+    #[test]
+    fn both_usb_backup_formats_include_app_volumes() {
+        let Some(bramble) = start_with_disk() else { return };
+        let settings = json!({"usb": true, "passphrase": PASSPHRASE});
+        bramble.change("PUT", "/api/v1/backup/settings", &settings);
+        deploy(&bramble, "notes", NOTES, 0);
+        bramble.exec("notes", FILL);
+        let before = bramble.exec("notes", DESCRIBE);
+        let native = back_up_to_stick(&bramble, "sdb");
+        by_app::expect_backup_advice(&bramble, &[]);
+        bramble.change("PUT", "/api/v1/backup/settings", &settings);
+        let age = back_up_to_stick(&bramble, "sdc");
+        assert!(native.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
+        for file in [native, age] {
+            remove_app(&bramble);
+            restore_app(&bramble, file);
+            assert_eq!(bramble.exec("notes", DESCRIBE), before);
+        }
     }
 }

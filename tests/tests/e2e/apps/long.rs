@@ -1,6 +1,10 @@
-//! Slow app tests that take minutes: power cuts while an app is moved, a lost Pi, a full card, and draining a node.
+//! The long tier's app tests. Those in this file cover power cuts during a move, a lost Pi, a full card and draining.
 
+mod guestbook;
+mod lifecycle;
+mod ports;
 mod recovery;
+mod redeploying;
 
 use std::{fs, process::Command};
 

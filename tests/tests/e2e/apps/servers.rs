@@ -78,69 +78,6 @@ fn assert_udp_echo_on_every_host(bramble: &Bramble) {
 }
 
 #[test]
-fn moved_app_keeps_its_data_and_stays_reachable_by_name_and_port() {
-    let Some(bramble) = start(2) else { return };
-    let operator = Operator::new();
-    sign_in(&operator, &bramble, 0);
-    let (first, second) = (bramble.name(0), bramble.name(1));
-
-    // Mosquitto's image is built in, so it does not need to be pushed.
-    operator.succeeds(&format!(
-        "app up --store mosquitto -e MQTT_PASSWORD=s3cret --node {first}"
-    ));
-    let login = "-u bramble -P s3cret";
-    assert!(mqtt(&bramble, 1, "mosquitto_pub", "-m anonymous").is_none());
-    mqtt(&bramble, 1, "mosquitto_pub", &format!("{login} -r -m moist")).unwrap();
-    operator.succeeds(&format!("app move mosquitto --node {second}"));
-    for host in [0, 1] {
-        let retained = mqtt(&bramble, host, "mosquitto_sub", &format!("{login} -C 1 -W 20"));
-        assert_eq!(retained.unwrap(), "moist\n");
-    }
-    let conflict = operator.run("app up --store mosquitto --name second -e MQTT_PASSWORD=x");
-    assert!(
-        conflict
-            .err
-            .contains("1883/tcp is already used by the app mosquitto"),
-        "{conflict:?}"
-    );
-
-    bramble.push("tools");
-    let postgres = from_store(&bramble, "postgres").replace("10s", "1s");
-    operator.write_file("compose.yaml", &postgres.replace("\nvolumes:", COUNTER));
-    operator.write_file("visit.sql", VISIT);
-    operator.write_file(".env", "POSTGRES_PASSWORD=hunter2\n");
-    operator.succeeds(&format!("app up compose.yaml --name shop --node {first}"));
-    let wait_for_visit = |number: u32| {
-        bramble.wait(&format!("visit {number}"), || {
-            operator
-                .succeeds("app logs shop visit")
-                .contains(&format!("visit {number}"))
-                .then_some(())
-        });
-    };
-    wait_for_visit(1);
-    assert_udp_echo_on_every_host(&bramble);
-    operator.succeeds(&format!("app move shop --node {second}"));
-    wait_for_visit(2);
-    assert_udp_echo_on_every_host(&bramble);
-
-    operator.succeeds("app remove shop");
-    bramble.wait("the containers to be removed", || {
-        bramble.containers("shop").is_empty().then_some(())
-    });
-    assert!(operator.succeeds("app volumes").contains("shop"));
-    operator.succeeds("app up compose.yaml --name shop");
-    wait_for_visit(3);
-    operator.succeeds("app remove shop --volumes");
-    bramble.wait("the volumes to be deleted", || {
-        bramble.copies("shop").is_empty().then_some(())
-    });
-    for host in &bramble.lan.hosts {
-        assert!(!host.log().contains("hunter2") && !host.log().contains("s3cret"));
-    }
-}
-
-#[test]
 fn app_is_reachable_only_from_allowed_namespaces() {
     let Some(bramble) = start(1) else { return };
     bramble.push("tools");
@@ -217,35 +154,102 @@ fn app_is_reachable_only_from_allowed_namespaces() {
     assert!(bramble.containers("files").is_empty() && !volume.exists());
 }
 
-#[test]
-fn mariadb_from_the_app_store_stays_healthy_after_a_backup() {
-    let Some(bramble) = start(1) else { return };
-    let variables = json!({"MARIADB_PASSWORD": "one", "MARIADB_ROOT_PASSWORD": "two"});
-    let request = json!({"compose": from_store(&bramble, "mariadb"), "variables": variables});
-    bramble.change("PUT", "/api/v1/apps/db", &request);
-    bramble.wait_for_status("db", "running");
-    let query = "mariadb -h 127.0.0.1 -u app -pone -Ne 'SELECT DATABASE()' app";
-    assert_eq!(bramble.exec("db", query), "app");
+mod long {
+    use super::*;
 
-    // A backup pauses the service, which must not cause it to be reported as unhealthy afterwards.
-    bramble.change(
-        "POST",
-        "/api/v1/backup",
-        &json!({"passphrase": "five random words are good"}),
-    );
-    let (_, id) = bramble.containers("db").remove(0);
-    let host = bramble.wait_for_status("db", "running");
-    // The open file limit must be modest, because some servers allocate memory in proportion to it.
-    let format = "{{range .HostConfig.Ulimits}}{{.Hard}}{{end}}";
-    let open_files = bramble.engine(host).docker(&["inspect", "--format", format, &id]);
-    assert!(open_files.unwrap().parse::<u32>().unwrap() <= 65_536);
-    let last_check = || {
-        let format = "{{range .State.Health.Log}}{{.End}}{{end}}";
-        bramble.engine(host).docker(&["inspect", "--format", format, &id])
-    };
-    let before = last_check();
-    bramble.wait("the next health check", || {
-        assert_eq!(bramble.app("db")["status"], "running");
-        last_check() != before
-    });
+    #[test]
+    fn moved_app_keeps_its_data_and_stays_reachable_by_name_and_port() {
+        let Some(bramble) = start(2) else { return };
+        let operator = Operator::new();
+        sign_in(&operator, &bramble, 0);
+        let (first, second) = (bramble.name(0), bramble.name(1));
+
+        // Mosquitto's image is built in, so it does not need to be pushed.
+        operator.succeeds(&format!(
+            "app up --store mosquitto -e MQTT_PASSWORD=s3cret --node {first}"
+        ));
+        let login = "-u bramble -P s3cret";
+        assert!(mqtt(&bramble, 1, "mosquitto_pub", "-m anonymous").is_none());
+        mqtt(&bramble, 1, "mosquitto_pub", &format!("{login} -r -m moist")).unwrap();
+        operator.succeeds(&format!("app move mosquitto --node {second}"));
+        for host in [0, 1] {
+            let retained = mqtt(&bramble, host, "mosquitto_sub", &format!("{login} -C 1 -W 20"));
+            assert_eq!(retained.unwrap(), "moist\n");
+        }
+        let conflict = operator.run("app up --store mosquitto --name second -e MQTT_PASSWORD=x");
+        assert!(
+            conflict
+                .err
+                .contains("1883/tcp is already used by the app mosquitto"),
+            "{conflict:?}"
+        );
+
+        bramble.push("tools");
+        let postgres = from_store(&bramble, "postgres").replace("10s", "1s");
+        operator.write_file("compose.yaml", &postgres.replace("\nvolumes:", COUNTER));
+        operator.write_file("visit.sql", VISIT);
+        operator.write_file(".env", "POSTGRES_PASSWORD=hunter2\n");
+        operator.succeeds(&format!("app up compose.yaml --name shop --node {first}"));
+        let wait_for_visit = |number: u32| {
+            bramble.wait(&format!("visit {number}"), || {
+                operator
+                    .succeeds("app logs shop visit")
+                    .contains(&format!("visit {number}"))
+                    .then_some(())
+            });
+        };
+        wait_for_visit(1);
+        assert_udp_echo_on_every_host(&bramble);
+        operator.succeeds(&format!("app move shop --node {second}"));
+        wait_for_visit(2);
+        assert_udp_echo_on_every_host(&bramble);
+
+        operator.succeeds("app remove shop");
+        bramble.wait("the containers to be removed", || {
+            bramble.containers("shop").is_empty().then_some(())
+        });
+        assert!(operator.succeeds("app volumes").contains("shop"));
+        operator.succeeds("app up compose.yaml --name shop");
+        wait_for_visit(3);
+        operator.succeeds("app remove shop --volumes");
+        bramble.wait("the volumes to be deleted", || {
+            bramble.copies("shop").is_empty().then_some(())
+        });
+        for host in &bramble.lan.hosts {
+            assert!(!host.log().contains("hunter2") && !host.log().contains("s3cret"));
+        }
+    }
+
+    #[test]
+    fn mariadb_from_the_app_store_stays_healthy_after_a_backup() {
+        let Some(bramble) = start(1) else { return };
+        let variables = json!({"MARIADB_PASSWORD": "one", "MARIADB_ROOT_PASSWORD": "two"});
+        let request = json!({"compose": from_store(&bramble, "mariadb"), "variables": variables});
+        bramble.change("PUT", "/api/v1/apps/db", &request);
+        bramble.wait_for_status("db", "running");
+        let query = "mariadb -h 127.0.0.1 -u app -pone -Ne 'SELECT DATABASE()' app";
+        assert_eq!(bramble.exec("db", query), "app");
+
+        // A backup pauses the service, which must not cause it to be reported as unhealthy afterwards.
+        bramble.change(
+            "POST",
+            "/api/v1/backup",
+            &json!({"passphrase": "five random words are good"}),
+        );
+        let (_, id) = bramble.containers("db").remove(0);
+        let host = bramble.wait_for_status("db", "running");
+        // The open file limit must be modest, because some servers allocate memory in proportion to it.
+        let format = "{{range .HostConfig.Ulimits}}{{.Hard}}{{end}}";
+        let open_files = bramble.engine(host).docker(&["inspect", "--format", format, &id]);
+        assert!(open_files.unwrap().parse::<u32>().unwrap() <= 65_536);
+        let last_check = || {
+            let format = "{{range .State.Health.Log}}{{.End}}{{end}}";
+            bramble.engine(host).docker(&["inspect", "--format", format, &id])
+        };
+        let before = last_check();
+        bramble.wait("the next health check", || {
+            assert_eq!(bramble.app("db")["status"], "running");
+            last_check() != before
+        });
+    }
 }

@@ -37,66 +37,6 @@ fn retained_volumes(bramble: &Bramble) -> Vec<Value> {
     apps["kept"].as_array().unwrap().clone()
 }
 
-#[test]
-fn two_failed_updates_are_undone_by_one_rollback() {
-    let Some((bramble, operator)) = start_with_operator() else {
-        return;
-    };
-    let up = |compose: &str| {
-        operator.write_file("compose.yaml", compose);
-        let result = operator.run("app up --name site --no-wait");
-        assert_eq!(result.code, 0, "{result:?}");
-        result.err
-    };
-    release(&bramble, 1);
-    let pinned = SITE.replace("    stop_signal", "    pull_policy: missing\n    stop_signal");
-    up(&pinned);
-    assert_eq!(versions(&bramble), "1: 1");
-    assert!(operator.succeeds("app update site").contains("is up to date"));
-    assert!(
-        operator
-            .run("app rollback site")
-            .err
-            .contains("has no earlier version")
-    );
-
-    release(&bramble, 2);
-    assert!(!up(&pinned).contains("changes from"));
-    assert!(
-        operator
-            .succeeds("app update site --check")
-            .contains("site:latest (")
-    );
-    assert_eq!(versions(&bramble), "1: 1");
-    assert!(operator.succeeds("app update site").contains("is running"));
-    assert_eq!(versions(&bramble), "2: 1 2");
-    assert!(operator.succeeds("app volumes").contains("for rollback"));
-
-    release(&bramble, 3);
-    assert!(up(SITE).contains("Service web changes from site:latest ("));
-    bramble.wait_for_status("site", "failing");
-    release(&bramble, 4);
-    let failed = operator.run("app update site --no-copy");
-    assert!(
-        failed.code != 0 && failed.err.contains("app rollback site"),
-        "{failed:?}"
-    );
-    let logs = |options: &str| {
-        let logs = operator.succeeds(&format!("app logs site{options}"));
-        String::from_iter(logs.lines().filter_map(|line| line.split("started ").nth(1)))
-    };
-    assert_eq!([logs(""), logs(" web --tail 2")], ["1234", "34"]);
-
-    operator.succeeds("app rollback site");
-    assert_eq!(versions(&bramble), "2: 1 2");
-    let project = bramble.send("GET", "/api/v1/apps/site/project", &Value::Null);
-    assert_eq!(project.json()["compose"], pinned);
-    any_copy_can_be_used_and_the_switch_undone(&bramble, &operator);
-    deletions_are_confirmed_on_a_terminal(&bramble, &operator);
-    a_removed_apps_data_is_copied_before_another_image_uses_it(&bramble, &operator);
-    a_terminal_asks_about_half_an_update_and_offers_the_matching_copy(&bramble, &operator);
-}
-
 fn any_copy_can_be_used_and_the_switch_undone(bramble: &Bramble, operator: &Operator) {
     let copies = retained_volumes(bramble);
     let ids = Vec::from_iter(copies.iter().map(|copy| copy["id"].as_str().unwrap()));
@@ -232,5 +172,65 @@ mod long {
                 bramble.copies("site").len() == 1
             });
         }
+    }
+
+    #[test]
+    fn two_failed_updates_are_undone_by_one_rollback() {
+        let Some((bramble, operator)) = start_with_operator() else {
+            return;
+        };
+        let up = |compose: &str| {
+            operator.write_file("compose.yaml", compose);
+            let result = operator.run("app up --name site --no-wait");
+            assert_eq!(result.code, 0, "{result:?}");
+            result.err
+        };
+        release(&bramble, 1);
+        let pinned = SITE.replace("    stop_signal", "    pull_policy: missing\n    stop_signal");
+        up(&pinned);
+        assert_eq!(versions(&bramble), "1: 1");
+        assert!(operator.succeeds("app update site").contains("is up to date"));
+        assert!(
+            operator
+                .run("app rollback site")
+                .err
+                .contains("has no earlier version")
+        );
+
+        release(&bramble, 2);
+        assert!(!up(&pinned).contains("changes from"));
+        assert!(
+            operator
+                .succeeds("app update site --check")
+                .contains("site:latest (")
+        );
+        assert_eq!(versions(&bramble), "1: 1");
+        assert!(operator.succeeds("app update site").contains("is running"));
+        assert_eq!(versions(&bramble), "2: 1 2");
+        assert!(operator.succeeds("app volumes").contains("for rollback"));
+
+        release(&bramble, 3);
+        assert!(up(SITE).contains("Service web changes from site:latest ("));
+        bramble.wait_for_status("site", "failing");
+        release(&bramble, 4);
+        let failed = operator.run("app update site --no-copy");
+        assert!(
+            failed.code != 0 && failed.err.contains("app rollback site"),
+            "{failed:?}"
+        );
+        let logs = |options: &str| {
+            let logs = operator.succeeds(&format!("app logs site{options}"));
+            String::from_iter(logs.lines().filter_map(|line| line.split("started ").nth(1)))
+        };
+        assert_eq!([logs(""), logs(" web --tail 2")], ["1234", "34"]);
+
+        operator.succeeds("app rollback site");
+        assert_eq!(versions(&bramble), "2: 1 2");
+        let project = bramble.send("GET", "/api/v1/apps/site/project", &Value::Null);
+        assert_eq!(project.json()["compose"], pinned);
+        any_copy_can_be_used_and_the_switch_undone(&bramble, &operator);
+        deletions_are_confirmed_on_a_terminal(&bramble, &operator);
+        a_removed_apps_data_is_copied_before_another_image_uses_it(&bramble, &operator);
+        a_terminal_asks_about_half_an_update_and_offers_the_matching_copy(&bramble, &operator);
     }
 }

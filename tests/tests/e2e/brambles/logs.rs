@@ -150,93 +150,6 @@ fn invalid_log_requests_are_rejected_with_the_reason(demo: &Demo) {
     }
 }
 
-#[test]
-fn log_stream_includes_replicas_that_start_later() {
-    let demo = start_with_logger();
-    log_word(&demo, "before");
-    let follower = demo
-        .node_names()
-        .into_iter()
-        .find(|name| *name != demo.leader())
-        .unwrap();
-    let client = demo.node_client(&follower);
-    let following = client.follow("/system/logs?name=talk&follow=true");
-    assert!(
-        following.find(|line| line.contains("GET /?before")).is_some(),
-        "the history is sent first"
-    );
-    let without_history = client.follow("/system/logs?name=talk&follow=true&history=false");
-    assert!(without_history.is_silent_for(Duration::from_secs(1)));
-    log_word(&demo, "while-you-read");
-    let first = without_history.find(|_| true).unwrap();
-    assert!(first.contains("while-you-read"), "{first}");
-    assert!(
-        following
-            .find(|line| line.contains("GET /?while-you-read"))
-            .is_some()
-    );
-    assert!(
-        following.is_silent_for(Duration::from_secs(2)),
-        "no line is repeated"
-    );
-
-    demo.scale("talk", 3);
-    demo.wait_for_ready("talk", 3);
-    let mut instances = BTreeSet::new();
-    demo.wait("a line of every replica", || {
-        log_word(&demo, "spread.");
-        let line = following.find(|line| line.contains("cat: /spread"))?;
-        let line: Value = serde_json::from_str(&line).unwrap();
-        instances.insert(line["instance"].as_str().unwrap().to_owned());
-        (instances.len() == 3).then_some(())
-    });
-
-    // Stopping the bramble ends the stream, and the stream does not delay the shutdown.
-    assert_eq!(demo.end(), Some(0));
-    following.rest();
-}
-
-#[test]
-fn log_stream_includes_a_node_that_comes_back_online() {
-    let demo = start_with_logger();
-    demo.wait_for_ready("talk", 1);
-    let busy = demo.function("talk")["placements"][0]["node"].clone();
-    let is_free = |name: &String| *name != demo.leader() && busy != json!(name);
-    let unplugged = demo.node_names().into_iter().find(is_free).unwrap();
-    demo.plug("unplug", &unplugged);
-    let wait_for_phase = |phase: &str| {
-        demo.wait(&format!("the node to be {phase}"), || {
-            let nodes = demo.nodes();
-            let node = nodes.iter().find(|node| node["name"] == *unplugged)?;
-            (node["phase"] == phase).then_some(())
-        });
-    };
-    wait_for_phase("down");
-    log_word(&demo, "before");
-    let following = demo.client().follow("/system/logs?name=talk&follow=true");
-    assert!(following.find(|line| line.contains("before")).is_some());
-
-    demo.plug("plug", &unplugged);
-    wait_for_phase("up");
-    demo.scale("talk", 6);
-    let function = demo.wait_for_ready("talk", 6);
-    let placements = function["placements"].as_array().unwrap();
-    assert!(
-        placements.iter().any(|placement| placement["node"] == *unplugged),
-        "{placements:?}"
-    );
-    for number in 0..60 {
-        log_word(&demo, &format!("spread-{number}."));
-    }
-    let mut instances = BTreeSet::new();
-    for _ in 0..60 {
-        let line = following.find(|line| line.contains("cat: /spread-")).unwrap();
-        let line: Value = serde_json::from_str(&line).unwrap();
-        instances.insert(line["instance"].as_str().unwrap().to_owned());
-    }
-    assert_eq!(instances.len(), 6, "all replicas are followed: {instances:?}");
-}
-
 /// A handler that prints its request's body, and crashes on request.
 const PRINTER: &str = r#"
 import os
@@ -247,43 +160,6 @@ def handle(event, context):
     if word == "crash":
         os._exit(1)
 "#;
-
-#[test]
-fn log_survives_a_crash_and_scaling_to_zero_but_not_removal() {
-    let demo = Demo::builder().nodes(2).start();
-    let client = demo.client();
-    let deploy = || {
-        demo.deploy(
-            json!({"service": "talk", "source": {"runtime": "python", "files": {"handler.py": PRINTER}}}),
-        );
-        demo.wait_for_ready("talk", 1);
-    };
-    let word_in = |line: &Value| Some(line["text"].as_str()?.split_once("word:")?.1.to_owned());
-    let words = || Vec::from_iter(lines(&client, "tail=1000").iter().filter_map(word_in));
-    deploy();
-    let following = client.follow("/system/logs?name=talk&follow=true&history=false");
-    let say = |word: &'static str| {
-        client.post("/function/talk", word);
-        let line = following.find(|line| line.contains("word:")).unwrap();
-        assert_eq!(word_in(&serde_json::from_str(&line).unwrap()).unwrap(), word);
-    };
-    for word in ["first", "crash", "last"] {
-        say(word);
-        demo.scale("talk", 0);
-        demo.wait("the replica to be gone", || {
-            demo.function("talk")["placements"]
-                .as_array()
-                .is_none_or(Vec::is_empty)
-        });
-    }
-    assert_eq!(words(), ["first", "crash", "last"]);
-
-    let removed = client.try_send("DELETE", "/system/functions", r#"{"functionName":"talk"}"#);
-    assert!(removed.unwrap().status.is_success());
-    deploy();
-    say("namesake");
-    assert_eq!(words(), ["namesake"]);
-}
 
 fn signing_out_closes_the_log_stream(demo: &Demo) {
     log_word(demo, "before");
@@ -329,4 +205,132 @@ fn disconnected_readers_do_not_leak_file_descriptors(demo: &Demo) {
     demo.wait("the streams to end at the nodes", || {
         (open_files(demo) <= before + 2).then_some(())
     });
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn log_stream_includes_replicas_that_start_later() {
+        let demo = start_with_logger();
+        log_word(&demo, "before");
+        let follower = demo
+            .node_names()
+            .into_iter()
+            .find(|name| *name != demo.leader())
+            .unwrap();
+        let client = demo.node_client(&follower);
+        let following = client.follow("/system/logs?name=talk&follow=true");
+        assert!(
+            following.find(|line| line.contains("GET /?before")).is_some(),
+            "the history is sent first"
+        );
+        let without_history = client.follow("/system/logs?name=talk&follow=true&history=false");
+        assert!(without_history.is_silent_for(Duration::from_secs(1)));
+        log_word(&demo, "while-you-read");
+        let first = without_history.find(|_| true).unwrap();
+        assert!(first.contains("while-you-read"), "{first}");
+        assert!(
+            following
+                .find(|line| line.contains("GET /?while-you-read"))
+                .is_some()
+        );
+        assert!(
+            following.is_silent_for(Duration::from_secs(2)),
+            "no line is repeated"
+        );
+
+        demo.scale("talk", 3);
+        demo.wait_for_ready("talk", 3);
+        let mut instances = BTreeSet::new();
+        demo.wait("a line of every replica", || {
+            log_word(&demo, "spread.");
+            let line = following.find(|line| line.contains("cat: /spread"))?;
+            let line: Value = serde_json::from_str(&line).unwrap();
+            instances.insert(line["instance"].as_str().unwrap().to_owned());
+            (instances.len() == 3).then_some(())
+        });
+
+        // Stopping the bramble ends the stream, and the stream does not delay the shutdown.
+        assert_eq!(demo.end(), Some(0));
+        following.rest();
+    }
+
+    #[test]
+    fn log_stream_includes_a_node_that_comes_back_online() {
+        let demo = start_with_logger();
+        demo.wait_for_ready("talk", 1);
+        let busy = demo.function("talk")["placements"][0]["node"].clone();
+        let is_free = |name: &String| *name != demo.leader() && busy != json!(name);
+        let unplugged = demo.node_names().into_iter().find(is_free).unwrap();
+        demo.plug("unplug", &unplugged);
+        let wait_for_phase = |phase: &str| {
+            demo.wait(&format!("the node to be {phase}"), || {
+                let nodes = demo.nodes();
+                let node = nodes.iter().find(|node| node["name"] == *unplugged)?;
+                (node["phase"] == phase).then_some(())
+            });
+        };
+        wait_for_phase("down");
+        log_word(&demo, "before");
+        let following = demo.client().follow("/system/logs?name=talk&follow=true");
+        assert!(following.find(|line| line.contains("before")).is_some());
+
+        demo.plug("plug", &unplugged);
+        wait_for_phase("up");
+        demo.scale("talk", 6);
+        let function = demo.wait_for_ready("talk", 6);
+        let placements = function["placements"].as_array().unwrap();
+        assert!(
+            placements.iter().any(|placement| placement["node"] == *unplugged),
+            "{placements:?}"
+        );
+        for number in 0..60 {
+            log_word(&demo, &format!("spread-{number}."));
+        }
+        let mut instances = BTreeSet::new();
+        for _ in 0..60 {
+            let line = following.find(|line| line.contains("cat: /spread-")).unwrap();
+            let line: Value = serde_json::from_str(&line).unwrap();
+            instances.insert(line["instance"].as_str().unwrap().to_owned());
+        }
+        assert_eq!(instances.len(), 6, "all replicas are followed: {instances:?}");
+    }
+
+    #[test]
+    fn log_survives_a_crash_and_scaling_to_zero_but_not_removal() {
+        let demo = Demo::builder().nodes(2).start();
+        let client = demo.client();
+        let deploy = || {
+            demo.deploy(
+                json!({"service": "talk", "source": {"runtime": "python", "files": {"handler.py": PRINTER}}}),
+            );
+            demo.wait_for_ready("talk", 1);
+        };
+        let word_in = |line: &Value| Some(line["text"].as_str()?.split_once("word:")?.1.to_owned());
+        let words = || Vec::from_iter(lines(&client, "tail=1000").iter().filter_map(word_in));
+        deploy();
+        let following = client.follow("/system/logs?name=talk&follow=true&history=false");
+        let say = |word: &'static str| {
+            client.post("/function/talk", word);
+            let line = following.find(|line| line.contains("word:")).unwrap();
+            assert_eq!(word_in(&serde_json::from_str(&line).unwrap()).unwrap(), word);
+        };
+        for word in ["first", "crash", "last"] {
+            say(word);
+            demo.scale("talk", 0);
+            demo.wait("the replica to be gone", || {
+                demo.function("talk")["placements"]
+                    .as_array()
+                    .is_none_or(Vec::is_empty)
+            });
+        }
+        assert_eq!(words(), ["first", "crash", "last"]);
+
+        let removed = client.try_send("DELETE", "/system/functions", r#"{"functionName":"talk"}"#);
+        assert!(removed.unwrap().status.is_success());
+        deploy();
+        say("namesake");
+        assert_eq!(words(), ["namesake"]);
+    }
 }

@@ -1,9 +1,8 @@
 //! Tests brambles whose nodes are real processes. Tests that run both with and without Docker are in `engines`.
 
-mod controllers;
 mod greedy;
-mod lights;
 mod logs;
+mod long;
 mod metrics;
 mod mqtt;
 mod new_version;

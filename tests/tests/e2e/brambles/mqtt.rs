@@ -26,56 +26,6 @@ fn invocation_count(client: &Client, function: &str) -> Option<f64> {
     status["invocationCount"].as_f64()
 }
 
-#[test]
-fn tls_brokers_and_mqtt_3_brokers_are_supported() {
-    // A typical hand-made certificate, which is self-signed and names a different host.
-    let key = KeyPair::generate().unwrap();
-    let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let self_signed = params.self_signed(&key).unwrap().pem();
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let signed_key = KeyPair::generate().unwrap();
-    let signed = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-    let signed = signed.signed_by(&signed_key, &authority).unwrap().pem();
-    let broker = Broker::start(&[
-        (self_signed.clone(), key.serialize_pem()),
-        (signed, signed_key.serialize_pem()),
-    ]);
-
-    let demo = Demo::builder().nodes(1).start();
-    let client = demo.client();
-    demo.deploy(json!({"service": "bell", "image": "bramble/env:latest", "annotations": {"topic": "door"}}));
-    let problem = || trigger(&client, "bell")["problem"].clone();
-    let is_refused = || {
-        let problem = problem();
-        let mentions_fix = problem.as_str()?.contains("the secret mqtt-broker-ca");
-        mentions_fix.then_some(())
-    };
-    let ring = |times: f64| {
-        demo.wait("the connection", || problem().is_null().then_some(()));
-        broker.publish("door", "open", &[]);
-        demo.wait("the bell", || {
-            (invocation_count(&client, "bell") == Some(times)).then_some(())
-        });
-    };
-    let url = |scheme: &str, port: u16| format!("{scheme}://garden:s3cret@127.0.0.1:{port}");
-
-    set_secret(&client, "POST", "mqtt-broker-ca", &authority.pem());
-    set_secret(&client, "POST", "mqtt-broker", &url("mqtts", broker.ports[1]));
-    demo.wait("an untrusted certificate", is_refused);
-    set_secret(&client, "PUT", "mqtt-broker-ca", &self_signed);
-    ring(1.0);
-    set_secret(&client, "PUT", "mqtt-broker-ca", &authority.pem());
-    demo.wait("the certificate to be untrusted again", is_refused);
-    set_secret(&client, "PUT", "mqtt-broker", &url("mqtts", broker.ports[2]));
-    ring(2.0);
-
-    let (proxy_port, connected) = start_mqtt3_proxy(broker.ports[0]);
-    set_secret(&client, "PUT", "mqtt-broker", &url("mqtt", proxy_port));
-    connected.recv_timeout(STEP_TIMEOUT).unwrap();
-    ring(3.0);
-}
-
 mod smoke {
     use super::*;
 
@@ -144,5 +94,61 @@ mod smoke {
             removed.text(),
             "MQTT messages no longer call these functions: log, water."
         );
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn tls_brokers_and_mqtt_3_brokers_are_supported() {
+        // A typical hand-made certificate, which is self-signed and names a different host.
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let self_signed = params.self_signed(&key).unwrap().pem();
+        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let signed_key = KeyPair::generate().unwrap();
+        let signed = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        let signed = signed.signed_by(&signed_key, &authority).unwrap().pem();
+        let broker = Broker::start(&[
+            (self_signed.clone(), key.serialize_pem()),
+            (signed, signed_key.serialize_pem()),
+        ]);
+
+        let demo = Demo::builder().nodes(1).start();
+        let client = demo.client();
+        demo.deploy(
+            json!({"service": "bell", "image": "bramble/env:latest", "annotations": {"topic": "door"}}),
+        );
+        let problem = || trigger(&client, "bell")["problem"].clone();
+        let is_refused = || {
+            let problem = problem();
+            let mentions_fix = problem.as_str()?.contains("the secret mqtt-broker-ca");
+            mentions_fix.then_some(())
+        };
+        let ring = |times: f64| {
+            demo.wait("the connection", || problem().is_null().then_some(()));
+            broker.publish("door", "open", &[]);
+            demo.wait("the bell", || {
+                (invocation_count(&client, "bell") == Some(times)).then_some(())
+            });
+        };
+        let url = |scheme: &str, port: u16| format!("{scheme}://garden:s3cret@127.0.0.1:{port}");
+
+        set_secret(&client, "POST", "mqtt-broker-ca", &authority.pem());
+        set_secret(&client, "POST", "mqtt-broker", &url("mqtts", broker.ports[1]));
+        demo.wait("an untrusted certificate", is_refused);
+        set_secret(&client, "PUT", "mqtt-broker-ca", &self_signed);
+        ring(1.0);
+        set_secret(&client, "PUT", "mqtt-broker-ca", &authority.pem());
+        demo.wait("the certificate to be untrusted again", is_refused);
+        set_secret(&client, "PUT", "mqtt-broker", &url("mqtts", broker.ports[2]));
+        ring(2.0);
+
+        let (proxy_port, connected) = start_mqtt3_proxy(broker.ports[0]);
+        set_secret(&client, "PUT", "mqtt-broker", &url("mqtt", proxy_port));
+        connected.recv_timeout(STEP_TIMEOUT).unwrap();
+        ring(3.0);
     }
 }

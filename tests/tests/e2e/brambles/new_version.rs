@@ -35,39 +35,6 @@ fn count_logged(pi: &Pi, text: &str) -> usize {
 }
 
 #[test]
-fn update_succeeds_despite_a_power_cut_during_the_trial_period() {
-    let mut table = one_pi();
-    let pi = &mut table.pis[0];
-    let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
-    let file = UpdateFile::new("99.0.0", &script).pack();
-    let (status, message) = upload(pi, &file[..file.len() * 4 / 5]);
-    assert_eq!(status, 400);
-    assert!(message.contains("copy or download it again"), "{message}");
-    assert_eq!(upload(pi, &file).0, 202);
-    let start_line = "version=99.0.0";
-    wait_for("the new version to start", || {
-        (count_logged(pi, start_line) == 1).then_some(())
-    });
-    // Cut the power during the trial period.
-    pi.unplug();
-    pi.power_on();
-    let is_updated = |pi: &Pi| pi.nodes().first().is_some_and(|node| node["version"] == "99.0.0");
-    wait_for("the trial period to end", || is_updated(pi).then_some(()));
-    pi.shut_down();
-    pi.power_on();
-    wait_for("the new version to start without a trial", || {
-        is_updated(pi).then_some(())
-    });
-    assert_eq!(
-        (
-            count_logged(pi, start_line),
-            count_logged(pi, "passed its trial period")
-        ),
-        (3, 1)
-    );
-}
-
-#[test]
 fn crashing_version_is_rolled_back_after_three_starts() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
@@ -88,4 +55,41 @@ fn crashing_version_is_rolled_back_after_three_starts() {
     let has = |text: &str| status["sentences"].to_string().contains(text);
     assert!(has("rolled back to") && has("exited 3 times"), "{status}");
     assert_ne!(status["nodes"][0]["version"], Value::from("99.0.0"));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn update_succeeds_despite_a_power_cut_during_the_trial_period() {
+        let mut table = one_pi();
+        let pi = &mut table.pis[0];
+        let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
+        let file = UpdateFile::new("99.0.0", &script).pack();
+        let (status, message) = upload(pi, &file[..file.len() * 4 / 5]);
+        assert_eq!(status, 400);
+        assert!(message.contains("copy or download it again"), "{message}");
+        assert_eq!(upload(pi, &file).0, 202);
+        let start_line = "version=99.0.0";
+        wait_for("the new version to start", || {
+            (count_logged(pi, start_line) == 1).then_some(())
+        });
+        // Cut the power during the trial period.
+        pi.unplug();
+        pi.power_on();
+        let is_updated = |pi: &Pi| pi.nodes().first().is_some_and(|node| node["version"] == "99.0.0");
+        wait_for("the trial period to end", || is_updated(pi).then_some(()));
+        pi.shut_down();
+        pi.power_on();
+        wait_for("the new version to start without a trial", || {
+            is_updated(pi).then_some(())
+        });
+        assert_eq!(
+            (
+                count_logged(pi, start_line),
+                count_logged(pi, "passed its trial period")
+            ),
+            (3, 1)
+        );
+    }
 }

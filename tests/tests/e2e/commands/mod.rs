@@ -3,18 +3,13 @@
 mod app;
 mod calls;
 mod devices;
-mod doctor;
-mod earlier_files;
 mod failures;
 mod jobs;
 mod lights;
-mod nodes;
+mod long;
 pub(crate) mod operator;
 mod pins;
-mod power;
-mod show;
 mod up;
-mod upkeep;
 mod warnings;
 
 use std::{

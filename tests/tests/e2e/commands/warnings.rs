@@ -120,101 +120,105 @@ fn run(command: &mut Command) {
     assert!(command.status().unwrap().success(), "{command:?}");
 }
 
-#[test]
-fn nearly_full_sd_card_triggers_a_warning() {
-    let data = tempfile::tempdir().unwrap();
-    let node = node_folders(data.path(), 1).remove(0);
-    let card = SmallCard::mount_over(&node);
-    write_machine_files(&node, HEALTHY);
-    store_card_speed(&node, 4, 9);
-    let demo = Demo::builder()
-        .data(data.path())
-        .nodes(1)
-        .engine("process")
-        .start();
-    let operator = Operator::new();
-    operator.log_in(&demo);
-    let name = demo.node_names().remove(0);
-    for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
-        let text = demo.wait(&format!("{code} to be reported"), || {
-            // Adjust the free space on every poll, because the controller reserves a few megabytes and releases them
-            // when space runs low.
-            card.leave_free(left * SmallCard::MIB);
-            find_warning(&demo, &name, code, "nearly full")
-        });
-        let printed = operator.succeeds("nodes");
-        assert!(printed.contains(&format!("{name}: {text}")), "{printed}");
-    }
-    let late = json!({"name": "late", "value": "x"});
-    let refused = demo.client().post_json("/system/secrets", &late);
-    assert_eq!(refused.status, 507, "{}", refused.text());
-    let expected = format!("the card in {name} is full");
-    assert!(refused.text().starts_with(&expected), "{}", refused.text());
-    card.leave_free(60 * SmallCard::MIB);
-    demo.wait("the warning to clear", || {
-        let node = demo.nodes().remove(0);
-        node["problems"].as_array()?.is_empty().then_some(())
-    });
-    demo.end();
-}
+mod long {
+    use super::*;
 
-#[test]
-fn every_warning_appears_in_the_api_and_in_the_node_list() {
-    // A card's free space cannot be simulated with a file, so it has a separate test.
-    let (at_start, later): (Vec<&Case>, Vec<&Case>) = CASES
-        .iter()
-        .filter(|(fault, ..)| !matches!(fault, Fault::FreeSpace(_)))
-        .partition(|case| is_detected_only_at_start(case));
-    let data = tempfile::tempdir().unwrap();
-    let count = u16::try_from(at_start.len()).unwrap();
-    let nodes = node_folders(data.path(), count);
-    for node in &nodes {
-        write_machine_files(node, HEALTHY);
-        // Store a card speed, so that the nodes do not benchmark the test machine's disk.
-        store_card_speed(node, 4, 9);
-    }
-    let demo = || {
-        Demo::builder()
+    #[test]
+    fn nearly_full_sd_card_triggers_a_warning() {
+        let data = tempfile::tempdir().unwrap();
+        let node = node_folders(data.path(), 1).remove(0);
+        let card = SmallCard::mount_over(&node);
+        write_machine_files(&node, HEALTHY);
+        store_card_speed(&node, 4, 9);
+        let demo = Demo::builder()
             .data(data.path())
-            .nodes(count)
+            .nodes(1)
             .engine("process")
-            .start()
-    };
-
-    let operator = Operator::new();
-    let mut running = None;
-    let mut seen = BTreeSet::new();
-    for cases in iter::once(&at_start[..]).chain(later.chunks(nodes.len())) {
-        let cases = || nodes.iter().zip(cases);
-        cases().for_each(|(node, (fault, ..))| inject_fault(node, *fault));
-        let demo = running.get_or_insert_with(|| {
-            let demo = demo();
-            operator.log_in(&demo);
-            demo
-        });
-        let name = |node: &Path| node.file_name().unwrap().to_str().unwrap().to_owned();
-        let texts: Vec<_> = cases()
-            .map(|(node, (_, code, expected))| {
-                (
-                    name(node),
-                    *code,
-                    wait_for_warning(demo, &name(node), *code, expected),
-                )
-            })
-            .collect();
-        let printed = operator.succeeds("nodes");
-        for (name, code, text) in texts {
-            let line = printed.lines().find(|line| line.ends_with(&format!(": {text}")));
-            let line = line.unwrap_or_else(|| panic!("{code} is not in\n{printed}"));
-            assert!(line.contains(&name), "{name}: {line}");
-            seen.insert(code);
+            .start();
+        let operator = Operator::new();
+        operator.log_in(&demo);
+        let name = demo.node_names().remove(0);
+        for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
+            let text = demo.wait(&format!("{code} to be reported"), || {
+                // Adjust the free space on every poll, because the controller reserves a few megabytes and releases them
+                // when space runs low.
+                card.leave_free(left * SmallCard::MIB);
+                find_warning(&demo, &name, code, "nearly full")
+            });
+            let printed = operator.succeeds("nodes");
+            assert!(printed.contains(&format!("{name}: {text}")), "{printed}");
         }
-        cases().for_each(|(node, (fault, ..))| clear_fault(node, *fault));
+        let late = json!({"name": "late", "value": "x"});
+        let refused = demo.client().post_json("/system/secrets", &late);
+        assert_eq!(refused.status, 507, "{}", refused.text());
+        let expected = format!("the card in {name} is full");
+        assert!(refused.text().starts_with(&expected), "{}", refused.text());
+        card.leave_free(60 * SmallCard::MIB);
+        demo.wait("the warning to clear", || {
+            let node = demo.nodes().remove(0);
+            node["problems"].as_array()?.is_empty().then_some(())
+        });
+        demo.end();
     }
-    let disk_codes = [Code::DiskFull, Code::DiskNearlyFull];
-    let missing: Vec<_> = Code::ALL
-        .iter()
-        .filter(|code| !seen.contains(code) && !disk_codes.contains(code))
-        .collect();
-    assert!(missing.is_empty(), "no case triggers {missing:?}");
+
+    #[test]
+    fn every_warning_appears_in_the_api_and_in_the_node_list() {
+        // A card's free space cannot be simulated with a file, so it has a separate test.
+        let (at_start, later): (Vec<&Case>, Vec<&Case>) = CASES
+            .iter()
+            .filter(|(fault, ..)| !matches!(fault, Fault::FreeSpace(_)))
+            .partition(|case| is_detected_only_at_start(case));
+        let data = tempfile::tempdir().unwrap();
+        let count = u16::try_from(at_start.len()).unwrap();
+        let nodes = node_folders(data.path(), count);
+        for node in &nodes {
+            write_machine_files(node, HEALTHY);
+            // Store a card speed, so that the nodes do not benchmark the test machine's disk.
+            store_card_speed(node, 4, 9);
+        }
+        let demo = || {
+            Demo::builder()
+                .data(data.path())
+                .nodes(count)
+                .engine("process")
+                .start()
+        };
+
+        let operator = Operator::new();
+        let mut running = None;
+        let mut seen = BTreeSet::new();
+        for cases in iter::once(&at_start[..]).chain(later.chunks(nodes.len())) {
+            let cases = || nodes.iter().zip(cases);
+            cases().for_each(|(node, (fault, ..))| inject_fault(node, *fault));
+            let demo = running.get_or_insert_with(|| {
+                let demo = demo();
+                operator.log_in(&demo);
+                demo
+            });
+            let name = |node: &Path| node.file_name().unwrap().to_str().unwrap().to_owned();
+            let texts: Vec<_> = cases()
+                .map(|(node, (_, code, expected))| {
+                    (
+                        name(node),
+                        *code,
+                        wait_for_warning(demo, &name(node), *code, expected),
+                    )
+                })
+                .collect();
+            let printed = operator.succeeds("nodes");
+            for (name, code, text) in texts {
+                let line = printed.lines().find(|line| line.ends_with(&format!(": {text}")));
+                let line = line.unwrap_or_else(|| panic!("{code} is not in\n{printed}"));
+                assert!(line.contains(&name), "{name}: {line}");
+                seen.insert(code);
+            }
+            cases().for_each(|(node, (fault, ..))| clear_fault(node, *fault));
+        }
+        let disk_codes = [Code::DiskFull, Code::DiskNearlyFull];
+        let missing: Vec<_> = Code::ALL
+            .iter()
+            .filter(|code| !seen.contains(code) && !disk_codes.contains(code))
+            .collect();
+        assert!(missing.is_empty(), "no case triggers {missing:?}");
+    }
 }

@@ -261,56 +261,60 @@ fn console_enforces_permissions_and_limits() {
     assert_eq!(start("pupil-1/game"), 403);
 }
 
-#[test]
-fn console_run_survives_a_disconnect_and_the_loss_of_the_leader() {
-    let demo = Demo::builder().nodes(4).controllers(3).engine("process").start();
-    let names = |wanted: bool| -> Vec<String> {
-        let nodes = demo
-            .nodes()
-            .into_iter()
-            .filter(|node| (node["votes"] == true) == wanted);
-        nodes
-            .map(|node| node["name"].as_str().unwrap().to_owned())
-            .collect()
-    };
-    let voters = demo.wait("three voters", || {
-        Some(names(true)).filter(|voters| voters.len() == 3)
-    });
-    let (leader, host) = (demo.leader(), names(false).remove(0));
-    let mut deployment = python("work", "openfaas-fn", ADDER);
-    deployment["constraints"] = json!([format!("node={host}")]);
-    deployment["labels"] =
-        json!({"com.openfaas.scale.zero": "true", "com.openfaas.scale.zero-duration": "2s"});
-    change(&demo.client(), "POST", "/system/functions", &deployment);
-    let client = demo.node_client(voters.iter().find(|name| **name != leader).unwrap());
+mod long {
+    use super::*;
 
-    let mut console = Console::start(&client, WORK);
-    console.expect("<0>");
-    console.disconnect();
-    console.type_in("5\n");
-    demo.plug("unplug", &leader);
-    demo.wait("the old leader to be marked as down", || {
-        let nodes = client.try_send("GET", "/api/v1/nodes", "")?.json();
-        nodes
-            .as_array()?
-            .iter()
-            .any(|node| node["name"] == *leader && node["phase"] == "down")
-            .then_some(())
-    });
-    console.expect("<5>");
-    console.type_in("7\n");
-    console.expect("<12>");
-    assert_eq!(console.output, "<0>5\r\n<5>7\r\n<12>");
+    #[test]
+    fn console_run_survives_a_disconnect_and_the_loss_of_the_leader() {
+        let demo = Demo::builder().nodes(4).controllers(3).engine("process").start();
+        let names = |wanted: bool| -> Vec<String> {
+            let nodes = demo
+                .nodes()
+                .into_iter()
+                .filter(|node| (node["votes"] == true) == wanted);
+            nodes
+                .map(|node| node["name"].as_str().unwrap().to_owned())
+                .collect()
+        };
+        let voters = demo.wait("three voters", || {
+            Some(names(true)).filter(|voters| voters.len() == 3)
+        });
+        let (leader, host) = (demo.leader(), names(false).remove(0));
+        let mut deployment = python("work", "openfaas-fn", ADDER);
+        deployment["constraints"] = json!([format!("node={host}")]);
+        deployment["labels"] =
+            json!({"com.openfaas.scale.zero": "true", "com.openfaas.scale.zero-duration": "2s"});
+        change(&demo.client(), "POST", "/system/functions", &deployment);
+        let client = demo.node_client(voters.iter().find(|name| **name != leader).unwrap());
 
-    demo.plug("unplug", &console.node);
-    let lost = demo.wait("the run to be lost", || {
-        client
-            .try_send("GET", &console.path, "")
-            .filter(|response| response.status == 410)
-    });
-    assert!(
-        lost.text().contains(&format!("{host}, was lost")),
-        "{}",
-        lost.text()
-    );
+        let mut console = Console::start(&client, WORK);
+        console.expect("<0>");
+        console.disconnect();
+        console.type_in("5\n");
+        demo.plug("unplug", &leader);
+        demo.wait("the old leader to be marked as down", || {
+            let nodes = client.try_send("GET", "/api/v1/nodes", "")?.json();
+            nodes
+                .as_array()?
+                .iter()
+                .any(|node| node["name"] == *leader && node["phase"] == "down")
+                .then_some(())
+        });
+        console.expect("<5>");
+        console.type_in("7\n");
+        console.expect("<12>");
+        assert_eq!(console.output, "<0>5\r\n<5>7\r\n<12>");
+
+        demo.plug("unplug", &console.node);
+        let lost = demo.wait("the run to be lost", || {
+            client
+                .try_send("GET", &console.path, "")
+                .filter(|response| response.status == 410)
+        });
+        assert!(
+            lost.text().contains(&format!("{host}, was lost")),
+            "{}",
+            lost.text()
+        );
+    }
 }

@@ -66,61 +66,6 @@ fn demo_stops_cleanly_and_restores_its_state_on_restart() {
     assert_eq!(demo.client().get("/function/env").status, 200);
 }
 
-#[test]
-fn demo_reports_missing_quorum_until_a_node_is_plugged_back_in() {
-    let folder = tempfile::tempdir().unwrap();
-    let start = || {
-        let demo = Demo::builder().data(folder.path()).nodes(3).controllers(3);
-        demo.engine("process").start()
-    };
-    let demo = start();
-    let unplugged: Vec<_> = demo.node_names().into_iter().take(2).collect();
-    for node in &unplugged {
-        demo.plug("unplug", node);
-    }
-    assert_eq!(demo.end(), Some(0));
-
-    let demo = start();
-    let output = demo.diagnostics();
-    assert!(output.contains("Too many nodes are unplugged"), "{output}");
-    assert!(!output.contains("Ready after"), "{output}");
-    assert_eq!(demo.client().get("/api/v1/leader").status, 503);
-    demo.plug("plug", &unplugged[0]);
-    demo.wait("a leader", || {
-        let leader = demo.client().try_send("GET", "/api/v1/leader", "")?;
-        (leader.status == 200).then_some(())
-    });
-}
-
-#[test]
-fn unplug_requires_the_data_option_if_several_demos_are_running() {
-    let demos = [(); 2].map(|()| Demo::builder().nodes(1).engine("process").start());
-    let node = &demos[0].node_names()[0];
-    let output = Command::new(program())
-        .args(["demo", "unplug", node])
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let text = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success());
-    for demo in &demos {
-        let folder = demo.data.canonicalize().unwrap();
-        let named = format!("--data {}  ({})", folder.display(), demo.node_names()[0]);
-        assert!(text.contains(&named), "{text}");
-        assert!(!demo.node_file(&demo.node_names()[0], "unplugged").exists());
-    }
-}
-
-#[test]
-fn demo_serves_through_every_node_and_follows_crashes_and_renames() {
-    let demo = Demo::builder().nodes(3).password("correct horse battery").start();
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
-    only_the_chosen_admin_password_is_accepted(&demo);
-    every_node_serves_the_api_the_portal_and_function_calls(&demo);
-    demo_restarts_a_killed_node(&demo);
-    new_node_name_takes_effect_without_a_restart(&demo);
-}
-
 fn only_the_chosen_admin_password_is_accepted(demo: &Demo) {
     assert_eq!(demo.password, "correct horse battery");
     assert_eq!(demo.client().get("/system/functions").status, 200);
@@ -225,19 +170,78 @@ fn demo_without_built_in_functions_exits_with_build_instructions() {
     assert!(text.contains("cargo build"), "{text}");
 }
 
-#[test]
-fn demo_restarts_with_a_cordoned_node() {
-    let data = tempfile::tempdir().unwrap();
-    let start = || {
-        Demo::builder()
-            .data(data.path())
-            .nodes(1)
-            .engine("process")
-            .start()
-    };
-    let demo = start();
-    let cordon = format!("/api/v1/nodes/{}/cordon", demo.leader());
-    assert!(demo.client().post(&cordon, "").status.is_success());
-    demo.end();
-    assert_eq!(start().nodes()[0]["phase"], "cordoned");
+mod long {
+    use super::*;
+
+    #[test]
+    fn demo_reports_missing_quorum_until_a_node_is_plugged_back_in() {
+        let folder = tempfile::tempdir().unwrap();
+        let start = || {
+            let demo = Demo::builder().data(folder.path()).nodes(3).controllers(3);
+            demo.engine("process").start()
+        };
+        let demo = start();
+        let unplugged: Vec<_> = demo.node_names().into_iter().take(2).collect();
+        for node in &unplugged {
+            demo.plug("unplug", node);
+        }
+        assert_eq!(demo.end(), Some(0));
+
+        let demo = start();
+        let output = demo.diagnostics();
+        assert!(output.contains("Too many nodes are unplugged"), "{output}");
+        assert!(!output.contains("Ready after"), "{output}");
+        assert_eq!(demo.client().get("/api/v1/leader").status, 503);
+        demo.plug("plug", &unplugged[0]);
+        demo.wait("a leader", || {
+            let leader = demo.client().try_send("GET", "/api/v1/leader", "")?;
+            (leader.status == 200).then_some(())
+        });
+    }
+
+    #[test]
+    fn unplug_requires_the_data_option_if_several_demos_are_running() {
+        let demos = [(); 2].map(|()| Demo::builder().nodes(1).engine("process").start());
+        let node = &demos[0].node_names()[0];
+        let output = Command::new(program())
+            .args(["demo", "unplug", node])
+            .stdin(Stdio::null())
+            .output()
+            .unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success());
+        for demo in &demos {
+            let folder = demo.data.canonicalize().unwrap();
+            let named = format!("--data {}  ({})", folder.display(), demo.node_names()[0]);
+            assert!(text.contains(&named), "{text}");
+            assert!(!demo.node_file(&demo.node_names()[0], "unplugged").exists());
+        }
+    }
+
+    #[test]
+    fn demo_serves_through_every_node_and_follows_crashes_and_renames() {
+        let demo = Demo::builder().nodes(3).password("correct horse battery").start();
+        demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+        only_the_chosen_admin_password_is_accepted(&demo);
+        every_node_serves_the_api_the_portal_and_function_calls(&demo);
+        demo_restarts_a_killed_node(&demo);
+        new_node_name_takes_effect_without_a_restart(&demo);
+    }
+
+    #[test]
+    fn demo_restarts_with_a_cordoned_node() {
+        let data = tempfile::tempdir().unwrap();
+        let start = || {
+            Demo::builder()
+                .data(data.path())
+                .nodes(1)
+                .engine("process")
+                .start()
+        };
+        let demo = start();
+        let cordon = format!("/api/v1/nodes/{}/cordon", demo.leader());
+        assert!(demo.client().post(&cordon, "").status.is_success());
+        demo.end();
+        assert_eq!(start().nodes()[0]["phase"], "cordoned");
+    }
 }

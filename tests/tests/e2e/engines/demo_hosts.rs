@@ -182,11 +182,6 @@ volumes:
 }
 
 #[test]
-fn demo_keeps_docker_for_a_member_of_the_docker_group() {
-    DOCKER_GROUP.check();
-}
-
-#[test]
 fn demo_uses_processes_for_root_in_a_container() {
     without_docker("container", "not responding").check();
 }
@@ -197,44 +192,6 @@ fn report_selinux(response: &mut [u8]) {
     if let Some(start) = response.windows(real.len()).position(|bytes| bytes == real) {
         response[start..][..claimed.len()].copy_from_slice(claimed);
     }
-}
-
-/// With a label, SELinux would deny containers their mounts. This kernel has no SELinux, so the test checks the setting.
-#[test]
-fn containers_get_no_label_from_a_docker_with_selinux() {
-    if !has_docker() {
-        return;
-    }
-    let relay = Relay::editing_responses(report_selinux);
-    let demo = Demo::builder()
-        .nodes(1)
-        .env("DOCKER_HOST", relay.address())
-        .start();
-    demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
-    demo.deploy(python("hello", "openfaas-fn", "print('hello')"));
-    assert_eq!(demo.client().get("/function/hello").text(), "hello\n");
-    app_runs(&demo);
-
-    let docker = |arguments: &[&str]| {
-        String::from_utf8(Command::new("docker").args(arguments).output().unwrap().stdout).unwrap()
-    };
-    let node = demo.nodes()[0]["id"].as_str().unwrap().to_owned();
-    let with_label = |label| docker(&["ps", "--quiet", "--filter", &format!("label={label}={node}")]);
-    let ids = ["bramble.node", "bramble.app-node"].map(with_label).concat();
-    let format = [
-        "inspect",
-        "--format",
-        "{{.Config.Image}} {{.HostConfig.SecurityOpt}}",
-    ];
-    let containers = docker(&[&format[..], &Vec::from_iter(ids.lines())].concat());
-    assert!(
-        containers.lines().count() >= 3,
-        "an image, source code and an app: {containers}"
-    );
-    assert!(
-        containers.lines().all(|line| line.contains("label=disable")),
-        "{containers}"
-    );
 }
 
 #[test]
@@ -362,5 +319,48 @@ mod long {
             ..host
         }
         .check();
+    }
+
+    #[test]
+    fn demo_keeps_docker_for_a_member_of_the_docker_group() {
+        DOCKER_GROUP.check();
+    }
+
+    /// With a label, SELinux would deny containers their mounts. This kernel has no SELinux, so the test checks the setting.
+    #[test]
+    fn containers_get_no_label_from_a_docker_with_selinux() {
+        if !has_docker() {
+            return;
+        }
+        let relay = Relay::editing_responses(report_selinux);
+        let demo = Demo::builder()
+            .nodes(1)
+            .env("DOCKER_HOST", relay.address())
+            .start();
+        demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
+        demo.deploy(python("hello", "openfaas-fn", "print('hello')"));
+        assert_eq!(demo.client().get("/function/hello").text(), "hello\n");
+        app_runs(&demo);
+
+        let docker = |arguments: &[&str]| {
+            String::from_utf8(Command::new("docker").args(arguments).output().unwrap().stdout).unwrap()
+        };
+        let node = demo.nodes()[0]["id"].as_str().unwrap().to_owned();
+        let with_label = |label| docker(&["ps", "--quiet", "--filter", &format!("label={label}={node}")]);
+        let ids = ["bramble.node", "bramble.app-node"].map(with_label).concat();
+        let format = [
+            "inspect",
+            "--format",
+            "{{.Config.Image}} {{.HostConfig.SecurityOpt}}",
+        ];
+        let containers = docker(&[&format[..], &Vec::from_iter(ids.lines())].concat());
+        assert!(
+            containers.lines().count() >= 3,
+            "an image, source code and an app: {containers}"
+        );
+        assert!(
+            containers.lines().all(|line| line.contains("label=disable")),
+            "{containers}"
+        );
     }
 }

@@ -154,33 +154,36 @@ fn nothing_passes_between_the_forks_of_a_parent() {
     }
 }
 
-#[test]
-fn a_forked_function_survives_crashes_edits_and_a_suspended_parent() {
-    let lab = Lab::start();
-    let (name, _) = lab.occupy("");
-    let crash = |code: &str| {
-        let response = lab.client.post(&format!("/function/{name}"), code.to_owned());
-        assert!(response.text().contains("37"), "{}", response.text());
-    };
-    crash("os._exit(37)");
-    let source = json!({"files": {"handler.py": format!("{PROBE}\nstart['edited'] = True")}});
-    change(
-        &lab.client,
-        "PUT",
-        &format!("/api/v1/functions/openfaas-fn/{name}/source"),
-        &source,
-    );
-    lab.demo
-        .wait("the edit", || lab.call(&name, "")["edited"] == true);
-    assert_eq!(lab.call(&name, "")["is_fork"], true);
-    crash("os.kill(parent, signal.SIGSTOP); os._exit(37)");
-    assert_eq!(lab.call(&name, "")["is_fork"], false);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn a_parent_does_not_count_towards_the_memory_limit() {
-    // The parent imports these libraries, but the function never does.
-    const CODE: &str = r#"
+    #[test]
+    fn a_forked_function_survives_crashes_edits_and_a_suspended_parent() {
+        let lab = Lab::start();
+        let (name, _) = lab.occupy("");
+        let crash = |code: &str| {
+            let response = lab.client.post(&format!("/function/{name}"), code.to_owned());
+            assert!(response.text().contains("37"), "{}", response.text());
+        };
+        crash("os._exit(37)");
+        let source = json!({"files": {"handler.py": format!("{PROBE}\nstart['edited'] = True")}});
+        change(
+            &lab.client,
+            "PUT",
+            &format!("/api/v1/functions/openfaas-fn/{name}/source"),
+            &source,
+        );
+        lab.demo
+            .wait("the edit", || lab.call(&name, "")["edited"] == true);
+        assert_eq!(lab.call(&name, "")["is_fork"], true);
+        crash("os.kill(parent, signal.SIGSTOP); os._exit(37)");
+        assert_eq!(lab.call(&name, "")["is_fork"], false);
+    }
+
+    #[test]
+    fn a_parent_does_not_count_towards_the_memory_limit() {
+        // The parent imports these libraries, but the function never does.
+        const CODE: &str = r#"
 import os
 
 def unused():
@@ -190,10 +193,11 @@ def handle(event, context):
     data = b"x" * (int(event.body) << 20)
     return {"body": {"is_fork": os.getcwd() not in open("/proc/self/cmdline").read()}}
 "#;
-    let lab = Lab::start();
-    let name = lab.deploy(CODE, "64Mi");
-    assert_eq!(lab.call(&name, "54")["is_fork"], true);
-    let response = lab.client.post(&format!("/function/{name}"), "70");
-    assert!(response.text().contains("memory"), "{}", response.text());
-    assert_eq!(lab.call(&name, "1")["is_fork"], true);
+        let lab = Lab::start();
+        let name = lab.deploy(CODE, "64Mi");
+        assert_eq!(lab.call(&name, "54")["is_fork"], true);
+        let response = lab.client.post(&format!("/function/{name}"), "70");
+        assert!(response.text().contains("memory"), "{}", response.text());
+        assert_eq!(lab.call(&name, "1")["is_fork"], true);
+    }
 }

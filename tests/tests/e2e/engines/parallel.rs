@@ -69,37 +69,6 @@ fn newest_job(demo: &Demo) -> Value {
     demo.client().get("/api/v1/jobs").json()[0].take()
 }
 
-#[test]
-fn map_job_started_by_a_pupil_runs_on_all_four_nodes() {
-    let demo = Demo::start();
-    demo.open_lesson(1);
-    let code = "import bramble\ndef square(n):\n    return n * n\nsquares = bramble.map(square, range(200))\nprint(sum(squares))";
-    let client = demo.client().with_timeout(Duration::from_secs(180));
-    change(
-        &client,
-        "POST",
-        "/system/functions",
-        &python("squares", "pupil-1", code),
-    );
-    // On a busy machine, the first runs may finish before all workers have started.
-    demo.wait("a run that uses all nodes", || {
-        assert_eq!(client.get("/function/squares.pupil-1").text(), "2646700\n");
-        let job = client
-            .get(&format!(
-                "/api/v1/jobs/{}",
-                newest_job(&demo)["id"].as_str().unwrap()
-            ))
-            .json();
-        let nodes: BTreeSet<_> = job["spans"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|span| span["node"].as_str())
-            .collect();
-        nodes.len() == 4
-    });
-}
-
 const PYTHON: &[(&str, &str)] = &[
     (
         "bramble.Executor().map(abs, [1], chunksize=2)",
@@ -214,30 +183,6 @@ const PYTHON: &[(&str, &str)] = &[
     ),
 ];
 
-#[test]
-fn python_map_captures_variables_and_explains_errors() {
-    let editor = Editor::new("python", "handler.py");
-    editor.check("import bramble, time", PYTHON);
-    editor.check(
-        "import bramble",
-        &[("print(sum(bramble.map(abs, range(int(input())))))", "3")],
-    );
-    assert_eq!(
-        editor.demo.client().post("/map/work", "[5]").json()["result"],
-        "10\n"
-    );
-    assert_eq!(
-        newest_job(&editor.demo)["started_by"],
-        "admin",
-        "a nested map does not start another job"
-    );
-    assert_eq!(
-        editor.run("import bramble, time\nbramble.map(time.sleep, [1] * 500)", 8),
-        None
-    );
-    editor.wait_for_cancellation();
-}
-
 const JAVASCRIPT: &[(&str, &str)] = &[
     (
         "const N = 3;\nmodule.exports = async () => {\n const all = Array.of(0, N);\n for (let i = 1; i < N; i++) { all.push(i); }\n return (await bramble.map((n) => n * N, all)).join();\n};",
@@ -281,7 +226,66 @@ const JAVASCRIPT: &[(&str, &str)] = &[
     ),
 ];
 
-#[test]
-fn javascript_map_captures_variables_and_explains_errors() {
-    Editor::new("javascript", "handler.js").check("const bramble = require('bramble');", JAVASCRIPT);
+mod long {
+    use super::*;
+
+    #[test]
+    fn map_job_started_by_a_pupil_runs_on_all_four_nodes() {
+        let demo = Demo::start();
+        demo.open_lesson(1);
+        let code = "import bramble\ndef square(n):\n    return n * n\nsquares = bramble.map(square, range(200))\nprint(sum(squares))";
+        let client = demo.client().with_timeout(Duration::from_secs(180));
+        change(
+            &client,
+            "POST",
+            "/system/functions",
+            &python("squares", "pupil-1", code),
+        );
+        // On a busy machine, the first runs may finish before all workers have started.
+        demo.wait("a run that uses all nodes", || {
+            assert_eq!(client.get("/function/squares.pupil-1").text(), "2646700\n");
+            let job = client
+                .get(&format!(
+                    "/api/v1/jobs/{}",
+                    newest_job(&demo)["id"].as_str().unwrap()
+                ))
+                .json();
+            let nodes: BTreeSet<_> = job["spans"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|span| span["node"].as_str())
+                .collect();
+            nodes.len() == 4
+        });
+    }
+
+    #[test]
+    fn python_map_captures_variables_and_explains_errors() {
+        let editor = Editor::new("python", "handler.py");
+        editor.check("import bramble, time", PYTHON);
+        editor.check(
+            "import bramble",
+            &[("print(sum(bramble.map(abs, range(int(input())))))", "3")],
+        );
+        assert_eq!(
+            editor.demo.client().post("/map/work", "[5]").json()["result"],
+            "10\n"
+        );
+        assert_eq!(
+            newest_job(&editor.demo)["started_by"],
+            "admin",
+            "a nested map does not start another job"
+        );
+        assert_eq!(
+            editor.run("import bramble, time\nbramble.map(time.sleep, [1] * 500)", 8),
+            None
+        );
+        editor.wait_for_cancellation();
+    }
+
+    #[test]
+    fn javascript_map_captures_variables_and_explains_errors() {
+        Editor::new("javascript", "handler.js").check("const bramble = require('bramble');", JAVASCRIPT);
+    }
 }

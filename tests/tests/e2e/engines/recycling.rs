@@ -179,57 +179,61 @@ connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r
     lab.inherits_sandbox("lab", "");
 }
 
-#[test]
-fn recycled_sandboxes_run_each_functions_current_code() {
-    let lab = Lab::start();
-    let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
-    for name in ["a", "b", "c"] {
-        lab.deploy(python(name, "lab", &code(name)));
-    }
-    let call_all = |words: [&str; 3], first: u32| {
-        thread::scope(|scope| {
-            for (function, word) in ["a.lab", "b.lab", "c.lab"].into_iter().zip(words) {
-                let lab = &lab;
-                scope.spawn(move || {
-                    for count in first..first + 8 {
-                        assert_eq!(lab.call(function, ""), format!("{word} {count}\n"));
-                    }
-                });
-            }
+mod long {
+    use super::*;
+
+    #[test]
+    fn recycled_sandboxes_run_each_functions_current_code() {
+        let lab = Lab::start();
+        let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
+        for name in ["a", "b", "c"] {
+            lab.deploy(python(name, "lab", &code(name)));
+        }
+        let call_all = |words: [&str; 3], first: u32| {
+            thread::scope(|scope| {
+                for (function, word) in ["a.lab", "b.lab", "c.lab"].into_iter().zip(words) {
+                    let lab = &lab;
+                    scope.spawn(move || {
+                        for count in first..first + 8 {
+                            assert_eq!(lab.call(function, ""), format!("{word} {count}\n"));
+                        }
+                    });
+                }
+            });
+        };
+        call_all(["a", "b", "c"], 1);
+
+        let source = json!({"files": {"handler.py": code("edited")}});
+        change(&lab.client, "PUT", "/api/v1/functions/lab/b/source", &source);
+        let node = lab.demo.leader();
+        let agent = lab.demo.pid(&node);
+        kill_process(Pid::from_raw(agent).unwrap(), Signal::KILL).unwrap();
+        lab.demo.wait("the node to restart", || {
+            let response = lab.client.try_send("GET", "/system/functions", "")?;
+            (lab.demo.pid(&node) != agent && response.status == 200).then_some(())
         });
-    };
-    call_all(["a", "b", "c"], 1);
+        // Starting `d` unloads function `b`, which then needs its edited code in order to start again.
+        lab.deploy(python("d", "lab", "print('d')"));
+        assert_eq!(lab.call("d.lab", ""), "d\n");
+        call_all(["a", "edited", "c"], 9);
+        let log = fs::read_to_string(lab.demo.node_file(&node, "log")).unwrap();
+        assert!(!log.contains("replica=r5"), "{log}");
 
-    let source = json!({"files": {"handler.py": code("edited")}});
-    change(&lab.client, "PUT", "/api/v1/functions/lab/b/source", &source);
-    let node = lab.demo.leader();
-    let agent = lab.demo.pid(&node);
-    kill_process(Pid::from_raw(agent).unwrap(), Signal::KILL).unwrap();
-    lab.demo.wait("the node to restart", || {
-        let response = lab.client.try_send("GET", "/system/functions", "")?;
-        (lab.demo.pid(&node) != agent && response.status == 200).then_some(())
-    });
-    // Starting `d` unloads function `b`, which then needs its edited code in order to start again.
-    lab.deploy(python("d", "lab", "print('d')"));
-    assert_eq!(lab.call("d.lab", ""), "d\n");
-    call_all(["a", "edited", "c"], 9);
-    let log = fs::read_to_string(lab.demo.node_file(&node, "log")).unwrap();
-    assert!(!log.contains("replica=r5"), "{log}");
-
-    let passphrase = "green-otter-paper-violet";
-    let backup = lab
-        .client
-        .post("/api/v1/backup", json!({"passphrase": passphrase}).to_string());
-    for name in ["a", "b", "c"] {
-        change(
-            &lab.client,
-            "DELETE",
-            "/system/functions",
-            &json!({"functionName": name, "namespace": "lab"}),
-        );
+        let passphrase = "green-otter-paper-violet";
+        let backup = lab
+            .client
+            .post("/api/v1/backup", json!({"passphrase": passphrase}).to_string());
+        for name in ["a", "b", "c"] {
+            change(
+                &lab.client,
+                "DELETE",
+                "/system/functions",
+                &json!({"functionName": name, "namespace": "lab"}),
+            );
+        }
+        let admin = lab.demo.client().with("x-bramble-passphrase", passphrase);
+        let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+        assert_eq!(restored.status, 200, "{}", restored.text());
+        call_all(["a", "edited", "c"], 17);
     }
-    let admin = lab.demo.client().with("x-bramble-passphrase", passphrase);
-    let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
-    assert_eq!(restored.status, 200, "{}", restored.text());
-    call_all(["a", "edited", "c"], 17);
 }

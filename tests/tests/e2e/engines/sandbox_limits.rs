@@ -35,13 +35,6 @@ fn functions_with_different_limits_and_large_files_share_a_sandbox() {
     assert_sandbox_is_shared(&Demo::builder().nodes(1).engine("docker").start());
 }
 
-#[test]
-fn limits_change_through_docker_if_control_groups_are_not_writable() {
-    let folder = public_folder();
-    let builder = Demo::builder().command(program_on("docker-group"));
-    assert_sandbox_is_shared(&builder.nodes(1).engine("docker").data(folder.path()).start());
-}
-
 fn assert_sandbox_is_shared(demo: &Demo) {
     let client = demo.client();
     let path = format!("/api/v1/packages/wheels/{}", wheel_file_name("dice"));
@@ -112,51 +105,62 @@ while [ $kind = files ]; do number=$((number + 1)); : >/tmp/$number; done
 head -c 2000000 /dev/zero >/tmp/small && echo fine
 ";
 
-#[test]
-fn function_that_fills_tmp_gets_an_explanation_and_recovers() {
-    let demo = Demo::builder().nodes(1).engine("docker").start();
-    let client = demo.client();
-    let handler =
-        format!("{PYTHON}def handle(event, context): return fill(event.body.decode().strip(), '/tmp')");
-    let script = format!("{PYTHON}print(fill(input(), '.'))");
-    for (name, runtime, file, code) in [
-        ("handler", "python", "handler.py", handler.as_str()),
-        ("script", "python", "handler.py", script.as_str()),
-        ("javascript", "javascript", "handler.js", JAVASCRIPT),
-        ("shell", "shell", "handler.sh", SHELL),
-    ] {
-        demo.deploy(json!({
-            "service": name,
-            "source": {"runtime": runtime, "files": {file: code}},
-            "limits": {"memory": "40Mi"},
-            "labels": {"com.openfaas.scale.zero": "true", "com.openfaas.scale.max": "1"},
-            "envVars": {"exec_timeout": "60s"},
-        }));
-        demo.wait_for_ready(name, 1);
-        let call = |kind: &str| {
-            client
-                .post(&format!("/function/{name}"), format!("{kind}\n"))
-                .text()
-        };
-        for kind in ["bytes", "files"] {
-            let error = call(kind);
-            // A script's runtime may survive and delete the call's folder before the watchdog has measured it.
-            let expected = if name == "script" {
-                "the files that it"
-            } else {
-                "of its 40 MiB"
+mod long {
+    use super::*;
+
+    #[test]
+    fn limits_change_through_docker_if_control_groups_are_not_writable() {
+        let folder = public_folder();
+        let builder = Demo::builder().command(program_on("docker-group"));
+        assert_sandbox_is_shared(&builder.nodes(1).engine("docker").data(folder.path()).start());
+    }
+
+    #[test]
+    fn function_that_fills_tmp_gets_an_explanation_and_recovers() {
+        let demo = Demo::builder().nodes(1).engine("docker").start();
+        let client = demo.client();
+        let handler =
+            format!("{PYTHON}def handle(event, context): return fill(event.body.decode().strip(), '/tmp')");
+        let script = format!("{PYTHON}print(fill(input(), '.'))");
+        for (name, runtime, file, code) in [
+            ("handler", "python", "handler.py", handler.as_str()),
+            ("script", "python", "handler.py", script.as_str()),
+            ("javascript", "javascript", "handler.js", JAVASCRIPT),
+            ("shell", "shell", "handler.sh", SHELL),
+        ] {
+            demo.deploy(json!({
+                "service": name,
+                "source": {"runtime": runtime, "files": {file: code}},
+                "limits": {"memory": "40Mi"},
+                "labels": {"com.openfaas.scale.zero": "true", "com.openfaas.scale.max": "1"},
+                "envVars": {"exec_timeout": "60s"},
+            }));
+            demo.wait_for_ready(name, 1);
+            let call = |kind: &str| {
+                client
+                    .post(&format!("/function/{name}"), format!("{kind}\n"))
+                    .text()
             };
-            assert!(error.contains(expected), "{name}, {kind}: {error}");
-            assert_eq!(call("nothing").trim(), "fine", "{name}, {kind}");
-            if name != "handler" {
-                let mut console = Console::start(&client, &format!("openfaas-fn/{name}"));
-                console.type_in(&format!("{kind}\n"));
-                let exit = console.finish().to_string();
-                assert!(exit.contains("the files that it wrote"), "{name}, {kind}: {exit}");
-                assert_eq!(call("nothing").trim(), "fine", "{name}, {kind} in the console");
+            for kind in ["bytes", "files"] {
+                let error = call(kind);
+                // A script's runtime may survive and delete the call's folder before the watchdog has measured it.
+                let expected = if name == "script" {
+                    "the files that it"
+                } else {
+                    "of its 40 MiB"
+                };
+                assert!(error.contains(expected), "{name}, {kind}: {error}");
+                assert_eq!(call("nothing").trim(), "fine", "{name}, {kind}");
+                if name != "handler" {
+                    let mut console = Console::start(&client, &format!("openfaas-fn/{name}"));
+                    console.type_in(&format!("{kind}\n"));
+                    let exit = console.finish().to_string();
+                    assert!(exit.contains("the files that it wrote"), "{name}, {kind}: {exit}");
+                    assert_eq!(call("nothing").trim(), "fine", "{name}, {kind} in the console");
+                }
             }
+            let replica = demo.function(name)["placements"][0].take();
+            assert_eq!(replica["restarts"].as_u64().unwrap_or(0), 0, "{replica}");
         }
-        let replica = demo.function(name)["placements"][0].take();
-        assert_eq!(replica["restarts"].as_u64().unwrap_or(0), 0, "{replica}");
     }
 }

@@ -29,37 +29,6 @@ fn wait_for_update(demo: &Demo, name: &str) {
     });
 }
 
-#[test]
-fn failed_update_is_reported_and_the_old_version_keeps_serving() {
-    let demo = Demo::builder().nodes(1).start();
-    let function = |variables: Value| {
-        json!({
-            "service": "env",
-            "image": "bramble/env:latest",
-            "envVars": variables,
-            "requests": {"memory": "500Mi"},
-        })
-    };
-    demo.deploy(function(json!({"VERSION": "old"})));
-    // `jwt_auth` makes this version's watchdog exit immediately.
-    update(&demo, &function(json!({"VERSION": "new", "jwt_auth": "true"})));
-    let sentences = demo.wait("the reason", || {
-        let sentences = demo.function("env")["sentences"].to_string();
-        sentences.contains("A replica is failing on").then_some(sentences)
-    });
-    assert!(
-        sentences.contains("1 of 1 replica is ready.") && sentences.contains("older version"),
-        "{sentences}"
-    );
-    let response = demo.client().get("/function/env").text();
-    assert!(response.contains("VERSION=old"), "{response}");
-
-    update(&demo, &function(json!({"VERSION": "better"})));
-    wait_for_update(&demo, "env");
-    let response = demo.client().get("/function/env").text();
-    assert!(response.contains("VERSION=better"), "{response}");
-}
-
 mod long {
     use super::*;
 
@@ -93,5 +62,36 @@ mod long {
             }
             is_updated.store(true, Relaxed);
         });
+    }
+
+    #[test]
+    fn failed_update_is_reported_and_the_old_version_keeps_serving() {
+        let demo = Demo::builder().nodes(1).start();
+        let function = |variables: Value| {
+            json!({
+                "service": "env",
+                "image": "bramble/env:latest",
+                "envVars": variables,
+                "requests": {"memory": "500Mi"},
+            })
+        };
+        demo.deploy(function(json!({"VERSION": "old"})));
+        // `jwt_auth` makes this version's watchdog exit immediately.
+        update(&demo, &function(json!({"VERSION": "new", "jwt_auth": "true"})));
+        let sentences = demo.wait("the reason", || {
+            let sentences = demo.function("env")["sentences"].to_string();
+            sentences.contains("A replica is failing on").then_some(sentences)
+        });
+        assert!(
+            sentences.contains("1 of 1 replica is ready.") && sentences.contains("older version"),
+            "{sentences}"
+        );
+        let response = demo.client().get("/function/env").text();
+        assert!(response.contains("VERSION=old"), "{response}");
+
+        update(&demo, &function(json!({"VERSION": "better"})));
+        wait_for_update(&demo, "env");
+        let response = demo.client().get("/function/env").text();
+        assert!(response.contains("VERSION=better"), "{response}");
     }
 }

@@ -5,15 +5,9 @@ mod closed_networks;
 pub(crate) mod docker;
 mod environment;
 mod founding;
-mod idle;
-mod interfaces;
-mod leases;
-mod link_local;
+mod long;
 mod names;
-mod partition;
 mod prometheus;
-mod rogue;
-mod under_fire;
 mod whole_nodes;
 
 use std::time::Duration;

@@ -2,11 +2,7 @@
 //! The tests connect to nothing outside this machine.
 
 mod archive;
-mod building;
-mod health_check;
 mod registry;
-mod restarting;
-mod updating;
 mod world;
 
 use std::{
@@ -120,119 +116,6 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
     });
 }
 
-#[test]
-fn image_from_a_laptops_docker_runs_on_the_classic_store() {
-    let Some(_lock) = lock_docker() else { return };
-    let world = World::start_with(1, |engine| {
-        engine.stop(Signal::TERM);
-        engine.set_option("features", json!({"containerd-snapshotter": false}));
-        engine.start_again();
-    });
-    let laptop = world::start_engine(world.folder.path().join("laptop"), 1);
-    laptop.wait();
-    let info = laptop.docker(&["info"]).unwrap();
-    let uses_containerd = info.contains("io.containerd.snapshotter");
-    if std::env::var_os("BRAMBLE_CONTAINERD_IMAGES").is_some() {
-        assert!(uses_containerd, "{info}");
-    }
-    let name = "docker.io/team/hello:1";
-    let builds = [
-        image(name, architecture(), "hello", 0),
-        image(name, "s390x", "other", 0),
-    ];
-    let file = world.folder.path().join("hello.tar");
-    std::fs::write(&file, multi_platform(name, &builds)).unwrap();
-    laptop.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
-
-    let (succeeded, output) = world.bramble_with(&laptop, 0, &["image", "push", "team/hello:1"]);
-    assert!(succeeded, "{output}");
-    // The classic store kept only the first platform, so the command has nothing to choose from there.
-    let platform = format!("linux/{}", architecture());
-    let has_chosen = output.contains(&format!("Sending the image for {platform}."));
-    assert_eq!(has_chosen, uses_containerd, "{output}");
-
-    world.deploy("hello", "team/hello:1", &json!({}));
-    world.wait_for_ready("hello", 1);
-    assert_eq!(world.call("hello"), "hello");
-    assert_eq!(
-        world.image("team/hello:1").unwrap()["platforms"],
-        json!([platform])
-    );
-}
-
-#[test]
-fn unusable_image_produces_an_error_that_explains_why() {
-    let Some(_lock) = lock_docker() else { return };
-    let world = World::start(1);
-    let refused = |archive: Vec<u8>| {
-        let response = world.push(0, archive);
-        assert!(!response.status.is_success());
-        response.json()["error"].as_str().unwrap().to_owned()
-    };
-    let message = refused(b"hello".to_vec());
-    assert!(message.contains("docker save"), "{message}");
-    let mut truncated = image("team/cut:1", architecture(), "cut", MB);
-    truncated.truncate(truncated.len() / 2);
-    let message = refused(truncated);
-    assert!(message.contains("send it again"), "{message}");
-    let message = refused(image("bramble/env:latest", architecture(), "no", 0));
-    assert!(message.contains("built-in"), "{message}");
-
-    assert_eq!(
-        world.push(0, image("team/foreign:1", "s390x", "no", 0)).status,
-        200
-    );
-    let (succeeded, output) = world.bramble(0, &["image", "push", "team/foreign:1"]);
-    assert!(succeeded && output.contains("Warning: no node"), "{output}");
-    world.deploy("foreign", "team/foreign:1", &json!({}));
-    let message = world.wait("a refusal for the architecture", |world| {
-        let message = world.function("foreign")["sentences"].to_string();
-        message.contains("but the image is built for").then_some(message)
-    });
-    assert!(
-        message.contains(&format!("linux/{}", architecture())) && message.contains("linux/s390x"),
-        "{message}"
-    );
-
-    world.deploy("nowhere", "127.0.0.1:1/team/nowhere:1", &json!({}));
-    let message = world.wait("a refusal for the registry", |world| {
-        let message = world.function("nowhere")["sentences"].to_string();
-        message.contains("cannot be reached").then_some(message)
-    });
-    assert!(
-        message.contains("bramble image push 127.0.0.1:1/team/nowhere:1"),
-        "{message}"
-    );
-}
-
-#[test]
-fn uninstalling_a_node_removes_only_its_own_docker_objects() {
-    let Some(_lock) = lock_docker() else { return };
-    let mut world = World::start(1);
-    world.deploy("env", "bramble/env:latest", &json!({}));
-    world.wait_for_ready("env", 1);
-    let node = &mut world.nodes[0];
-    let containers = || ["ps", "--all", "--format", "{{.Names}}"];
-    let create_foreign = [
-        "create",
-        "--name",
-        "theirs",
-        "--network",
-        "none",
-        "bramble/env:latest",
-    ];
-    node.engine.docker(&create_foreign).unwrap();
-    assert_eq!(node.engine.docker(&containers()).unwrap().lines().count(), 2);
-    let network = ["network", "ls", "--quiet", "--filter", "label=bramble.node"];
-    assert!(!node.engine.docker(&network).unwrap().is_empty());
-
-    node.kill();
-    assert_eq!(node.clear(), "");
-
-    assert_eq!(node.engine.docker(&containers()).unwrap(), "theirs");
-    assert_eq!(node.engine.docker(&network).unwrap(), "");
-}
-
 mod smoke {
     use super::*;
 
@@ -315,6 +198,11 @@ mod smoke {
 }
 
 mod long {
+    mod building;
+    mod health_check;
+    mod restarting;
+    mod updating;
+
     use super::*;
 
     #[test]
@@ -353,5 +241,118 @@ mod long {
             "the copy was not interrupted, or started from the beginning:\n{log}"
         );
         println!("{}", resumed.unwrap());
+    }
+
+    #[test]
+    fn image_from_a_laptops_docker_runs_on_the_classic_store() {
+        let Some(_lock) = lock_docker() else { return };
+        let world = World::start_with(1, |engine| {
+            engine.stop(Signal::TERM);
+            engine.set_option("features", json!({"containerd-snapshotter": false}));
+            engine.start_again();
+        });
+        let laptop = world::start_engine(world.folder.path().join("laptop"), 1);
+        laptop.wait();
+        let info = laptop.docker(&["info"]).unwrap();
+        let uses_containerd = info.contains("io.containerd.snapshotter");
+        if std::env::var_os("BRAMBLE_CONTAINERD_IMAGES").is_some() {
+            assert!(uses_containerd, "{info}");
+        }
+        let name = "docker.io/team/hello:1";
+        let builds = [
+            image(name, architecture(), "hello", 0),
+            image(name, "s390x", "other", 0),
+        ];
+        let file = world.folder.path().join("hello.tar");
+        std::fs::write(&file, multi_platform(name, &builds)).unwrap();
+        laptop.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
+
+        let (succeeded, output) = world.bramble_with(&laptop, 0, &["image", "push", "team/hello:1"]);
+        assert!(succeeded, "{output}");
+        // The classic store kept only the first platform, so the command has nothing to choose from there.
+        let platform = format!("linux/{}", architecture());
+        let has_chosen = output.contains(&format!("Sending the image for {platform}."));
+        assert_eq!(has_chosen, uses_containerd, "{output}");
+
+        world.deploy("hello", "team/hello:1", &json!({}));
+        world.wait_for_ready("hello", 1);
+        assert_eq!(world.call("hello"), "hello");
+        assert_eq!(
+            world.image("team/hello:1").unwrap()["platforms"],
+            json!([platform])
+        );
+    }
+
+    #[test]
+    fn unusable_image_produces_an_error_that_explains_why() {
+        let Some(_lock) = lock_docker() else { return };
+        let world = World::start(1);
+        let refused = |archive: Vec<u8>| {
+            let response = world.push(0, archive);
+            assert!(!response.status.is_success());
+            response.json()["error"].as_str().unwrap().to_owned()
+        };
+        let message = refused(b"hello".to_vec());
+        assert!(message.contains("docker save"), "{message}");
+        let mut truncated = image("team/cut:1", architecture(), "cut", MB);
+        truncated.truncate(truncated.len() / 2);
+        let message = refused(truncated);
+        assert!(message.contains("send it again"), "{message}");
+        let message = refused(image("bramble/env:latest", architecture(), "no", 0));
+        assert!(message.contains("built-in"), "{message}");
+
+        assert_eq!(
+            world.push(0, image("team/foreign:1", "s390x", "no", 0)).status,
+            200
+        );
+        let (succeeded, output) = world.bramble(0, &["image", "push", "team/foreign:1"]);
+        assert!(succeeded && output.contains("Warning: no node"), "{output}");
+        world.deploy("foreign", "team/foreign:1", &json!({}));
+        let message = world.wait("a refusal for the architecture", |world| {
+            let message = world.function("foreign")["sentences"].to_string();
+            message.contains("but the image is built for").then_some(message)
+        });
+        assert!(
+            message.contains(&format!("linux/{}", architecture())) && message.contains("linux/s390x"),
+            "{message}"
+        );
+
+        world.deploy("nowhere", "127.0.0.1:1/team/nowhere:1", &json!({}));
+        let message = world.wait("a refusal for the registry", |world| {
+            let message = world.function("nowhere")["sentences"].to_string();
+            message.contains("cannot be reached").then_some(message)
+        });
+        assert!(
+            message.contains("bramble image push 127.0.0.1:1/team/nowhere:1"),
+            "{message}"
+        );
+    }
+
+    #[test]
+    fn uninstalling_a_node_removes_only_its_own_docker_objects() {
+        let Some(_lock) = lock_docker() else { return };
+        let mut world = World::start(1);
+        world.deploy("env", "bramble/env:latest", &json!({}));
+        world.wait_for_ready("env", 1);
+        let node = &mut world.nodes[0];
+        let containers = || ["ps", "--all", "--format", "{{.Names}}"];
+        let create_foreign = [
+            "create",
+            "--name",
+            "theirs",
+            "--network",
+            "none",
+            "bramble/env:latest",
+        ];
+        node.engine.docker(&create_foreign).unwrap();
+        assert_eq!(node.engine.docker(&containers()).unwrap().lines().count(), 2);
+        let network = ["network", "ls", "--quiet", "--filter", "label=bramble.node"];
+        assert!(!node.engine.docker(&network).unwrap().is_empty());
+
+        node.kill();
+        assert_eq!(node.clear(), "");
+
+        assert_eq!(node.engine.docker(&containers()).unwrap(), "theirs");
+        assert_eq!(node.engine.docker(&network).unwrap(), "");
     }
 }

@@ -1,5 +1,7 @@
 //! Idle functions that all wake at once, on a node whose memory the kernel limits.
 
+mod elsewhere;
+
 use std::{thread, time::Duration};
 
 use api::{Memory, memory::tuning::FREEZE_AFTER};

@@ -2,7 +2,6 @@
 //!
 //! `BRAMBLE_HOST_PROGRAM` selects another `bramble` program, such as an earlier release.
 
-mod elsewhere;
 mod lab;
 mod long;
 mod nested;

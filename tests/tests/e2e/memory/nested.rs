@@ -24,16 +24,6 @@ fn assert_callers_are_answered(nested_call: &str) {
     }
 }
 
-#[test]
-fn callers_do_not_starve_the_function_that_they_call() {
-    assert_callers_are_answered("bramble.call('word')");
-}
-
-#[test]
-fn callers_do_not_starve_a_function_that_they_call_over_plain_http() {
-    assert_callers_are_answered("urllib.request.urlopen('http://gateway:8080/function/word').read()");
-}
-
 mod long {
     use super::*;
 
@@ -57,5 +47,15 @@ def handle(event, context):
             let failures: Vec<_> = answers.filter(|answer| answer != "200 otter").collect();
             assert!(failures.is_empty(), "{} failed: {failures:?}", failures.len());
         }
+    }
+
+    #[test]
+    fn callers_do_not_starve_the_function_that_they_call() {
+        assert_callers_are_answered("bramble.call('word')");
+    }
+
+    #[test]
+    fn callers_do_not_starve_a_function_that_they_call_over_plain_http() {
+        assert_callers_are_answered("urllib.request.urlopen('http://gateway:8080/function/word').read()");
     }
 }

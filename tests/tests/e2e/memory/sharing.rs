@@ -19,25 +19,6 @@ def handle(event, context):
 ";
 
 #[test]
-fn functions_that_fit_together_stay_loaded() {
-    let lab = Lab::start(1);
-    let names = lab.deploy_many("counter", 6, |name| source(name, COUNTER));
-    for name in &names {
-        lab.scale_to_zero(name);
-    }
-    lab.demo.wait("only the pool to remain", || {
-        lab.demo.containers("") == lab.demo.containers("sandbox-")
-    });
-
-    // A function may lend its sandbox after its first call, but not once it has been called again.
-    let rounds: Vec<_> = (0..15).map(|_| lab.call_each(&names)).collect();
-    assert!(
-        rounds[3..].iter().flatten().all(|calls| calls != "1"),
-        "{rounds:?}"
-    );
-}
-
-#[test]
 fn idle_images_make_room_for_each_other_beside_an_app() {
     let lab = Lab::start(1);
     change(&lab.client, "PUT", "/api/v1/apps/idler", &json!({"compose": APP}));
@@ -106,4 +87,27 @@ fn log_survives_unloading_and_scaling_to_zero() {
     wait_for_errors();
     let log = lab.client.get("/system/logs?name=other1").text();
     assert!(!log.contains("mistake"), "{log}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn functions_that_fit_together_stay_loaded() {
+        let lab = Lab::start(1);
+        let names = lab.deploy_many("counter", 6, |name| source(name, COUNTER));
+        for name in &names {
+            lab.scale_to_zero(name);
+        }
+        lab.demo.wait("only the pool to remain", || {
+            lab.demo.containers("") == lab.demo.containers("sandbox-")
+        });
+
+        // A function may lend its sandbox after its first call, but not once it has been called again.
+        let rounds: Vec<_> = (0..15).map(|_| lab.call_each(&names)).collect();
+        assert!(
+            rounds[3..].iter().flatten().all(|calls| calls != "1"),
+            "{rounds:?}"
+        );
+    }
 }

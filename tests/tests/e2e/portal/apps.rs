@@ -415,82 +415,86 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     wait_for_text(browser, "main", "Only admins");
 }
 
-#[test]
-fn ready_made_app_can_be_deployed_by_entering_only_a_password() {
-    let visit = start(1);
-    let (browser, admin) = (&visit.browser, visit.demo.client());
-    let lesson = admin.post_json("/api/v1/lessons", &json!({"title": "Class 7b"}));
-    let code = lesson.json()["code"].clone();
-    for name in ["Ada", "Ben"] {
-        let joined =
-            Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": name}));
-        assert!(joined.status.is_success(), "{}", joined.text());
-    }
-    browser.open("about:blank");
-    visit.open("/ui/apps#store");
-    wait_for_text(browser, "#count", "6 apps");
-    browser.click("#cards [href$='store=mosquitto']");
-    wait_for_text(browser, "#namespaces", "Class 7b");
-    wait_for_text(browser, "h1", "Set up Mosquitto");
-    assert_accessible(browser);
-    assert!(browser.is_in_view("#deploy"));
-    let shown = browser.value("document.querySelector('main').innerText");
-    for hidden in ["Compose", "Changed", "Ada", "MQTT_PASSWORD"] {
-        assert!(!shown.as_str().unwrap().contains(hidden), "{shown}");
-    }
-    browser.click("#variable-MQTT_PASSWORD + button");
-    browser.click("#namespaces .class > label");
-    // Do not publish on port 1883, because another test may be using it.
-    browser.click("#more summary");
-    paste(
-        browser,
-        &browser
-            .field_value("#compose")
-            .replace("\"1883:1883\"\n    configs", "1883\n    configs"),
-    );
-    wait_for_text(browser, "#differences", "Differences from Docker Compose");
-    browser.click("#deploy");
-    wait_for_text(browser, "#status", "Running");
-    assert_eq!(
-        admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
-        json!(["ada", "ben"])
-    );
-    visit.open("/ui/store?search=broker");
-    wait_for_text(browser, "[data-app=mosquitto]", "Running");
-    assert_eq!(
-        browser.text("[data-app=mosquitto] .button:not([hidden])"),
-        "Manage"
-    );
+mod long {
+    use super::*;
 
-    visit.open("/ui/");
-    wait_for_text(browser, "#numbers", "1 app");
-    wait_for_text(browser, "#apps [href$=mosquitto]", "Running");
-    assert_accessible(browser);
-    assert!(
-        admin
-            .send("POST", "/api/v1/apps/mosquitto/stop", "")
-            .status
-            .is_success()
-    );
-    wait_for_text(browser, "#apps [href$=mosquitto]", "Stopped");
-    visit.assert_no_errors("setting up Mosquitto", &[]);
-}
+    #[test]
+    fn ready_made_app_can_be_deployed_by_entering_only_a_password() {
+        let visit = start(1);
+        let (browser, admin) = (&visit.browser, visit.demo.client());
+        let lesson = admin.post_json("/api/v1/lessons", &json!({"title": "Class 7b"}));
+        let code = lesson.json()["code"].clone();
+        for name in ["Ada", "Ben"] {
+            let joined =
+                Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": name}));
+            assert!(joined.status.is_success(), "{}", joined.text());
+        }
+        browser.open("about:blank");
+        visit.open("/ui/apps#store");
+        wait_for_text(browser, "#count", "6 apps");
+        browser.click("#cards [href$='store=mosquitto']");
+        wait_for_text(browser, "#namespaces", "Class 7b");
+        wait_for_text(browser, "h1", "Set up Mosquitto");
+        assert_accessible(browser);
+        assert!(browser.is_in_view("#deploy"));
+        let shown = browser.value("document.querySelector('main').innerText");
+        for hidden in ["Compose", "Changed", "Ada", "MQTT_PASSWORD"] {
+            assert!(!shown.as_str().unwrap().contains(hidden), "{shown}");
+        }
+        browser.click("#variable-MQTT_PASSWORD + button");
+        browser.click("#namespaces .class > label");
+        // Do not publish on port 1883, because another test may be using it.
+        browser.click("#more summary");
+        paste(
+            browser,
+            &browser
+                .field_value("#compose")
+                .replace("\"1883:1883\"\n    configs", "1883\n    configs"),
+        );
+        wait_for_text(browser, "#differences", "Differences from Docker Compose");
+        browser.click("#deploy");
+        wait_for_text(browser, "#status", "Running");
+        assert_eq!(
+            admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
+            json!(["ada", "ben"])
+        );
+        visit.open("/ui/store?search=broker");
+        wait_for_text(browser, "[data-app=mosquitto]", "Running");
+        assert_eq!(
+            browser.text("[data-app=mosquitto] .button:not([hidden])"),
+            "Manage"
+        );
 
-#[test]
-fn grafana_setup_creates_a_read_only_user_for_metrics() {
-    let visit = start(1);
-    let browser = &visit.browser;
-    visit.open("/ui/new-app?store=grafana");
-    wait_for_text(browser, "#variables", "reads the metrics");
-    browser.click("#variable-BRAMBLE_LOGIN + button");
-    browser.wait(
-        "the user",
-        "!!document.querySelector('#variable-BRAMBLE_USER').value",
-    );
-    let [user, password] =
-        ["USER", "LOGIN"].map(|name| browser.field_value(&format!("#variable-BRAMBLE_{name}")));
-    let prometheus = Client::new(&visit.origin).signed_in(&user, &password);
-    assert_eq!(prometheus.get("/api/v1/metrics/targets").status, 200);
-    assert_eq!(prometheus.get("/api/v1/apps").status, 403);
-    visit.assert_no_errors("the store", &[]);
+        visit.open("/ui/");
+        wait_for_text(browser, "#numbers", "1 app");
+        wait_for_text(browser, "#apps [href$=mosquitto]", "Running");
+        assert_accessible(browser);
+        assert!(
+            admin
+                .send("POST", "/api/v1/apps/mosquitto/stop", "")
+                .status
+                .is_success()
+        );
+        wait_for_text(browser, "#apps [href$=mosquitto]", "Stopped");
+        visit.assert_no_errors("setting up Mosquitto", &[]);
+    }
+
+    #[test]
+    fn grafana_setup_creates_a_read_only_user_for_metrics() {
+        let visit = start(1);
+        let browser = &visit.browser;
+        visit.open("/ui/new-app?store=grafana");
+        wait_for_text(browser, "#variables", "reads the metrics");
+        browser.click("#variable-BRAMBLE_LOGIN + button");
+        browser.wait(
+            "the user",
+            "!!document.querySelector('#variable-BRAMBLE_USER').value",
+        );
+        let [user, password] =
+            ["USER", "LOGIN"].map(|name| browser.field_value(&format!("#variable-BRAMBLE_{name}")));
+        let prometheus = Client::new(&visit.origin).signed_in(&user, &password);
+        assert_eq!(prometheus.get("/api/v1/metrics/targets").status, 200);
+        assert_eq!(prometheus.get("/api/v1/apps").status, 403);
+        visit.assert_no_errors("the store", &[]);
+    }
 }

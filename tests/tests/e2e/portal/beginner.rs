@@ -224,9 +224,13 @@ fn curly_quotes_are_straightened_only_in_code(visit: &Visit) {
     visit.assert_no_errors("curly quotes", &[]);
 }
 
-#[test]
-fn editor_filters_output_and_straightens_quotes() {
-    let visit = Visit::signed_in_with_nodes(2);
-    editor_does_not_show_output_from_other_callers(&visit);
-    curly_quotes_are_straightened_only_in_code(&visit);
+mod long {
+    use super::*;
+
+    #[test]
+    fn editor_filters_output_and_straightens_quotes() {
+        let visit = Visit::signed_in_with_nodes(2);
+        editor_does_not_show_output_from_other_callers(&visit);
+        curly_quotes_are_straightened_only_in_code(&visit);
+    }
 }

@@ -154,88 +154,6 @@ fn edit_and_remove_a_check(visit: &Visit) {
     teacher.wait_for_text("#task-state", "3 checks");
 }
 
-#[test]
-fn pupil_can_solve_a_task_written_by_the_teacher() {
-    let visit = Visit::signed_in();
-    let (teacher, pupil, code) = (&visit.browser, &Browser::start(), start_class(&visit));
-    visit.open("/ui/new?task");
-    teacher.click("#add-check summary");
-    for (field, text) in [("name", "Doubles \"zero\""), ("input", "0"), ("output", "0")] {
-        teacher.fill(&format!("#check-form [name={field}]"), text);
-    }
-    teacher.click("#check-form button");
-    teacher.wait_for_text("#task-title", "Double a number");
-    teacher.click("[data-file='teacher/answer.py']");
-    teacher.wait_for_text("#send", "Run the answer");
-    teacher.click("#send");
-    reply_to_prompt(teacher, "Which number?", "21");
-    wait_for_exit(teacher, "Done");
-    teacher.wait_for_text("#console", "42");
-    edit_and_remove_a_check(&visit);
-    teacher.click("#check-answer");
-    teacher.wait_for_text("#check-summary", "3 of 3 checks");
-    assert_eq!(teacher.accessibility_violations(), [""; 0]);
-
-    pupil.screen(Screen::phone(false));
-    join(&visit, pupil, &code, "/ui/new");
-    wait_for_code(pupil, STARTER);
-    let task = json!({"function": "double.openfaas-fn"});
-    let copied = visit
-        .demo
-        .client()
-        .post_json(&format!("/api/v1/lessons/{code}/copy"), &task);
-    assert_eq!(copied.status, 200, "{}", copied.text());
-    pupil.wait_for_text("#handout", "New task: Double a number");
-    pupil.click("#open-handout");
-    pupil.wait_for_text("#instructions", "twice");
-    assert_eq!(pupil.text("#title"), "Double a number");
-    let controls = "[...document.querySelectorAll('#code :is(a, button, input, textarea, select, summary)')]
-        .filter((it) => it.checkVisibility()).map((it) => it.id || it.textContent).join(' ')";
-    assert_eq!(
-        pupil.value(controls),
-        "back start-again more handler.py send check view-task view-output"
-    );
-    teacher.click("[data-file='README.md']");
-    paste(teacher, "# Twice as much\n\nLook at **Runs when**.");
-    teacher.click("#save");
-    pupil.wait_for_text("#title", "Twice as much");
-    assert!(pupil.is_in_view("#links [data-tab=triggers]"));
-    pupil.click("#check");
-    pupil.wait_for_text("#check-summary", "1 of 3 checks");
-    let marked =
-        pupil.value("[...document.querySelectorAll('#check-list [open] mark')].map((it) => it.textContent)");
-    assert_eq!(marked, json!(["8", "4"]));
-    assert_eq!(pupil.accessibility_violations(), [""; 0]);
-
-    paste(pupil, "number = int(input())\nprint(numbr * 2)");
-    pupil.click("#check");
-    pupil.wait_for_text(".cm-line.wrong", "numbr");
-    start(pupil, "print(numbr * 2)");
-    pupil.wait("the folded traceback", "!!document.querySelector('#traceback')");
-    assert_eq!(
-        pupil.value("document.body.innerText.match(/not defined/g).length"),
-        1
-    );
-    visit.demo.wait("the run's outcome", || {
-        let progress = visit.demo.client().get("/api/v1/functions/ada/double/progress");
-        (progress.json()["last_run"]["line"] == 1).then_some(())
-    });
-    visit.open("/ui/functions/ada/double/code");
-    teacher.wait_for_text("#owner", "Ada, 7b");
-    teacher.wait_for_text(".cm-line.wrong", "numbr");
-
-    paste(pupil, "print(int(input()) * 2)");
-    pupil.click("#check");
-    pupil.wait_for_text("#check-summary", "3 of 3 checks");
-    starting_again_keeps_unsaved_code_as_a_version(pupil);
-    messages_avoid_an_operators_terms(pupil);
-
-    let late = Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": "Ben"}));
-    assert_eq!(late.json()["function"], "double");
-    pupil.assert_no_errors("the pupil", &[]);
-    visit.assert_no_errors("the teacher", &[]);
-}
-
 fn starting_again_keeps_unsaved_code_as_a_version(pupil: &Browser) {
     paste(pupil, "print('never run')");
     pupil.click("#start-again");
@@ -263,5 +181,93 @@ fn messages_avoid_an_operators_terms(pupil: &Browser) {
         let message = json!({"id": id, "args": {"name": "deploy"}});
         let shown = pupil.run(script, vec![json!(text), message]);
         assert!(shown.as_str().unwrap().starts_with(expected), "{shown}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn pupil_can_solve_a_task_written_by_the_teacher() {
+        let visit = Visit::signed_in();
+        let (teacher, pupil, code) = (&visit.browser, &Browser::start(), start_class(&visit));
+        visit.open("/ui/new?task");
+        teacher.click("#add-check summary");
+        for (field, text) in [("name", "Doubles \"zero\""), ("input", "0"), ("output", "0")] {
+            teacher.fill(&format!("#check-form [name={field}]"), text);
+        }
+        teacher.click("#check-form button");
+        teacher.wait_for_text("#task-title", "Double a number");
+        teacher.click("[data-file='teacher/answer.py']");
+        teacher.wait_for_text("#send", "Run the answer");
+        teacher.click("#send");
+        reply_to_prompt(teacher, "Which number?", "21");
+        wait_for_exit(teacher, "Done");
+        teacher.wait_for_text("#console", "42");
+        edit_and_remove_a_check(&visit);
+        teacher.click("#check-answer");
+        teacher.wait_for_text("#check-summary", "3 of 3 checks");
+        assert_eq!(teacher.accessibility_violations(), [""; 0]);
+
+        pupil.screen(Screen::phone(false));
+        join(&visit, pupil, &code, "/ui/new");
+        wait_for_code(pupil, STARTER);
+        let task = json!({"function": "double.openfaas-fn"});
+        let copied = visit
+            .demo
+            .client()
+            .post_json(&format!("/api/v1/lessons/{code}/copy"), &task);
+        assert_eq!(copied.status, 200, "{}", copied.text());
+        pupil.wait_for_text("#handout", "New task: Double a number");
+        pupil.click("#open-handout");
+        pupil.wait_for_text("#instructions", "twice");
+        assert_eq!(pupil.text("#title"), "Double a number");
+        let controls =
+            "[...document.querySelectorAll('#code :is(a, button, input, textarea, select, summary)')]
+        .filter((it) => it.checkVisibility()).map((it) => it.id || it.textContent).join(' ')";
+        assert_eq!(
+            pupil.value(controls),
+            "back start-again more handler.py send check view-task view-output"
+        );
+        teacher.click("[data-file='README.md']");
+        paste(teacher, "# Twice as much\n\nLook at **Runs when**.");
+        teacher.click("#save");
+        pupil.wait_for_text("#title", "Twice as much");
+        assert!(pupil.is_in_view("#links [data-tab=triggers]"));
+        pupil.click("#check");
+        pupil.wait_for_text("#check-summary", "1 of 3 checks");
+        let marked = pupil
+            .value("[...document.querySelectorAll('#check-list [open] mark')].map((it) => it.textContent)");
+        assert_eq!(marked, json!(["8", "4"]));
+        assert_eq!(pupil.accessibility_violations(), [""; 0]);
+
+        paste(pupil, "number = int(input())\nprint(numbr * 2)");
+        pupil.click("#check");
+        pupil.wait_for_text(".cm-line.wrong", "numbr");
+        start(pupil, "print(numbr * 2)");
+        pupil.wait("the folded traceback", "!!document.querySelector('#traceback')");
+        assert_eq!(
+            pupil.value("document.body.innerText.match(/not defined/g).length"),
+            1
+        );
+        visit.demo.wait("the run's outcome", || {
+            let progress = visit.demo.client().get("/api/v1/functions/ada/double/progress");
+            (progress.json()["last_run"]["line"] == 1).then_some(())
+        });
+        visit.open("/ui/functions/ada/double/code");
+        teacher.wait_for_text("#owner", "Ada, 7b");
+        teacher.wait_for_text(".cm-line.wrong", "numbr");
+
+        paste(pupil, "print(int(input()) * 2)");
+        pupil.click("#check");
+        pupil.wait_for_text("#check-summary", "3 of 3 checks");
+        starting_again_keeps_unsaved_code_as_a_version(pupil);
+        messages_avoid_an_operators_terms(pupil);
+
+        let late =
+            Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": "Ben"}));
+        assert_eq!(late.json()["function"], "double");
+        pupil.assert_no_errors("the pupil", &[]);
+        visit.assert_no_errors("the teacher", &[]);
     }
 }

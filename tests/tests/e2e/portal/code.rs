@@ -263,70 +263,74 @@ fn signing_out_discards_unsaved_text(visit: &Visit) {
     assert_eq!(browser.value("document.querySelector('#offers').textContent"), "");
 }
 
-#[test]
-fn editor_supports_writing_debugging_and_concurrent_editing() {
-    let visit = Visit::signed_in();
-    let [python, javascript] = &LESSONS;
-    lesson(&visit, python, Screen::phone(false), "hello");
-    lesson(&visit, javascript, Screen::projector(true), "hello-2");
-    editor_works_with_only_the_keyboard(&visit.browser);
-    a_viewer_reads_and_runs(&visit);
-    the_second_editor_resolves_the_conflict(&visit);
-    visit.assert_no_errors("two people", &EXPECTED_ERRORS);
-    unsaved_text_is_kept(&visit);
-    signing_out_discards_unsaved_text(&visit);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn every_editor_example_runs_successfully() {
-    let demo = Demo::start();
-    let client = demo.client();
-    let examples = Client::new(&demo.portal).get("/ui/examples.json").json();
-    let examples = examples.as_array().unwrap();
-    let name_of = |example: &Value| {
-        let part = |value: &Value| value.as_str().unwrap().to_owned();
-        format!(
-            "{}-{}",
-            part(&example["source"]["runtime"]),
-            part(&example["name"])
-        )
-    };
-    for name in ["figlet", "blink"] {
-        demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
+    #[test]
+    fn editor_supports_writing_debugging_and_concurrent_editing() {
+        let visit = Visit::signed_in();
+        let [python, javascript] = &LESSONS;
+        lesson(&visit, python, Screen::phone(false), "hello");
+        lesson(&visit, javascript, Screen::projector(true), "hello-2");
+        editor_works_with_only_the_keyboard(&visit.browser);
+        a_viewer_reads_and_runs(&visit);
+        the_second_editor_resolves_the_conflict(&visit);
+        visit.assert_no_errors("two people", &EXPECTED_ERRORS);
+        unsaved_text_is_kept(&visit);
+        signing_out_discards_unsaved_text(&visit);
     }
-    for example in examples {
-        // Some examples compute for seconds, which takes much longer on a busy machine.
-        let mut variables = example["envVars"].clone();
-        variables["exec_timeout"] = json!("10m");
-        let deployment =
-            json!({"service": name_of(example), "envVars": variables, "source": example["source"]});
-        let response = client.post_json("/system/functions", &deployment);
-        assert_eq!(response.status, 202, "{}", response.text());
-    }
-    for example in examples {
-        let name = name_of(example);
-        let response = client.post(&format!("/function/{name}"), "Ada");
-        assert_eq!(response.status, 200, "{name}: {}", response.text());
-        let expected = match example["name"].as_str() {
-            Some("hello") => "Hello, Ada!",
-            Some("weather") => "It is 17.5 °C.",
-            Some("page") => "<h1>Hello",
-            Some("form") => "<form",
-            Some("counter") => "visitor number 1.",
-            Some("pi") => "about 3.14",
-            Some("primes") => "60238 primes",
-            Some("password") => "is: secret",
-            Some("amdahl") => "24 biscuits",
-            Some("letters") => "_",
-            Some("light") => "GPIO 17",
-            _ => "",
+
+    #[test]
+    fn every_editor_example_runs_successfully() {
+        let demo = Demo::start();
+        let client = demo.client();
+        let examples = Client::new(&demo.portal).get("/ui/examples.json").json();
+        let examples = examples.as_array().unwrap();
+        let name_of = |example: &Value| {
+            let part = |value: &Value| value.as_str().unwrap().to_owned();
+            format!(
+                "{}-{}",
+                part(&example["source"]["runtime"]),
+                part(&example["name"])
+            )
         };
-        if let Some("drawing" | "picture" | "chart" | "mandelbrot") = example["name"].as_str() {
-            assert!(response.header("content-type").starts_with("image/"), "{name}");
-            continue;
+        for name in ["figlet", "blink"] {
+            demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
         }
-        let text = response.text();
-        assert!(!text.is_empty() && text.contains(expected), "{name}: {text}");
+        for example in examples {
+            // Some examples compute for seconds, which takes much longer on a busy machine.
+            let mut variables = example["envVars"].clone();
+            variables["exec_timeout"] = json!("10m");
+            let deployment =
+                json!({"service": name_of(example), "envVars": variables, "source": example["source"]});
+            let response = client.post_json("/system/functions", &deployment);
+            assert_eq!(response.status, 202, "{}", response.text());
+        }
+        for example in examples {
+            let name = name_of(example);
+            let response = client.post(&format!("/function/{name}"), "Ada");
+            assert_eq!(response.status, 200, "{name}: {}", response.text());
+            let expected = match example["name"].as_str() {
+                Some("hello") => "Hello, Ada!",
+                Some("weather") => "It is 17.5 °C.",
+                Some("page") => "<h1>Hello",
+                Some("form") => "<form",
+                Some("counter") => "visitor number 1.",
+                Some("pi") => "about 3.14",
+                Some("primes") => "60238 primes",
+                Some("password") => "is: secret",
+                Some("amdahl") => "24 biscuits",
+                Some("letters") => "_",
+                Some("light") => "GPIO 17",
+                _ => "",
+            };
+            if let Some("drawing" | "picture" | "chart" | "mandelbrot") = example["name"].as_str() {
+                assert!(response.header("content-type").starts_with("image/"), "{name}");
+                continue;
+            }
+            let text = response.text();
+            assert!(!text.is_empty() && text.contains(expected), "{name}: {text}");
+        }
+        assert!(examples.len() > 10);
     }
-    assert!(examples.len() > 10);
 }

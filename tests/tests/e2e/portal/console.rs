@@ -327,11 +327,15 @@ fn shell_script_runs_in_the_console_and_over_http(visit: &Visit) {
     visit.assert_no_errors("a shell script", &[]);
 }
 
-#[test]
-fn console_runs_scripts_drawings_and_simulated_pins() {
-    let visit = Visit::signed_in();
-    scripts_run_interactively_in_the_console(&visit);
-    turtle_drawings_and_simulated_pins_respond_to_user_input(&visit);
-    // This step comes last, because it lowers the time limit for all runs.
-    shell_script_runs_in_the_console_and_over_http(&visit);
+mod long {
+    use super::*;
+
+    #[test]
+    fn console_runs_scripts_drawings_and_simulated_pins() {
+        let visit = Visit::signed_in();
+        scripts_run_interactively_in_the_console(&visit);
+        turtle_drawings_and_simulated_pins_respond_to_user_input(&visit);
+        // This step comes last, because it lowers the time limit for all runs.
+        shell_script_runs_in_the_console_and_over_http(&visit);
+    }
 }

@@ -182,11 +182,15 @@ fn notice_outlives_the_console_and_leads_to_the_earlier_files(visit: &Visit) {
     assert_eq!(client.get(&path).text(), "upload");
 }
 
-#[test]
-fn data_files_can_be_managed_in_the_editor() {
-    let visit = Visit::signed_in();
-    adding_and_deleting_data_files_preserves_unsaved_code(&visit);
-    saving_code_keeps_files_that_a_console_run_wrote_meanwhile(&visit);
-    editing_a_data_file_keeps_line_endings_and_detects_conflicts(&visit);
-    notice_outlives_the_console_and_leads_to_the_earlier_files(&visit);
+mod long {
+    use super::*;
+
+    #[test]
+    fn data_files_can_be_managed_in_the_editor() {
+        let visit = Visit::signed_in();
+        adding_and_deleting_data_files_preserves_unsaved_code(&visit);
+        saving_code_keeps_files_that_a_console_run_wrote_meanwhile(&visit);
+        editing_a_data_file_keeps_line_endings_and_detects_conflicts(&visit);
+        notice_outlives_the_console_and_leads_to_the_earlier_files(&visit);
+    }
 }

@@ -38,19 +38,8 @@ pub(super) fn faults(browser: &Browser) -> Vec<Value> {
     faults
 }
 
-#[test]
-fn every_page_fits_the_screen_and_is_accessible_in_german() {
-    // German has the longer texts, so it also gets the tablet.
-    let screens = [
-        (Screen::phone(true), false),
-        (Screen::TABLET, true),
-        (Screen::projector(false), false),
-    ];
-    check_pages("de", &screens, "Hier ist nichts");
-}
-
 mod long {
-    use super::{DARK_LAPTOP, Screen, check_pages};
+    use super::*;
 
     #[test]
     fn every_page_fits_the_screen_and_is_accessible_in_english() {
@@ -59,6 +48,66 @@ mod long {
             &[(Screen::phone(false), true), (DARK_LAPTOP, true)],
             "Page not found",
         );
+    }
+
+    #[test]
+    fn every_page_fits_the_screen_and_is_accessible_in_german() {
+        // German has the longer texts, so it also gets the tablet.
+        let screens = [
+            (Screen::phone(true), false),
+            (Screen::TABLET, true),
+            (Screen::projector(false), false),
+        ];
+        check_pages("de", &screens, "Hier ist nichts");
+    }
+
+    #[test]
+    fn chosen_theme_persists_and_has_enough_contrast() {
+        let visit = Visit::start();
+        let browser = &visit.browser;
+        // The content security policy would block the test script's import.
+        browser.cdp("Page.setBypassCSP", json!({"enabled": true}));
+        visit.open("/ui/");
+        visit.sign_in();
+        browser.screen(Screen::projector(false));
+        let is_dark = "getComputedStyle(document.documentElement).colorScheme === 'dark'";
+        assert_eq!(browser.value(is_dark), false);
+        let min_contrast = || browser.run(MIN_FUNCTION_CONTRAST, Vec::new()).as_f64().unwrap();
+        assert!(min_contrast() >= 4.5, "{}", min_contrast());
+        browser.click("#theme");
+        assert!(min_contrast() >= 4.5, "{}", min_contrast());
+        assert_eq!(browser.value(is_dark), true, "one click selects the dark theme");
+        visit.open("/ui/store");
+        assert_eq!(browser.value(is_dark), true, "the theme persists across pages");
+
+        browser.wait(
+            "the store",
+            "document.querySelectorAll('#cards > li').length >= 20",
+        );
+        browser.type_into("#search", "qr");
+        browser.wait(
+            "the search result",
+            "document.querySelectorAll('#cards > li').length === 1",
+        );
+        assert!(browser.address().ends_with("/ui/store?search=qr"));
+        browser.reload();
+        browser.wait(
+            "the same result after a reload",
+            "document.querySelectorAll('#cards > li').length === 1",
+        );
+        browser.fill("#search", "nothing of the kind");
+        browser.wait(
+            "the no-results message",
+            "document.querySelector('#count').textContent.includes('No results for')",
+        );
+
+        browser.fill("#search", " ");
+        browser.click("#categories [value=pictures]");
+        browser.wait(
+            "one category",
+            "document.querySelectorAll('#cards > li').length < 15",
+        );
+        visit.assert_no_errors("colours and search", &[]);
     }
 }
 
@@ -130,52 +179,3 @@ const MIN_FUNCTION_CONTRAST: &str = r"
         });
         return Math.min(...ratios.flat());
     });";
-
-#[test]
-fn chosen_theme_persists_and_has_enough_contrast() {
-    let visit = Visit::start();
-    let browser = &visit.browser;
-    // The content security policy would block the test script's import.
-    browser.cdp("Page.setBypassCSP", json!({"enabled": true}));
-    visit.open("/ui/");
-    visit.sign_in();
-    browser.screen(Screen::projector(false));
-    let is_dark = "getComputedStyle(document.documentElement).colorScheme === 'dark'";
-    assert_eq!(browser.value(is_dark), false);
-    let min_contrast = || browser.run(MIN_FUNCTION_CONTRAST, Vec::new()).as_f64().unwrap();
-    assert!(min_contrast() >= 4.5, "{}", min_contrast());
-    browser.click("#theme");
-    assert!(min_contrast() >= 4.5, "{}", min_contrast());
-    assert_eq!(browser.value(is_dark), true, "one click selects the dark theme");
-    visit.open("/ui/store");
-    assert_eq!(browser.value(is_dark), true, "the theme persists across pages");
-
-    browser.wait(
-        "the store",
-        "document.querySelectorAll('#cards > li').length >= 20",
-    );
-    browser.type_into("#search", "qr");
-    browser.wait(
-        "the search result",
-        "document.querySelectorAll('#cards > li').length === 1",
-    );
-    assert!(browser.address().ends_with("/ui/store?search=qr"));
-    browser.reload();
-    browser.wait(
-        "the same result after a reload",
-        "document.querySelectorAll('#cards > li').length === 1",
-    );
-    browser.fill("#search", "nothing of the kind");
-    browser.wait(
-        "the no-results message",
-        "document.querySelector('#count').textContent.includes('No results for')",
-    );
-
-    browser.fill("#search", " ");
-    browser.click("#categories [value=pictures]");
-    browser.wait(
-        "one category",
-        "document.querySelectorAll('#cards > li').length < 15",
-    );
-    visit.assert_no_errors("colours and search", &[]);
-}

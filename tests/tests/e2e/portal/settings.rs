@@ -23,36 +23,6 @@ fn wait_for_text(browser: &Browser, selector: &str, text: &str) {
     );
 }
 
-#[test]
-fn every_section_of_the_settings_page_works() {
-    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
-    visit.browser.watch_network();
-    visit.open("/ui/");
-    visit.sign_in();
-    visit.open("/ui/settings");
-    wait_until_loaded(&visit.browser);
-    every_anchor_opens_a_short_page(&visit);
-    let step = |section: &str, check: fn(&Visit)| {
-        visit.browser.screen(Screen::projector(false));
-        visit.open("/ui/settings");
-        wait_until_loaded(&visit.browser);
-        choose(&visit.browser, section);
-        check(&visit);
-    };
-    // The backup step runs first, because a restore would ask for confirmation after another step had changed a setting.
-    step(
-        "backup",
-        backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
-    );
-    step(
-        "updates",
-        updates::versions_are_shown_and_an_invalid_file_is_rejected,
-    );
-    step("lights", lights::brightness_and_quiet_hours_are_saved);
-    step("general", name_time_zone_sleep_and_broker_are_saved);
-    step("https", https_only_is_offered_over_https_and_can_be_turned_off);
-}
-
 fn wait_until_shown(browser: &Browser, id: &str) {
     browser.wait(id, &format!("document.getElementById('{id}').checkVisibility()"));
 }
@@ -177,4 +147,38 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     visit.open("/ui/settings");
     visit.sign_in();
     wait_until_loaded(browser);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn every_section_of_the_settings_page_works() {
+        let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+        visit.browser.watch_network();
+        visit.open("/ui/");
+        visit.sign_in();
+        visit.open("/ui/settings");
+        wait_until_loaded(&visit.browser);
+        every_anchor_opens_a_short_page(&visit);
+        let step = |section: &str, check: fn(&Visit)| {
+            visit.browser.screen(Screen::projector(false));
+            visit.open("/ui/settings");
+            wait_until_loaded(&visit.browser);
+            choose(&visit.browser, section);
+            check(&visit);
+        };
+        // The backup step runs first, because a restore would ask for confirmation after another step had changed a setting.
+        step(
+            "backup",
+            backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
+        );
+        step(
+            "updates",
+            updates::versions_are_shown_and_an_invalid_file_is_rejected,
+        );
+        step("lights", lights::brightness_and_quiet_hours_are_saved);
+        step("general", name_time_zone_sleep_and_broker_are_saved);
+        step("https", https_only_is_offered_over_https_and_can_be_turned_off);
+    }
 }

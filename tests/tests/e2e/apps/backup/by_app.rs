@@ -40,36 +40,6 @@ pub(super) fn expect_backup_advice(bramble: &Bramble, apps: &[&str]) {
     });
 }
 
-#[test]
-fn backup_and_restore_can_handle_each_app_separately() {
-    let Some(bramble) = start_with_disk() else { return };
-    let operator = Operator::new();
-    sign_in(&operator, &bramble, 0);
-    operator.write_file("passphrase", PASSPHRASE);
-    deploy(&bramble, "notes", NOTES, 0);
-    deploy(&bramble, "wiki", WIKI, 0);
-    operator.succeeds("app allow wiki openfaas-fn");
-    bramble.exec(
-        "wiki",
-        "echo old >/data/page; touch /media/.film; chown 999 /media",
-    );
-
-    expect_backup_advice(&bramble, &["notes", "wiki"]);
-    // The computer that runs the test may have real problems, and only those affect the exit code.
-    let listed = operator.run("problems");
-    assert!(listed.out.contains("Advice"), "{listed:?}");
-    assert_eq!(
-        listed.code == 0,
-        listed.out.contains("No problems."),
-        "{listed:?}"
-    );
-
-    let [first, second] = back_up_twice(&bramble, &operator);
-    restore_beside_the_original(&bramble, &operator, &first);
-    restore_without_a_volume(&bramble, &operator, &second);
-    back_up_to_a_stick_while_an_app_fails(&bramble, &operator);
-}
-
 /// Creates a complete backup and a backup without the volume `wiki/media`, and returns their file names.
 fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
     let back_up = |options: &str| operator.run(&format!("backup {options} --passphrase-file passphrase"));
@@ -212,4 +182,38 @@ fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator)
         bramble.send("GET", "/api/v1/apps/notes", &Value::Null).status,
         404
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn backup_and_restore_can_handle_each_app_separately() {
+        let Some(bramble) = start_with_disk() else { return };
+        let operator = Operator::new();
+        sign_in(&operator, &bramble, 0);
+        operator.write_file("passphrase", PASSPHRASE);
+        deploy(&bramble, "notes", NOTES, 0);
+        deploy(&bramble, "wiki", WIKI, 0);
+        operator.succeeds("app allow wiki openfaas-fn");
+        bramble.exec(
+            "wiki",
+            "echo old >/data/page; touch /media/.film; chown 999 /media",
+        );
+
+        expect_backup_advice(&bramble, &["notes", "wiki"]);
+        // The computer that runs the test may have real problems, and only those affect the exit code.
+        let listed = operator.run("problems");
+        assert!(listed.out.contains("Advice"), "{listed:?}");
+        assert_eq!(
+            listed.code == 0,
+            listed.out.contains("No problems."),
+            "{listed:?}"
+        );
+
+        let [first, second] = back_up_twice(&bramble, &operator);
+        restore_beside_the_original(&bramble, &operator, &first);
+        restore_without_a_volume(&bramble, &operator, &second);
+        back_up_to_a_stick_while_an_app_fails(&bramble, &operator);
+    }
 }

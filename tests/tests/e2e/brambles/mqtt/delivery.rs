@@ -266,88 +266,92 @@ fn check_delivery(is_mqtt3: bool) {
     fixture.check_leader_change();
 }
 
-#[test]
-fn mqtt_5_message_triggers_each_matching_function_once() {
-    check_delivery(false);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn mqtt_3_message_triggers_each_matching_function_once() {
-    check_delivery(true);
-}
+    #[test]
+    fn mqtt_5_message_triggers_each_matching_function_once() {
+        check_delivery(false);
+    }
 
-#[test]
-fn mqtt_and_scheduled_triggers_keep_working_during_deployments() {
-    let fixture = Fixture::start(1, false);
-    fixture.deploy("POST", "other", "meter/+/power");
-    fixture.send(
-        "POST",
-        "timed",
-        &json!({"topic": "meter/1/+", "schedule": "@every 2s"}),
-    );
-    fixture.wait_for_subscription("timed");
-    let mut sent = Vec::new();
-    thread::scope(|scope| {
-        let changes = scope.spawn(|| {
-            fixture.deploy("PUT", "other", "meter/#");
-            fixture.deploy("PUT", "other", "$share/g/meter/1/power");
-            fixture.demo.wait("two scheduled runs", || {
-                (fixture.counts("timed").get("tick") >= Some(&2)).then_some(())
+    #[test]
+    fn mqtt_3_message_triggers_each_matching_function_once() {
+        check_delivery(true);
+    }
+
+    #[test]
+    fn mqtt_and_scheduled_triggers_keep_working_during_deployments() {
+        let fixture = Fixture::start(1, false);
+        fixture.deploy("POST", "other", "meter/+/power");
+        fixture.send(
+            "POST",
+            "timed",
+            &json!({"topic": "meter/1/+", "schedule": "@every 2s"}),
+        );
+        fixture.wait_for_subscription("timed");
+        let mut sent = Vec::new();
+        thread::scope(|scope| {
+            let changes = scope.spawn(|| {
+                fixture.deploy("PUT", "other", "meter/#");
+                fixture.deploy("PUT", "other", "$share/g/meter/1/power");
+                fixture.demo.wait("two scheduled runs", || {
+                    (fixture.counts("timed").get("tick") >= Some(&2)).then_some(())
+                });
             });
+            while !changes.is_finished() {
+                sent.push(format!("{:05}", sent.len()));
+                fixture
+                    .broker
+                    .publish("meter/1/power", &sent[sent.len() - 1], &[]);
+                thread::sleep(Duration::from_millis(50));
+            }
         });
-        while !changes.is_finished() {
-            sent.push(format!("{:05}", sent.len()));
-            fixture
-                .broker
-                .publish("meter/1/power", &sent[sent.len() - 1], &[]);
-            thread::sleep(Duration::from_millis(50));
-        }
-    });
-    fixture.expect(&[("timed", &sent.iter().map(String::as_str).collect::<Vec<_>>())]);
-}
+        fixture.expect(&[("timed", &sent.iter().map(String::as_str).collect::<Vec<_>>())]);
+    }
 
-#[test]
-fn only_the_namespace_with_a_full_queue_loses_triggered_calls() {
-    let fixture = Fixture::start(1, false);
-    let client = fixture.demo.client();
-    let change = |method: &str, path: &str, body: serde_json::Value| {
-        let response = client.send(method, path, body.to_string());
-        assert!(response.status.is_success(), "{}", response.text());
-    };
-    // Configure status 200 to trigger a retry, so that the first call stays in the queue.
-    let deploy = |name: &str, key: &str, trigger: &str| {
-        let annotations =
-            json!({key: trigger, "com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});
-        let function = json!({"service": name, "namespace": "lab", "image": "bramble/env:latest", "annotations": annotations});
-        change("POST", "/system/functions", function);
-    };
-    let dropped = |name: &str| {
-        let function = client.get(&format!("/api/v1/functions/lab/{name}")).json();
-        function["trigger"]["dropped"].clone()
-    };
-    change("POST", "/system/namespace/", json!({"name": "lab"}));
-    change(
-        "PUT",
-        "/api/v1/namespaces/lab",
-        json!({"shares": {"queued_calls": 1}}),
-    );
-    deploy("stuck", "topic", "door");
-    fixture.deploy("POST", "bell", "door");
-    // Publish more messages than the broker delivers without an acknowledgement.
-    fixture.broker.publish("door", "ring", &["--repeat", "70"]);
-    fixture.demo.wait("69 dropped messages", || {
-        (dropped("stuck")["count"] == 69).then_some(())
-    });
-    let reason = dropped("stuck")["reason"].to_string();
-    assert!(
-        reason.contains("full: namespace lab has used up its share"),
-        "{reason}"
-    );
-    deploy("timed", "schedule", "@every 1s");
-    fixture.demo.wait("two dropped runs", || {
-        (dropped("timed")["count"].as_u64() >= Some(2)).then_some(())
-    });
-    change("DELETE", "/system/namespace/lab", json!({"name": "lab"}));
-    fixture.expect(&[("bell", &["ring"; 70])]);
-    assert!(trigger(&client, "bell")["dropped"].is_null());
+    #[test]
+    fn only_the_namespace_with_a_full_queue_loses_triggered_calls() {
+        let fixture = Fixture::start(1, false);
+        let client = fixture.demo.client();
+        let change = |method: &str, path: &str, body: serde_json::Value| {
+            let response = client.send(method, path, body.to_string());
+            assert!(response.status.is_success(), "{}", response.text());
+        };
+        // Configure status 200 to trigger a retry, so that the first call stays in the queue.
+        let deploy = |name: &str, key: &str, trigger: &str| {
+            let annotations =
+                json!({key: trigger, "com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});
+            let function = json!({"service": name, "namespace": "lab", "image": "bramble/env:latest", "annotations": annotations});
+            change("POST", "/system/functions", function);
+        };
+        let dropped = |name: &str| {
+            let function = client.get(&format!("/api/v1/functions/lab/{name}")).json();
+            function["trigger"]["dropped"].clone()
+        };
+        change("POST", "/system/namespace/", json!({"name": "lab"}));
+        change(
+            "PUT",
+            "/api/v1/namespaces/lab",
+            json!({"shares": {"queued_calls": 1}}),
+        );
+        deploy("stuck", "topic", "door");
+        fixture.deploy("POST", "bell", "door");
+        // Publish more messages than the broker delivers without an acknowledgement.
+        fixture.broker.publish("door", "ring", &["--repeat", "70"]);
+        fixture.demo.wait("69 dropped messages", || {
+            (dropped("stuck")["count"] == 69).then_some(())
+        });
+        let reason = dropped("stuck")["reason"].to_string();
+        assert!(
+            reason.contains("full: namespace lab has used up its share"),
+            "{reason}"
+        );
+        deploy("timed", "schedule", "@every 1s");
+        fixture.demo.wait("two dropped runs", || {
+            (dropped("timed")["count"].as_u64() >= Some(2)).then_some(())
+        });
+        change("DELETE", "/system/namespace/lab", json!({"name": "lab"}));
+        fixture.expect(&[("bell", &["ring"; 70])]);
+        assert!(trigger(&client, "bell")["dropped"].is_null());
+    }
 }

@@ -92,45 +92,6 @@ fn assert_templates_can_be_pulled(address: &str) {
 /// Functions that need the internet, which may be unavailable.
 const NEED_INTERNET: [&str; 2] = ["certinfo", "nslookup"];
 
-#[test]
-fn every_store_example_returns_its_documented_response() {
-    let demo = start_with_env();
-    let store = demo.client().get("/store.json").json();
-    let functions = store["functions"].as_array().expect("a list");
-    assert!(functions.len() >= 20, "{} functions", functions.len());
-    let mut failures = Vec::new();
-    for entry in functions {
-        let name = entry["name"].as_str().expect("a name");
-        if NEED_INTERNET.contains(&name) {
-            continue;
-        }
-        // Deploy the store entry as official clients do, but under a different name, because `env` is already deployed.
-        let service = format!("store-{name}");
-        // Remove the `bramble.devices` annotation. Virtual Pis have no devices, so no node could run a function that
-        // requests one.
-        let mut annotations = entry["annotations"].clone();
-        if let Some(annotations) = annotations.as_object_mut() {
-            annotations.remove("bramble.devices");
-        }
-        demo.deploy(json!({
-            "service": service, "image": entry["images"]["x86_64"], "envProcess": entry["fprocess"],
-            "envVars": entry["environment"], "labels": entry["labels"], "annotations": annotations,
-            "readOnlyRootFilesystem": entry["readOnlyRootFilesystem"],
-        }));
-        failures.extend(
-            example_mismatch(&demo.client(), &service, &entry["example"])
-                .map(|reason| format!("{name}: {reason}")),
-        );
-        let removed = demo.client().send(
-            "DELETE",
-            "/system/functions",
-            json!({"functionName": service}).to_string(),
-        );
-        assert_eq!(removed.status, 202, "{}", removed.text());
-    }
-    assert!(failures.is_empty(), "{failures:#?}");
-}
-
 /// Sends a function's example request, and describes any difference from the documented response.
 fn example_mismatch(client: &Client, service: &str, example: &Value) -> Option<String> {
     let text = |field: &str| example[field].as_str().unwrap_or_default();
@@ -162,4 +123,47 @@ fn example_mismatch(client: &Client, service: &str, example: &Value) -> Option<S
         _ => !response.body.is_empty(),
     };
     (!same).then(|| response.text())
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn every_store_example_returns_its_documented_response() {
+        let demo = start_with_env();
+        let store = demo.client().get("/store.json").json();
+        let functions = store["functions"].as_array().expect("a list");
+        assert!(functions.len() >= 20, "{} functions", functions.len());
+        let mut failures = Vec::new();
+        for entry in functions {
+            let name = entry["name"].as_str().expect("a name");
+            if NEED_INTERNET.contains(&name) {
+                continue;
+            }
+            // Deploy the store entry as official clients do, but under a different name, because `env` is already deployed.
+            let service = format!("store-{name}");
+            // Remove the `bramble.devices` annotation. Virtual Pis have no devices, so no node could run a function that
+            // requests one.
+            let mut annotations = entry["annotations"].clone();
+            if let Some(annotations) = annotations.as_object_mut() {
+                annotations.remove("bramble.devices");
+            }
+            demo.deploy(json!({
+                "service": service, "image": entry["images"]["x86_64"], "envProcess": entry["fprocess"],
+                "envVars": entry["environment"], "labels": entry["labels"], "annotations": annotations,
+                "readOnlyRootFilesystem": entry["readOnlyRootFilesystem"],
+            }));
+            failures.extend(
+                example_mismatch(&demo.client(), &service, &entry["example"])
+                    .map(|reason| format!("{name}: {reason}")),
+            );
+            let removed = demo.client().send(
+                "DELETE",
+                "/system/functions",
+                json!({"functionName": service}).to_string(),
+            );
+            assert_eq!(removed.status, 202, "{}", removed.text());
+        }
+        assert!(failures.is_empty(), "{failures:#?}");
+    }
 }

@@ -49,15 +49,19 @@ fn exact_mode_gives_the_same_results_as_built_in_map(editor: &Editor) {
     compare(editor, "");
 }
 
-#[test]
-fn default_mode_matches_built_in_map_for_plain_values() {
-    compare(&Editor::new("python", "handler.py"), "any");
-}
-
 fn random_jobs_give_the_same_results_as_built_in_map(editor: &Editor) {
     let files = json!({"handler.py": include_str!("random_maps.py")});
     for seed in ["1", "2", "3"] {
         let output = editor.run_files(&files, seed, 120).unwrap();
         assert_eq!(output, "compared 900\n", "seed {seed}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn default_mode_matches_built_in_map_for_plain_values() {
+        compare(&Editor::new("python", "handler.py"), "any");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests `bramble.local` with every combination of network layout and resolver, and with other devices that claim the
 //! same name.
 
-use std::{thread, time::Duration};
+use std::{collections::BTreeSet, thread, time::Duration};
 
 use tests::hosts::{Host, Lan, Software, recovery};
 
@@ -178,4 +178,44 @@ fn node_list_and_qr_codes_prefer_lan_addresses_to_vpn_addresses() {
         laptop.run("curl", &["--silent", "--noproxy", "*", url])
     });
     assert_eq!(response, format!(r#"{{"host":"{}"}}"#, lan.hosts[0].address()));
+}
+
+#[test]
+fn mdns_name_is_published_only_on_the_configured_interfaces() {
+    let Some(mut lan) = Lan::create() else { return };
+    lan.add(1, &format!("{CARD}interfaces = [\"eth0\"]\n"));
+    lan.add_wifi(0);
+    lan.hosts[0].power_on_alone();
+    wait_for_owner(&lan, "bramble.local", 0);
+    assert!(!lan.hosts[0].log().contains("wlan0"));
+}
+
+#[test]
+fn changed_mdns_names_survive_a_restart_without_a_leader() {
+    let Some(mut lan) = start_bramble(2) else { return };
+    wait_for_owner(&lan, "bramble.local", 0);
+    let old = lan.hosts[1].name().unwrap();
+    wait_for_owner(&lan, &format!("{old}.local"), 1);
+
+    set_name(&lan, 0, &format!("/api/v1/nodes/{old}/name"), "window");
+    set_name(&lan, 0, "/api/v1/local-name", "lab");
+    wait_for_owner(&lan, "window.local", 1);
+    wait_for_owner(&lan, "lab.local", 0);
+    lan.wait("the screen to show the new name", TIMEOUT, |lan| {
+        lan.hosts[1].name_on_screen() == "lab\n"
+    });
+
+    lan.hosts[0].unplug();
+    lan.hosts[1].unplug();
+    lan.hosts[1].set_card(&format!("{CARD}light = \"disco\"\n"));
+    lan.hosts[1].power_on();
+    wait_for_owner(&lan, "window.local", 1);
+    wait_for_owner(&lan, "lab.local", 1);
+    for old in [format!("{old}.local"), "bramble.local".to_owned()] {
+        assert_eq!(lan.resolve(&old), BTreeSet::new());
+    }
+
+    lan.hosts[0].power_on();
+    wait_for_owner(&lan, "lab.local", 0);
+    wait_for_warning(&lan, 0, "line 3: light: unknown light `disco`");
 }
