@@ -152,6 +152,8 @@ impl Nodes {
     pub fn in_groups(groups: &[usize], card: &str) -> Self {
         let (_, problems) = api::settings::file::read(card);
         assert!(problems.is_empty(), "{problems:?}");
+        // This process holds both ends of every connection.
+        crate::process_usage::raise_open_file_limit();
         let outside = runtime();
         let listener = outside.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let replica = listener.local_addr().unwrap();

@@ -1,6 +1,15 @@
-//! Reads a process's CPU time, memory and writes, for benchmarks.
+//! Reads a process's CPU time, memory and writes, and raises its limit on open files.
 
 use std::fs;
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+/// Lets this process and its children open as many files as the system allows. Most shells allow only 1,024.
+pub fn raise_open_file_limit() {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).expect("a soft limit can be raised");
+}
 
 /// Returns the CPU time that `pid` has used, in hundredths of a second.
 pub fn ticks(pid: i32) -> u64 {

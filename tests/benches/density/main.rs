@@ -37,8 +37,6 @@ mod worksheet;
 
 use std::{panic::catch_unwind, process::ExitCode};
 
-use rustix::process::{Resource, getrlimit, setrlimit};
-
 const SECTIONS: [(&str, fn()); 12] = [
     ("empty", steady::empty),
     ("mixed", steady::mixed),
@@ -55,10 +53,8 @@ const SECTIONS: [(&str, fn()); 12] = [
 ];
 
 fn main() -> ExitCode {
-    // Raise the open file limit, because every pending call needs its own connection.
-    let mut files = getrlimit(Resource::Nofile);
-    files.current = files.maximum;
-    setrlimit(Resource::Nofile, files).expect("a soft limit can be raised");
+    // Every pending call needs its own connection.
+    tests::process_usage::raise_open_file_limit();
     let mut status = ExitCode::SUCCESS;
     for (name, section) in tests::sections::selected(&SECTIONS) {
         if catch_unwind(section).is_err() {

@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tests::demo::{Client, Demo};
 use tokio::{
@@ -91,14 +90,7 @@ fn memory(pid: i32, key: &str) -> u64 {
 
 #[test]
 fn greedy_clients_cannot_block_others_or_exhaust_node_memory() {
-    // Raise the open file limit for this process and its children.
-    let files = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: files.maximum,
-        maximum: files.maximum,
-    };
-    setrlimit(Resource::Nofile, raised).unwrap();
-
+    tests::process_usage::raise_open_file_limit();
     let demo = Demo::builder().nodes(1).engine("process").start();
     demo.deploy(json!({
         "service": "env",
