@@ -3,7 +3,7 @@
 CARGO ?= cargo
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DENY = scripts/tool cargo-deny --locked
-CHECKS = check-format check-commits check-lints check-dependencies check-modules check-guards check-scripts check-browsers check-workflows check-appliance check-docs
+CHECKS = check-format check-commits check-lints check-dependencies check-modules check-guards check-tiers check-scripts check-browsers check-workflows check-appliance check-docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench signing-key dist image release boot-test screenshot plot clean
@@ -67,6 +67,9 @@ check-modules:
 check-guards:
 	scripts/check-guards
 	git apply --check tests/planted-bugs.patch
+
+check-tiers:
+	scripts/check-tiers
 
 check-scripts:
 	scripts/check-scripts
