@@ -226,6 +226,16 @@ fn labels_configure_the_scaling_policy() {
     assert_eq!(labelled(r#""com.openfaas.scale.factor":"0""#), None);
 }
 
+#[test]
+fn replica_for_a_spike_stays_only_if_the_load_is_close_to_needing_it() {
+    for (load, during, after) in [(2, 2, 1), (8, 4, 4)] {
+        let mut env = Fixture::deployed("env");
+        env.apply_load(load, 0.0, 31);
+        assert_eq!(env.apply_load(load + 2, 0.0, 2).replicas(), during);
+        assert_eq!(env.apply_load(load, 0.0, 60).replicas(), after);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(50))]
 
@@ -264,10 +274,14 @@ proptest! {
             env.apply_load(load + noise, 0.0, 1);
         }
         let replicas = env.replicas();
-        for noise in &noise[40..] {
-            env.apply_load(load + noise, 0.0, 1);
+        for second in 40..noise.len() {
+            env.apply_load(load + noise[second], 0.0, 1);
+            // Noise of more than a quarter of the load may need a replica, which goes after 30 s without that need.
+            let sustained = noise[second - 30..=second].windows(2).map(|pair| load + pair[0].min(pair[1]));
+            let needed = sustained.max().unwrap().div_ceil(3);
+            let fewest = if load < 8 { replicas.min(needed) } else { replicas };
             // The noise may not have peaked yet, which can add one replica.
-            prop_assert!(env.replicas() >= replicas && env.replicas() <= replicas + 1);
+            prop_assert!((fewest..=replicas + 1).contains(&env.replicas()));
         }
     }
 
