@@ -391,18 +391,7 @@ impl Networks {
             ignore_statuses(created, &[409])?;
             found = find_by_name(docker, &name).await?;
         }
-        let mut surplus = found.len().saturating_sub(1);
-        let mut kept = None;
-        for network in found {
-            let id = network.id.as_deref().unwrap_or_default();
-            // Docker refuses to remove a network that is in use.
-            if surplus > 0 && self.is_own(&network) && docker.remove_network(id).await.is_ok() {
-                surplus -= 1;
-            } else {
-                kept = Some(network);
-            }
-        }
-        Ok(kept)
+        Ok(remove_duplicates(docker, found, |network| self.is_own(network)).await)
     }
 
     async fn create(&self, docker: &Docker, egress: &Egress, addresses: Option<Ipam>) -> Result<(), Error> {
@@ -450,6 +439,27 @@ pub(super) async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Netw
     let mut found = docker.list_networks(Some(options)).await?;
     found.retain(|network| network.name.as_deref() == Some(name));
     Ok(found)
+}
+
+/// Removes all but one of these networks with the same name, and returns that one. Before version 25, Docker creates a
+/// duplicate if a cancelled request is repeated, and then cannot resolve the name.
+pub(super) async fn remove_duplicates(
+    docker: &Docker,
+    networks: Vec<Network>,
+    is_own: impl Fn(&Network) -> bool,
+) -> Option<Network> {
+    let mut surplus = networks.len().saturating_sub(1);
+    let mut kept = None;
+    for network in networks {
+        let id = network.id.as_deref().unwrap_or_default();
+        // Docker refuses to remove a network that is in use.
+        if surplus > 0 && is_own(&network) && docker.remove_network(id).await.is_ok() {
+            surplus -= 1;
+        } else {
+            kept = Some(network);
+        }
+    }
+    kept
 }
 
 /// Returns the option that stops the containers on a network from reaching each other.

@@ -35,7 +35,7 @@ use super::{
     DockerEngine,
     client::{ignore_statuses, start_failed, status},
     images::{self, pinned::RequestedImage},
-    labels, logs,
+    labels, logs, network,
 };
 use crate::engine::{EngineError, LogSelection, OutputLine, Progress};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
@@ -247,18 +247,26 @@ impl DockerEngine {
 
     async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<(), EngineError> {
         let docker = self.connection()?.docker;
-        let ensured = match docker.inspect_network(name, None).await {
-            Err(error) if status(&error) == Some(404) => {
+        let is_own = |network: &models::Network| {
+            let node = network.labels.as_ref().and_then(|all| all.get(labels::APP_NODE));
+            node == Some(&self.config.node.to_string())
+        };
+        let ensured = async {
+            let mut found = network::find_by_name(&docker, name).await?;
+            if found.is_empty() {
                 let request = NetworkCreateRequest {
                     name: name.to_owned(),
                     labels: Some(self.copy_labels(copy)),
                     ..NetworkCreateRequest::default()
                 };
-                docker.create_network(request).await.map(drop)
+                // Status 409 means that a cancelled request has created the network.
+                ignore_statuses(docker.create_network(request).await.map(drop), &[409])?;
+                found = network::find_by_name(&docker, name).await?;
             }
-            found => found.map(drop),
+            network::remove_duplicates(&docker, found, is_own).await;
+            Ok(())
         };
-        ensured.map_err(|error| self.app_error(error))
+        ensured.await.map_err(|error| self.app_error(error))
     }
 
     /// Starts a new or exited container. If the container has `NET_RAW`, its network is restricted first.

@@ -1,7 +1,8 @@
 //! Tests starting an app's services.
 
-use std::fs;
+use std::{fs, process::Command};
 
+use serde_json::{Value, json};
 use tests::apps::Bramble;
 
 use crate::apps::{FILES, Operator, start_with_operator};
@@ -67,4 +68,44 @@ fn exited_service_is_not_reported_as_running_and_can_be_restarted(bramble: &Bram
             "{command} after code {code}"
         );
     }
+}
+
+/// Docker finishes creating a network even if a new deployment has cancelled the request, and repeats it.
+#[test]
+fn app_starts_despite_a_duplicate_docker_network() {
+    let Some((bramble, operator)) = start_with_operator() else {
+        return;
+    };
+    operator.write_file("compose.yaml", FILES);
+    operator.succeeds("app up --name files");
+    let engine = bramble.engine(0);
+    let list = || {
+        engine
+            .docker(&[
+                "network",
+                "ls",
+                "--filter=name=bramble-app-",
+                "--format={{.Name}}",
+            ])
+            .unwrap()
+    };
+    let name = list();
+    let original: Value =
+        serde_json::from_str(&engine.docker(&["network", "inspect", &name]).unwrap()).unwrap();
+    // The docker command refuses to create a duplicate, and so does the API from Docker 25 on.
+    let duplicate = json!({"Name": name, "Labels": original[0]["Labels"]}).to_string();
+    let socket = engine.address().trim_start_matches("unix://");
+    let mut curl = Command::new("curl");
+    curl.args([
+        "--unix-socket",
+        socket,
+        "--json",
+        &duplicate,
+        "http://localhost/networks/create",
+    ]);
+    assert!(curl.output().unwrap().status.success());
+
+    operator.write_file("compose.yaml", &FILES.replace("infinity", "1d"));
+    operator.succeeds("app up --name files");
+    assert_eq!(list(), name);
 }
