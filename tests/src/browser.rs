@@ -151,15 +151,16 @@ pub struct Browser {
 /// only the script and leave the browser running.
 const PROGRAM: &str = "/usr/lib/chromium/chromium-headless-shell";
 
-/// How many times to try starting chromedriver. Two instances that start at once may choose the same port, in which
-/// case one exits.
+/// How many times to try starting chromedriver. It exits if its port is in use on the IPv6 loopback address.
 const DRIVER_ATTEMPTS: u32 = 5;
 
 /// Starts chromedriver, and returns its process and port.
 fn start_driver(preload: &Path) -> Option<(Child, u16)> {
     let hint = "On Debian, as root: apt-get install chromium-headless-shell chromium-driver";
+    // Without IPv6, as in a container, chromedriver would not report a port that it chose itself.
+    let reserved = crate::reserved::Reserved::new();
     let mut driver = Command::new("chromedriver")
-        .arg("--port=0")
+        .arg(format!("--port={}", reserved.address.port()))
         .env("LD_PRELOAD", preload)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
