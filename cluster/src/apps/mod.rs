@@ -503,8 +503,7 @@ impl AppReports {
     /// Whether the app has no containers, and its node has received the leader's current orders. A node that has not
     /// yet received the order to stop could still start the app.
     pub(crate) fn has_stopped(&self, state: &State, app: &App) -> bool {
-        let is_current =
-            |report: &Report| report.digest == orders::digest(&orders::orders(state, app.home.node));
+        let is_current = |report: &Report| report.digest == orders::digest(state, app.home.node);
         self.is_idle(app) && self.reports.get(&app.home.node).is_some_and(is_current)
     }
 }

@@ -138,8 +138,13 @@ fn route(app: &App) -> Route {
     }
 }
 
-/// Returns a hash of `orders`, for detecting changes.
-pub fn digest(orders: &Orders) -> String {
-    let json = serde_json::to_vec(orders).expect("our own types have string keys");
+/// Returns a hash of the orders for `node`, for detecting changes.
+///
+/// It also covers the ids of pending updates and rollbacks. A rollback that is cancelled and begun again has the same orders
+/// twice, and a late report on the first attempt must not prove that the app has stopped for the second.
+pub fn digest(state: &State, node: NodeId) -> String {
+    let at_home = state.apps.iter().filter(|(_, app)| app.home.node == node);
+    let pending = Vec::from_iter(at_home.filter_map(|(_, app)| Some(app.updates.pending.as_ref()?.id)));
+    let json = serde_json::to_vec(&(orders(state, node), pending)).expect("our own types have string keys");
     hex(&Sha256::digest(json)[..16])
 }

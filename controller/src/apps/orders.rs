@@ -41,7 +41,7 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
     let is_waiting = !apps.awaited_nodes(&bramble.state(), from).is_empty();
     let deadline = Instant::now() + if is_waiting { ROLL_CALL_INTERVAL } else { MAX_WAIT };
     loop {
-        let has_changed = digest(&orders(&states.borrow_and_update(), from)) != known_digest;
+        let has_changed = digest(&states.borrow_and_update(), from) != known_digest;
         if has_changed || !matches!(timeout_at(deadline, states.changed()).await, Ok(Ok(()))) {
             break;
         }
@@ -75,9 +75,8 @@ impl Apps {
         node: NodeId,
         known_digest: &str,
     ) -> Result<AppSyncResponse, VaultError> {
-        let mut orders = orders(state, node);
         let response = AppSyncResponse {
-            digest: digest(&orders),
+            digest: digest(state, node),
             orders: None,
             epoch: Some(state.epoch()),
             awaited: self.awaited_nodes(state, node),
@@ -85,6 +84,7 @@ impl Apps {
         if response.digest == known_digest {
             return Ok(response);
         }
+        let mut orders = orders(state, node);
         for order in orders
             .copies
             .values_mut()

@@ -290,7 +290,7 @@ impl Simulation {
         state.node(from).filter(|node| node.phase != NodePhase::Down)?;
         apps.renew_lease(from, moment);
         let mut orders = orders(state, from);
-        let digest = digest(&orders);
+        let digest = digest(state, from);
         if digest == known_digest {
             return Some(AppSyncResponse {
                 digest,

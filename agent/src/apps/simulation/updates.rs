@@ -89,3 +89,9 @@ fn invariants_hold_when_faults_hit_updates_and_rollbacks() {
         assert!(count > 0, "no simulation produced the event {id}");
     }
 }
+
+/// In this history, a late report says that an app has stopped, after its rollback was cancelled and begun again.
+#[test]
+fn repeated_rollback_waits_until_the_app_has_stopped_again() {
+    Simulation::run(1_562_990, None).unwrap();
+}

@@ -101,7 +101,7 @@ impl Leader {
         {
             let orders = orders(&self.state, *id);
             let mut report = Report {
-                digest: digest(&orders),
+                digest: digest(&self.state, *id),
                 ..Report::default()
             };
             for (copy, order) in orders.copies {

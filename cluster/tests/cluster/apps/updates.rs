@@ -193,7 +193,7 @@ impl World {
                     .map(|(copy, order)| (*copy, self.pis.work(*copy, order)));
                 let report = Report {
                     copies: copies.collect(),
-                    digest: digest(&orders),
+                    digest: digest(&leader.state, *id),
                     ..Report::default()
                 };
                 leader.memory.apps.record(&leader.state, *id, report);
@@ -570,4 +570,22 @@ fn app_updates_need_version_0_8_on_controllers_and_nodes() {
         plan::check_version(&old.state, old.shop()).unwrap_err(),
         "pi-1 needs Bramble 0.8",
     );
+}
+
+#[test]
+fn report_on_a_cancelled_rollback_is_outdated_when_the_rollback_begins_again() {
+    let mut world = World::new(4000);
+    world.update("2");
+    let [first, second] = [(); 2].map(|()| {
+        world.begin_rollback();
+        let (state, shop) = (&world.leader.state, world.leader.shop());
+        let sent = (orders(state, shop.home.node), digest(state, shop.home.node));
+        let id = shop.updates.pending.as_ref().unwrap().id;
+        world
+            .leader
+            .change(AppChange::Update(Update::Cancel { id, failure: None }));
+        sent
+    });
+    assert_eq!(first.0, second.0);
+    assert_ne!(first.1, second.1);
 }

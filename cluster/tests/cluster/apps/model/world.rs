@@ -263,7 +263,7 @@ impl World {
                 .map(|(copy, order)| (*copy, self.pis.work(*copy, order)));
             let report = Report {
                 copies: copies.collect(),
-                digest: digest(&orders),
+                digest: digest(&leader.state, node),
                 ..Report::default()
             };
             leader.memory.apps.record(&leader.state, node, report);
