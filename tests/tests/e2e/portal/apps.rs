@@ -385,7 +385,10 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     visit.open("/ui/images");
     browser.wait("the sign-in page", "location.pathname === '/ui/sign-in'");
     visit.sign_in();
-    browser.wait("the images", "document.querySelectorAll('#list > li').length > 0");
+    browser.wait(
+        "the number of images",
+        "/^(No|[0-9]+) image/.test(document.querySelector('#count').textContent)",
+    );
 
     let session = with_key(visit, cookie_of(visit));
     assert_eq!(session.get("/api/v1/session").status, 200);
