@@ -67,7 +67,7 @@ fn comment(line: &str) -> Option<&str> {
 }
 
 /// Returns an example's code as users see it.
-fn code(name: &str, text: &str, language: Language) -> String {
+pub(crate) fn code(name: &str, text: &str, language: Language) -> String {
     let mut code = String::new();
     let title_lines = if name == STARTER { 2 } else { 0 };
     for line in text.lines().skip(title_lines) {

@@ -13,6 +13,7 @@ mod apps;
 mod assets;
 mod compression;
 mod course;
+mod demos;
 mod examples;
 mod first_visit;
 mod help;
@@ -84,6 +85,7 @@ pub fn router(controller: Controller) -> Router {
         .layer(from_fn(compression::compress_pages))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
         .route("/ui/course.json", get(course::list))
+        .route("/ui/demos.json", get(demos::list))
         .route("/ui/examples.json", get(examples::list))
         .route("/ui/preview", get(preview::frame))
         .route("/ui/qr.svg", get(qr::picture))

@@ -11,6 +11,7 @@ import { pageOf } from "../format.js";
 import { passNotesOn } from "../functions/notes.js";
 import { search } from "../search.js";
 import { appCard, appEntries } from "../store/apps.js";
+import { DEMOS, constraintsFor, demoDeployment } from "../store/demos.js";
 import { t } from "../texts.js";
 
 const CATEGORIES = {
@@ -21,15 +22,19 @@ const CATEGORIES = {
 let entries = [];
 let apps = [];
 let running = new Map();
+/** The constraints for demos, or null if no Pi can run them. */
+let constraints = [];
 let category = new URLSearchParams(location.search).get("category") ?? "";
 const matches = search(show);
 
-async function deploy(entry, button, problem) {
+async function deploy(entry, button, problem, progress) {
   set(button, "aria-busy", "true");
   button.disabled = true;
   say(problem, "");
   try {
-    await passNotesOn(await send("POST", "/system/functions", deploymentOf(entry)));
+    say(progress, entry.packages ? t("store.downloading") : "");
+    const deployment = entry.packages ? await demoDeployment(entry.name, constraints) : deploymentOf(entry);
+    await passNotesOn(await send("POST", "/system/functions", deployment));
     const fn = { namespace: HOME, name: entry.name };
     runOnArrival(fn);
     location.assign(pageOf(fn));
@@ -37,28 +42,33 @@ async function deploy(entry, button, problem) {
     if (!(error instanceof Refusal)) throw error;
     say(problem, error.message);
   } finally {
+    say(progress, "");
     button.disabled = false;
     set(button, "aria-busy", false);
   }
 }
 
 function card(entry) {
-  const { title } = entry;
+  const { title, packages } = entry;
+  const needs = packages && h("p", { class: "needs" }, t("store.downloads", { packages }));
+  const progress = h("p", { class: "needs", role: "status" });
+  const misfit = h("p", { class: "problem small", hidden: true }, packages && t("store.needs_64_bits", { packages }));
   const problem = h("p", { class: "problem", role: "alert" });
   const button = h("button", { type: "button", class: "primary", "aria-label": t("store.deploy_named", { title }), "data-needs": "change_functions" }, t("store.deploy"));
-  button.addEventListener("click", () => deploy(entry, button, problem));
+  button.addEventListener("click", () => deploy(entry, button, problem, progress));
   const open = h("a", { class: "button", href: pageOf({ namespace: HOME, name: entry.name }), "aria-label": t("store.open_named", { title }) }, t("store.open"));
   const more = h("a", { class: "quiet", href: `/ui/deploy?store=${encodeURIComponent(entry.name)}`, "aria-label": t("store.customise_named", { title }), "data-needs": "change_functions" }, t("store.customise"));
   const state = h("span", { class: "status good" }, t("store.deployed"));
   const element = h("li", { class: "card entry", "data-name": entry.name },
     icon(entry, 40),
-    h("div", { class: "words" }, h("h2", null, title, " ", h("code", null, entry.name), state), h("p", null, withCode(entry.description))),
-    h("p", { class: "actions" }, button, open, more), problem);
+    h("div", { class: "words" }, h("h2", null, title, " ", h("code", null, entry.name), state), h("p", null, withCode(entry.description)), needs, packages && progress),
+    h("p", { class: "actions" }, button, open, !packages && more), packages && misfit, problem);
   return {
     element,
     update() {
       const there = running.has(entry.name);
-      button.hidden = there;
+      misfit.hidden = there || !packages || constraints !== null;
+      button.hidden = there || !misfit.hidden;
       open.hidden = !there;
       state.hidden = !there;
     },
@@ -102,9 +112,15 @@ on("functions", (functions) => {
   show();
 });
 
+on("nodes", (nodes) => {
+  constraints = constraintsFor(nodes);
+  show();
+});
+
 try {
   entries = await store();
   if (!entries.length) say($("count"), t("store.empty"));
+  else entries = [...entries, ...DEMOS];
   chips();
   show();
 } catch (error) {
