@@ -120,6 +120,9 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// Returns the reason to show if a file is missing or outdated.
     fn missing(wanted: &Self::Versions, present: &Self::Versions) -> Option<Message>;
 
+    /// Whether `present` has files that no replica should see any more.
+    fn has_surplus(wanted: &Self::Versions, present: &Self::Versions) -> bool;
+
     /// Writes `response` to `directory`. The directory exists and must not be replaced, because replicas have it
     /// mounted.
     fn write(directory: &Path, response: &Self::Response) -> io::Result<()>;
@@ -191,7 +194,12 @@ impl<K: Kind> FunctionFiles<K> {
                 has_changed |= present
                     .as_ref()
                     .is_none_or(|all| all.get(function).is_some_and(|old| old != versions));
-                all &= self.fetch(function, versions).await.is_ok();
+                // A replica that is shutting down may still need the surplus files.
+                let has_surplus = |present: &K::Versions| K::has_surplus(versions, present);
+                let has_too_much = self.0.written.borrow().get(function).is_some_and(has_surplus);
+                let must_wait = has_too_much && leaving().is_none_or(|leaving| leaving.contains(function));
+                let is_outdated = |present: &K::Versions| !must_wait && has_surplus(present);
+                all &= self.fetch_if(function, versions, is_outdated).await.is_ok() && !must_wait;
             }
             if has_changed {
                 fetched();
@@ -234,11 +242,21 @@ impl<K: Kind> FunctionFiles<K> {
         function: &FunctionName,
         wanted: &K::Versions,
     ) -> Result<(), EngineError> {
+        self.fetch_if(function, wanted, |_| false).await
+    }
+
+    /// Like [`Self::fetch`], but also replaces files that are present if `is_outdated` says so.
+    async fn fetch_if(
+        &self,
+        function: &FunctionName,
+        wanted: &K::Versions,
+        is_outdated: impl Fn(&K::Versions) -> bool,
+    ) -> Result<(), EngineError> {
         let is_present = || {
             let written = self.0.written.borrow();
             written
                 .get(function)
-                .is_some_and(|present| K::missing(wanted, present).is_none())
+                .is_some_and(|present| K::missing(wanted, present).is_none() && !is_outdated(present))
         };
         // A function that has its files must not wait for another's download.
         if is_present() {

@@ -22,6 +22,9 @@ use crate::{
     files::{FunctionFiles, Kind, Needed, in_memory},
 };
 
+/// The version of a secret that a replica names, but that no longer exists. The replica keeps the value that it has.
+const REMOVED: u64 = 0;
+
 /// Secrets as files.
 #[derive(Debug)]
 pub(crate) struct SecretFiles;
@@ -39,9 +42,9 @@ pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> N
     let mut wanted = Needed::<SecretFiles>::new();
     for replica in desired.filter(|replica| !replica.spec.secrets.is_empty()) {
         let versions = wanted.entry(replica.spec.name.clone()).or_default();
-        for (name, version) in &replica.secrets {
+        for name in &replica.spec.secrets {
             let newest = versions.entry(name.clone()).or_default();
-            *newest = (*newest).max(*version);
+            *newest = (*newest).max(replica.secrets.get(name).copied().unwrap_or(REMOVED));
         }
     }
     wanted
@@ -110,7 +113,7 @@ impl Kind for SecretFiles {
 
     fn missing(wanted: &Self::Versions, present: &Self::Versions) -> Option<Message> {
         let is_missing =
-            |(name, version): &(&String, &u64)| present.get(*name).is_none_or(|present| present < version);
+            |(name, version): &(&String, &u64)| present.get(*name).unwrap_or(&REMOVED) < *version;
         let missing = wanted.iter().find(is_missing);
         missing.map(|(name, _)| {
             message!(
@@ -119,6 +122,10 @@ impl Kind for SecretFiles {
                 name
             )
         })
+    }
+
+    fn has_surplus(wanted: &Self::Versions, present: &Self::Versions) -> bool {
+        present.keys().any(|name| !wanted.contains_key(name))
     }
 
     /// Replaces each file atomically.

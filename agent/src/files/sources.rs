@@ -143,6 +143,11 @@ impl Kind for SourceFiles {
         })
     }
 
+    /// The wanted version falls when an update is given up.
+    fn has_surplus(wanted: &u64, present: &u64) -> bool {
+        present > wanted
+    }
+
     fn write(directory: &Path, response: &SourceResponse) -> io::Result<()> {
         let version = directory.join(response.version.to_string());
         let wheels = response.packages.as_ref().map(packages::folders).transpose();
