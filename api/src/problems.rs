@@ -61,6 +61,7 @@ kinds! {
     AppNotBackedUp "app-not-backed-up",
     StandbyFailing "standby-failing",
     ScheduleFailing "schedule-failing",
+    FunctionUpdateFailed "function-update-failed",
     AccessRuleIgnored "access-rule-ignored",
     ClockNotSet "clock-not-set",
     BackupFailed "backup-failed",

@@ -79,6 +79,7 @@ pub use apps::AppAction;
 pub use backup::BackupAction;
 pub use functions::FunctionAction;
 pub use functions::data::earlier::EarlierFilesAction;
+pub use functions::fallback::FallbackAction;
 pub use kv::KvAction;
 pub use leader::LeaderAction;
 pub use leader::memory::LeaderMemory;

@@ -50,7 +50,7 @@ pub(super) struct Profile {
     request: Memory,
     kind: Option<SandboxKind>,
     is_image: bool,
-    /// Whether this node also has an older version of the function.
+    /// Whether an older version of the function, here or elsewhere, may go once this replica is ready.
     has_predecessor: bool,
 }
 
@@ -72,7 +72,7 @@ impl Profile {
             request: desired.spec.memory_request(),
             kind: sandbox_kind(desired),
             is_image: desired.source.is_none(),
-            has_predecessor: oldest.version < desired.version,
+            has_predecessor: desired.is_update || oldest.version < desired.version,
         }
     }
 }

@@ -36,6 +36,7 @@ fn function(extra: &str) -> DesiredReplica {
         devices: Default::default(),
         source: None,
         egress: None,
+        is_update: false,
     }
 }
 

@@ -460,6 +460,10 @@ pub struct DesiredReplica {
     /// everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
+    /// Whether the version is an update that has yet to prove itself, so that the replica must run before it is reported
+    /// as ready. This is only a hint, and a change to it does not cause new orders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_update: bool,
 }
 
 /// The routes to all functions: everything that a gateway needs to forward invocations.

@@ -34,6 +34,9 @@ pub struct Function {
     /// The function's version. Replicas of older versions are replaced. Bramble 0.1 reports 0.
     #[serde(default)]
     pub version: u64,
+    /// The previous version, if it serves because the latest update does not work. `sentences` gives the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<Fallback>,
     /// The replicas and their nodes.
     pub placements: Vec<Placement>,
     /// The reason why each node cannot take another replica. Empty if all replicas can be placed.
@@ -71,6 +74,17 @@ pub struct Function {
     /// Whether earlier versions of source code are stored, which a function that now runs an image can also have.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_earlier_source: bool,
+}
+
+/// The previous version of a function, which serves instead of an update that does not work.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Fallback {
+    /// The version, as in `placements`.
+    pub version: u64,
+    /// Its image.
+    pub image: String,
+    /// Whether the update has been given up. Otherwise it takes over as soon as it is ready.
+    pub is_final: bool,
 }
 
 /// Response to a deployment, if there is anything to report.

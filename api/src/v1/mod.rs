@@ -46,7 +46,7 @@ pub use classes::{
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;
 pub use functions::{
-    Deployed, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
+    Deployed, Fallback, Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep,
 };
 pub use history::{FunctionSample, History, NodeSample};
 pub use images::{Image, PushedImages};

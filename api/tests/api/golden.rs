@@ -350,6 +350,7 @@ fn sync_responses_match_their_golden_files() {
                 devices: Default::default(),
                 source: None,
                 egress: None,
+                is_update: false,
             },
         )])),
         routes: Some(Routes {

@@ -50,9 +50,16 @@ fn package_failure(function: &v1::Function) -> Option<String> {
 /// The progress of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
-    Ready { ready: usize },
-    Working { ready: usize, wanted: usize },
+    Ready {
+        ready: usize,
+    },
+    Working {
+        ready: usize,
+        wanted: usize,
+    },
     Stuck,
+    /// The update has been given up.
+    Failed,
 }
 
 /// Returns the rollout progress of `function`. Only replicas of the latest version are considered, and a replica is
@@ -65,7 +72,14 @@ fn progress(function: &v1::Function) -> Progress {
     let is_ready = |placement: &&&v1::Placement| placement.phase == Phase::Ready && placement.source >= code;
     let ready = new.iter().filter(is_ready).count();
     let surplus = function.placements.len().saturating_sub(wanted);
-    if ready >= wanted && surplus == 0 {
+    if let Some(fallback) = &function.fallback {
+        let is_starting = new.iter().any(|placement| placement.phase == Phase::Starting);
+        match (fallback.is_final, is_starting) {
+            (true, _) => Progress::Failed,
+            (false, true) => Progress::Working { ready, wanted },
+            (false, false) => Progress::Stuck,
+        }
+    } else if ready >= wanted && surplus == 0 {
         Progress::Ready { ready }
     } else if new.iter().any(|placement| placement.phase == Phase::Failing)
         || !function.refusals.is_empty()
@@ -133,13 +147,13 @@ pub(crate) async fn until_ready(
                     connect::display_name(name)
                 ));
             }
-            Progress::Stuck => {
+            Progress::Stuck | Progress::Failed => {
                 stuck_since.get_or_insert(now);
                 out.progress(&format!("{}: {sentences}", connect::display_name(name)));
             }
         }
         let given_up = stuck_since.is_some_and(|since: Instant| now.duration_since(since) > STUCK_TIMEOUT);
-        if timed_out || given_up {
+        if timed_out || given_up || state == Progress::Failed {
             out.clear_progress();
             return Err(Failure::failed(format!(
                 "{} is not ready after {:.0} s. {sentences}",
@@ -184,6 +198,23 @@ mod tests {
         assert_eq!(progress(&both), Progress::Working { ready: 1, wanted: 1 });
         let new = function(1, &[("ready", 9, None)], false);
         assert_eq!(progress(&new), Progress::Ready { ready: 1 });
+    }
+
+    #[test]
+    fn a_serving_fallback_does_not_make_an_update_ready() {
+        for (wanted, is_final, expected) in [
+            (1, true, Progress::Failed),
+            (1, false, Progress::Stuck),
+            (0, false, Progress::Stuck),
+        ] {
+            let mut function = function(wanted, &[("ready", 7, None)][..wanted as usize], false);
+            function.fallback = Some(v1::Fallback {
+                version: 7,
+                image: "x".to_owned(),
+                is_final,
+            });
+            assert_eq!(progress(&function), expected);
+        }
     }
 
     #[test]

@@ -128,6 +128,7 @@ impl Change<'_> {
             older: BTreeMap::new(),
             older_images: BTreeMap::new(),
             older_egress: BTreeMap::new(),
+            fallback: None,
             source: saved.source,
             earlier_sources: saved.earlier_sources,
             earlier_files: saved.earlier_files,

@@ -35,7 +35,7 @@ impl Change<'_> {
         {
             return Err(Refusal::NoSuchSecret(missing));
         }
-        let function = match (self.state.functions.get(&name), expect) {
+        let mut function = match (self.state.functions.get(&name), expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::AlreadyExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchFunction(name)),
             (None, _) => Function {
@@ -52,6 +52,7 @@ impl Change<'_> {
                 earlier_files: Arc::default(),
                 older_sources: BTreeMap::new(),
                 older_egress: BTreeMap::new(),
+                fallback: None,
                 spec,
             },
             (Some(old), _) => {
@@ -75,6 +76,7 @@ impl Change<'_> {
                 }
             }
         };
+        function.retry_update();
         if let Some(sentence) = self.state.quota_violation(&function.spec, function.wanted) {
             return Err(Refusal::Quota(sentence));
         }
@@ -207,14 +209,8 @@ impl Change<'_> {
 
     /// Returns a copy of `function` with a new version number, which makes its existing replicas outdated.
     pub(crate) fn renewed(&self, function: &Function) -> Function {
-        let (mut renewed, version) = (function.clone(), function.version);
-        renewed.older.insert(version, Arc::clone(&function.spec));
-        let image = function.image.clone();
-        renewed.older_images.extend(image.map(|image| (version, image)));
-        let source = function.source.clone();
-        renewed
-            .older_sources
-            .extend(source.map(|source| (version, source)));
+        let mut renewed = function.clone();
+        renewed.keep_older(function);
         renewed.retain_older(|version| has_version(self.state, &function.spec.name, version));
         renewed.version = self.revision;
         renewed

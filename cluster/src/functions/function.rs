@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     functions::{
         data::earlier::EarlierFiles,
+        fallback::Fallback,
         source::{SourceVersion, earlier::EarlierSources},
     },
     state::{State, versions::Release},
@@ -45,7 +46,7 @@ pub struct Function {
     /// The resolved image for this version. `None` until it has been looked up, and for built-in images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Arc<ImageFacts>>,
-    /// The specs of older versions that still have active (not draining) replicas.
+    /// The specs of older versions that still have active (not draining) replicas, and of the fallback.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older: BTreeMap<u64, Arc<FunctionSpec>>,
     /// The resolved image of each older version.
@@ -67,18 +68,33 @@ pub struct Function {
     /// release 0.1 ignore this field and change all replicas at once.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_egress: BTreeMap<u64, Egress>,
+    /// The version that worked before the latest update, until that has proved itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<Fallback>,
 }
 
 impl Function {
-    /// Drops the data of older versions that are not `used`.
+    /// Stores the current version of `before` as an older version.
+    pub(crate) fn keep_older(&mut self, before: &Self) {
+        let version = before.version;
+        self.older.insert(version, Arc::clone(&before.spec));
+        self.older_images
+            .extend(before.image.clone().map(|image| (version, image)));
+        self.older_sources
+            .extend(before.source.clone().map(|source| (version, source)));
+    }
+
+    /// Drops the data of older versions that are not `used`, except for the fallback.
     pub(crate) fn retain_older(&mut self, used: impl Fn(u64) -> bool) {
-        self.older.retain(|version, _| used(*version));
-        self.older_images.retain(|version, _| used(*version));
-        self.older_sources.retain(|version, _| used(*version));
+        let fallback = self.fallback.as_ref().map(|fallback| fallback.version);
+        let is_kept = |version: &u64| used(*version) || fallback == Some(*version);
+        self.older.retain(|version, _| is_kept(version));
+        self.older_images.retain(|version, _| is_kept(version));
+        self.older_sources.retain(|version, _| is_kept(version));
         self.older_egress.retain(|version, _| used(*version));
     }
 
-    /// Returns the spec of `version`, if it is current or a replica still runs it.
+    /// Returns the spec of `version`, if it is current, the fallback, or still run by a replica.
     pub fn spec_of(&self, version: u64) -> Option<&Arc<FunctionSpec>> {
         if version == self.version {
             Some(&self.spec)

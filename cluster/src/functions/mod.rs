@@ -3,6 +3,7 @@
 mod action;
 pub(crate) mod apply;
 pub mod data;
+pub mod fallback;
 mod function;
 pub mod images;
 mod mobility;

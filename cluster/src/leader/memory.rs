@@ -40,10 +40,11 @@ use crate::{
         reports::Reports,
     },
     placement::{
-        FunctionPrecondition,
+        FunctionPrecondition, Replica,
         autoscale::{Autoscaler, Load, decision},
         occupancy::occupancy,
-        plan::{Rebalancer, plan},
+        plan::{Plan, Rebalancer, plan},
+        probation::{Evidence, Probation},
         schedule::Draft,
         sleep::IdleTracker,
         workers::Workers,
@@ -87,6 +88,7 @@ pub struct LeaderMemory {
     pub apps: AppReports,
     autoscaler: Autoscaler,
     idle: IdleTracker,
+    probation: Probation,
     /// The pre-started sandboxes that nodes should keep ready, and the state revision at which they were chosen.
     pools: (Revision, Vec<Pool>),
     scans: Scans,
@@ -142,6 +144,7 @@ impl LeaderMemory {
             apps: AppReports::new(now),
             autoscaler: Autoscaler::default(),
             idle: IdleTracker::default(),
+            probation: Probation::default(),
             pools: (state.revision(), pools(state, &mut scans)),
             scans,
             waiting_since: BTreeMap::new(),
@@ -278,7 +281,9 @@ impl LeaderMemory {
         if actions.is_empty() && plan.actions.is_empty() {
             actions.extend(self.rebalancer.decide(state, &self.reports, now));
         }
+        let verdicts = self.judge_updates(state, &plan, now);
         actions.extend(plan.actions);
+        actions.extend(verdicts);
         // While calls are waiting, evaluate failures only when due. The evaluation visits every function that has been
         // called, and would delay starting replicas.
         if is_due || observed.waiting.is_empty() {
@@ -286,6 +291,23 @@ impl LeaderMemory {
         }
         let actions = actions.into_iter();
         actions.map(|action| with_preconditions(state, action)).collect()
+    }
+
+    fn judge_updates(&mut self, state: &State, plan: &Plan, now: Moment) -> Vec<Action> {
+        let reason = |id, replica: &Replica| {
+            let workload = self.workloads.get(&replica.node);
+            let report = workload.and_then(|workload| workload.replicas.get(&id));
+            let report = report.filter(|report| report.phase == replica.phase);
+            report.map_or(&replica.reason, |report| &report.reason).clone()
+        };
+        self.probation.decide(&Evidence {
+            state,
+            draft: &|| Draft::from_reports(state, &self.reports),
+            plan,
+            waiting: &self.waiting_since,
+            reason: &reason,
+            now,
+        })
     }
 
     /// Returns the node data that decisions about apps need.

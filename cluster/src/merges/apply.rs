@@ -137,6 +137,7 @@ impl Change<'_> {
             older_images: BTreeMap::new(),
             older_sources: BTreeMap::new(),
             older_egress: BTreeMap::new(),
+            fallback: None,
             ..function
         };
         self.state.functions.insert(new.clone(), Arc::new(function));

@@ -114,7 +114,14 @@ impl FeatureAction for PlacementAction {
     }
 
     fn release(&self) -> Release {
+        let is_fallback = |relies_on: &Preconditions, placement: &Placement| {
+            let function = relies_on.functions.get(&placement.function);
+            function.is_some_and(|function| function.version != placement.version)
+        };
         match self {
+            Self::Assign { relies_on, place, .. } if place.iter().any(|one| is_fallback(relies_on, one)) => {
+                Release::V0_10
+            }
             Self::ScaleFunction { .. } | Self::Assign { .. } | Self::ReplicaPhases { .. } => Release::V0_1,
             Self::Rescale { .. } => Release::V0_6,
         }

@@ -82,7 +82,12 @@ impl Change<'_> {
         let relied_on = |placement: &Placement| {
             let function = relies_on.functions.get(&placement.function);
             let node = relies_on.nodes.contains_key(&placement.node);
-            node && function.is_some_and(|f| f.version == placement.version)
+            let target = self
+                .state
+                .function(&placement.function)
+                .map(Function::target_version);
+            node && function
+                .is_some_and(|f| f.version == placement.version || target == Some(placement.version))
         };
         let drained = drain.iter().filter_map(|id| self.state.replicas.get(id));
         let drains_relied_on = |replica: &Arc<Replica>| relies_on.functions.contains_key(&replica.function);

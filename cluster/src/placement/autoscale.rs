@@ -237,7 +237,7 @@ fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> u3
         }
         if state.is_serving(replica) {
             serving += 1;
-            is_proven |= replica.version == function.version;
+            is_proven |= replica.version == function.target_version();
         }
     }
     let wanted = if is_proven { wanted } else { wanted.min(serving) };

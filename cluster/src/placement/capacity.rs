@@ -56,7 +56,7 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
     };
     let spec = function.spec_of(replica.version).unwrap_or(&function.spec);
     let mut footprint = Footprint::of(state, spec);
-    footprint.is_leaving = replica.is_draining() || replica.version != function.version;
+    footprint.is_leaving = replica.is_draining() || replica.version != function.target_version();
     if stored != Amounts::default() || replica.is_draining() || v0_8::unloads(state, replica.node, spec) {
         footprint.request = stored;
     }

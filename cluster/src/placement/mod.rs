@@ -10,6 +10,7 @@ pub mod occupancy;
 pub mod packages;
 pub mod plan;
 mod preconditions;
+pub(crate) mod probation;
 mod replica;
 pub mod routes;
 pub mod schedule;

@@ -23,7 +23,7 @@ pub use rebalance::Rebalancer;
 
 use crate::{
     NodeAction, PlacementAction,
-    functions::{Function, Mobility},
+    functions::{Function, Mobility, fallback::Stage},
     placement::{
         Replica,
         occupancy::Occupancy,
@@ -102,13 +102,14 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     let excess = excess::find(&draft, observed.is_quick);
     // Most functions of a large bramble are asleep or have one healthy replica, and need no rollout.
     let stays = |id: ReplicaId, replica: &Replica, function: &Function| {
-        replica.version == function.version
+        replica.version == function.target_version()
+            && function.stage() != Some(Stage::NotReady)
             && state.is_serving(replica)
             && state.node(replica.node).is_some_and(|node| !node.is_evacuating())
             && !observed.failed_cards.contains(&replica.node)
             && !excess.contains(&id)
             && !observed.workers.contains_key(&replica.function)
-            && matches!(Mobility::of(&function.spec), Mobility::Free)
+            && matches!(Mobility::of(function.target_spec()), Mobility::Free)
     };
     let mut placed = state.replicas.by_function().peekable();
     let mut needs_rollout = |name: &FunctionName, function: &Function| {

@@ -51,7 +51,7 @@ impl Replica {
 pub struct Placement {
     /// The function to run.
     pub function: FunctionName,
-    /// The version of the function, which must match the preconditions.
+    /// The version of the function, which must match the preconditions or be its active fallback.
     pub version: u64,
     /// The node to run the replica on.
     pub node: NodeId,

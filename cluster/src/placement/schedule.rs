@@ -50,8 +50,13 @@ pub struct PlacementRequest<'a> {
 }
 
 impl<'a> PlacementRequest<'a> {
-    /// Creates a request for the current version of `function`.
+    /// Creates a request for the version that the replicas of `function` should run.
     pub fn of(function: &'a Function) -> Self {
+        Self::of_version(function, function.target_version()).unwrap_or_else(|| Self::of_current(function))
+    }
+
+    /// Creates a request for the current version of `function`, even if its fallback serves.
+    pub fn of_current(function: &'a Function) -> Self {
         Self {
             spec: &function.spec,
             image: function.image.as_deref(),
@@ -259,7 +264,12 @@ impl<'a> Draft<'a> {
 
     /// Adds one replica of `function` to `node`, and returns its placement.
     pub fn add(&mut self, node: NodeId, function: &'a Function) -> Placement {
-        let footprint = Footprint::of(self.state, &function.spec);
+        self.add_version(node, function, function.target_version())
+    }
+
+    /// Like [`Self::add`], for any stored `version`.
+    pub(crate) fn add_version(&mut self, node: NodeId, function: &'a Function, version: u64) -> Placement {
+        let footprint = Footprint::of(self.state, function.spec_of(version).unwrap_or(&function.spec));
         let unclaimed = self.room(node).capacity.minus(self.stored(node));
         let mut stored = footprint.request;
         if let Some(room) = self.rooms.get_mut(&node).and_then(OnceCell::get_mut) {
@@ -276,7 +286,7 @@ impl<'a> Draft<'a> {
         }
         Placement {
             function: function.spec.name.clone(),
-            version: function.version,
+            version,
             node,
             memory: stored.memory,
             cpu: stored.cpu,
@@ -353,7 +363,7 @@ impl<'a> Draft<'a> {
     /// Whether a new replica of `spec` would replace an older version on `node`. Such a replica needs no more memory
     /// than is already in use.
     fn replaces(&self, node: NodeId, spec: &FunctionSpec) -> bool {
-        let version = self.state.function(&spec.name).map(|function| function.version);
+        let version = self.state.function(&spec.name).map(Function::target_version);
         let is_older = |(_, replica): (ReplicaId, &Replica)| {
             replica.function == spec.name && Some(replica.version) != version && !replica.is_draining()
         };

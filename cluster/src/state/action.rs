@@ -6,9 +6,9 @@ use api::Revision;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FunctionAction, KvAction,
-    LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction,
-    ProgressAction, QueueAction, ReplacementAction, SettingsAction, TaskAction, UpdateAction,
+    AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FallbackAction, FunctionAction,
+    KvAction, LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction,
+    ProblemAction, ProgressAction, QueueAction, ReplacementAction, SettingsAction, TaskAction, UpdateAction,
     protection::ProtectionAction,
     roles::Requirement,
     state::{
@@ -110,6 +110,7 @@ actions! {
     Backup(BackupAction),
     Draft(DraftAction),
     EarlierFiles(EarlierFilesAction),
+    Fallback(FallbackAction),
     Function(FunctionAction),
     Kv(KvAction),
     Leader(LeaderAction),

@@ -32,6 +32,7 @@ impl State {
             .filter_map(|namespace| namespace.pupil.as_ref());
         Release::newest([
             Release::newest(functions.clone().map(|function| spec_release(&function.spec))),
+            Release::V0_10.when(functions.clone().any(|function| function.fallback.is_some())),
             Release::newest(functions.map(|function| function.source_release())),
             Release::newest(namespaces.map(|namespace| namespace.release())),
             Release::newest(pupils.map(Pupil::release)),

@@ -21,7 +21,7 @@ pub enum Release {
     V0_8,
     /// Adds replacing a Pi, earlier copies and files, an app's extra names, and the cache of sleeping replicas.
     V0_9,
-    /// The release in development.
+    /// Adds the fallback of a function's update.
     V0_10,
 }
 

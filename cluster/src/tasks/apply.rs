@@ -167,6 +167,7 @@ impl Change<'_> {
             earlier_files: Arc::default(),
             older_sources: BTreeMap::new(),
             older_egress: BTreeMap::new(),
+            fallback: None,
         };
         self.state.functions.insert(name.clone(), Arc::new(function));
         self.route_changed(&name);

@@ -4,6 +4,7 @@
 mod about;
 mod deployment;
 mod engine;
+mod fallback;
 mod health_check;
 mod memory_use;
 pub mod problems;
@@ -30,7 +31,7 @@ use crate::{
         permissions::{Permission, allows},
         visibility::is_private_function,
     },
-    functions::Function,
+    functions::{Function, fallback::Stage},
     leader::{memory::LeaderMemory, usage},
     nodes::{Node, NodePhase},
     placement::{
@@ -118,6 +119,11 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             ..status(state, memory, name, function)
         },
         version: function.version,
+        fallback: function.active_fallback().map(|fallback| v1::Fallback {
+            version: fallback.version,
+            image: fallback.spec.image.clone(),
+            is_final: fallback.stage == Stage::Failed,
+        }),
         placements: placements.collect(),
         refusals: refusals(state, memory, name, function),
         sentences: sentences(state, memory, name),
@@ -176,11 +182,19 @@ fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> M
     }
 }
 
-/// Returns the number of placed replicas of the current version.
+/// Returns the version whose lack of replicas needs explaining. That is a blocked update, although its fallback serves.
+fn explained_version(function: &Function) -> u64 {
+    match function.stage() {
+        Some(Stage::Blocked) => function.version,
+        _ => function.target_version(),
+    }
+}
+
+/// Returns the number of placed replicas of [`explained_version`].
 fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
     let up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let placed = state.replicas_of(name).filter(|(_, replica)| {
-        replica.version == function.version && !replica.is_draining() && up(replica.node)
+        replica.version == explained_version(function) && !replica.is_draining() && up(replica.node)
     });
     count(placed.count())
 }
@@ -196,7 +210,8 @@ fn unplaceable(
         return BTreeMap::new();
     }
     let draft = Draft::from_reports(state, &memory.reports);
-    let mut refusals = draft.refusals(PlacementRequest::of(function));
+    let request = PlacementRequest::of_version(function, explained_version(function));
+    let mut refusals = request.map(|request| draft.refusals(request)).unwrap_or_default();
     if refusals.len() < state.nodes().len() {
         // A node has room, so the next plan will place the replica there.
         refusals.clear();
@@ -250,6 +265,9 @@ pub fn problem(
         return None;
     }
     if placed(state, name, function) == 0 {
+        if can_fall_back(state, memory, function) {
+            return None;
+        }
         let is_lookup_pending = function.lacks_image() && function.image.is_none();
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
@@ -269,6 +287,18 @@ pub fn problem(
         }
     }
     Some(status_for_callers(state, memory, name))
+}
+
+/// Whether the function has a fallback that is not running yet, and that a node could take.
+fn can_fall_back(state: &State, memory: &LeaderMemory, function: &Function) -> bool {
+    let Some(fallback) = &function.fallback else {
+        return false;
+    };
+    let mut replicas = state.replicas_of(&function.spec.name);
+    let refusals = |request| Draft::from_reports(state, &memory.reports).refusals(request);
+    replicas.all(|(_, replica)| replica.version != fallback.version || replica.is_draining())
+        && PlacementRequest::of_version(function, fallback.version)
+            .is_some_and(|request| refusals(request).len() < state.nodes().len())
 }
 
 /// The ids of the messages that reveal nothing about a function's code or output.
@@ -337,6 +367,8 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         ));
     }
     sentences.extend(engine::status(state, memory, name));
+    sentences.extend(fallback::status(state, function));
+    sentences.extend(fallback::restriction(function));
     for (_, replica) in state
         .replicas_of(name)
         .filter(|(_, replica)| replica.phase == Phase::Failing)

@@ -118,7 +118,7 @@ pub(super) fn phase(
     } else if has(Phase::Failing) {
         v1::FunctionPhase::Failing
     } else if memory.standstill
-        || function.lacks_image()
+        || function.lacks_image() && function.active_fallback().is_none()
         || !refusals(state, memory, name, function).is_empty()
     {
         v1::FunctionPhase::Waiting

@@ -12,6 +12,7 @@ use cluster::{
     AccessAction, Action, Command, FunctionAction, LeaderAction, LessonAction, ProtectionAction, QueueAction,
     Refusal, State,
     access::permissions,
+    functions::fallback::keep_fallback,
     leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_before, controllers_without},
     tasks::handouts,
@@ -88,6 +89,9 @@ impl Bramble {
     }
 
     async fn propose_as(&self, name: &str, action: Action) -> Result<Result<Revision, Refusal>, ApiError> {
+        let with_fallback = keep_fallback(&self.state(), &action, || {
+            self.all_controllers_have(Release::V0_10)
+        });
         let (action, reservation) = self.claims.admit(|| self.state(), action)?;
         let action = match action {
             // Propose the action without the `Admitted` wrapper while any controller runs a version before 0.7, or may
@@ -101,6 +105,7 @@ impl Bramble {
         };
         let before = self.state();
         let action = keep_replaced(&before, action, || self.all_controllers_have(Release::V0_9));
+        let action = with_fallback(action);
         check_controllers(&before, &action)?;
         // A controller that is being updated may still roll back to a release that refuses the command.
         let needed = action.envelope_release();

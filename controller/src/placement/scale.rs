@@ -104,6 +104,7 @@ mod tests {
             earlier_files: Arc::default(),
             older_sources: Default::default(),
             older_egress: Default::default(),
+            fallback: None,
         }
     }
 

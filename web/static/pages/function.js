@@ -138,6 +138,8 @@ function showDetails(fn) {
   showPlacements(fn.placements);
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
+  // The first sentence only counts the replicas.
+  say($("fallback"), fn.fallback ? fn.sentences.slice(1).join(" ") : "").hidden = !fn.fallback;
   const advice = why.find((_, at) => fn.why_i18n?.[at]?.id.startsWith("status.health-check-"));
   say($("health-check-advice"), advice?.replaceAll("`", "") ?? "").hidden = !advice;
   const items = why.map((sentence) => h("li", null, withCode(sentence)));

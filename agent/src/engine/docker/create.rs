@@ -360,6 +360,7 @@ mod tests {
             devices: Default::default(),
             source: None,
             egress: None,
+            is_update: false,
         }
     }
 

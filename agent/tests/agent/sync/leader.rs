@@ -114,6 +114,7 @@ impl Leader {
             devices: Default::default(),
             source: None,
             egress: None,
+            is_update: false,
         };
         self.response.send_replace(SyncResponse::Orders(Orders {
             urgent: Default::default(),

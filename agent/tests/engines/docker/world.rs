@@ -80,6 +80,7 @@ pub(crate) fn desired(name: &str, image: &str, extra: &str) -> DesiredReplica {
         devices: Default::default(),
         source: None,
         egress: None,
+        is_update: false,
     }
 }
 

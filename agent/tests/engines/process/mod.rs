@@ -99,6 +99,7 @@ impl World {
             devices: Default::default(),
             source: Some(1),
             egress: None,
+            is_update: false,
         };
         self.run(Step::Start {
             replica,

@@ -11,6 +11,7 @@ use crate::{
     access::shares::{Exhausted, Resource},
     functions::{
         data::{FileChanges, StoredFile, check_folders},
+        fallback::Stage,
         source::{MAX_BYTES, SourceVersion, bytes, retained_versions, total_bytes},
     },
     state::{
@@ -215,6 +216,9 @@ impl Change<'_> {
             return;
         }
         let function = Arc::make_mut(function);
+        if function.stage() == Some(Stage::Failed) {
+            function.retry_update();
+        }
         function.earlier_sources = earlier.into();
         function.source = Some(Arc::new(SourceVersion {
             data,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use api::{NodeId, ReplicaId, leader::sync::Phase, memory::Residence};
 
 use crate::{
+    functions::Function,
     memory::{Room, v0_8},
     nodes::NodePhase,
     placement::{
@@ -92,7 +93,7 @@ fn on_node(draft: &Draft<'_>, node: NodeId, checks_stored: bool) -> Vec<ReplicaI
 
 /// Returns the progress of the function's current version on the node of this older replica.
 fn successors(state: &State, replica: &Replica) -> Successors {
-    let current = state.function(&replica.function).map(|function| function.version);
+    let current = state.function(&replica.function).map(Function::target_version);
     let is_current = |other: &&Replica| {
         other.function == replica.function && Some(other.version) == current && !other.is_draining()
     };
@@ -112,7 +113,8 @@ fn successors(state: &State, replica: &Replica) -> Successors {
 fn is_surplus(state: &State, id: ReplicaId, replica: &Replica) -> bool {
     state.function(&replica.function).is_some_and(|function| {
         let remains = |(other_id, other): &(ReplicaId, &Replica)| {
-            let leaves = other.node == replica.node && other.version != function.version && *other_id >= id;
+            let leaves =
+                other.node == replica.node && other.version != function.target_version() && *other_id >= id;
             let is_up = state
                 .node(other.node)
                 .is_some_and(|node| node.phase != NodePhase::Down);

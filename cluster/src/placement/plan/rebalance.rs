@@ -150,10 +150,10 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     let state = draft.state;
     let replicas: Replicas<'_> = state.replicas_of(name).collect();
     let is_settled = |(_, replica): &(ReplicaId, &Replica)| {
-        replica.version == function.version && state.is_serving(replica)
+        replica.version == function.target_version() && state.is_serving(replica)
     };
     let is_complete = u32::try_from(replicas.len()) == Ok(function.wanted);
-    let may_move = match Mobility::of(&function.spec) {
+    let may_move = match Mobility::of(function.target_spec()) {
         Mobility::Free => true,
         Mobility::DeviceBound => false,
     };
@@ -175,7 +175,7 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     }
 
     let count = |node: NodeId| counts.get(&node).copied().unwrap_or(0);
-    let memory = function.spec.memory_request();
+    let memory = function.target_spec().memory_request();
     let source = draft.room(from).account();
     let target = draft.room(to).account();
     let margin = Memory::from_bytes(target.capacity.bytes() / MARGIN_DIVISOR);

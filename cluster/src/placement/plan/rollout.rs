@@ -4,6 +4,8 @@
 //! fails, the old version keeps serving unless its outbound network access is no longer allowed. If no node has
 //! unreserved capacity for the extra replica, it starts next to an old replica on a node where enough memory is
 //! actually free. Failing that, the old replica stops first.
+//!
+//! While a function's fallback serves ([`crate::functions::fallback`]), the rollout treats that as the new version.
 
 use std::{
     cmp::Reverse,
@@ -18,7 +20,7 @@ use api::{
 
 use crate::{
     PlacementAction,
-    functions::{Function, Mobility},
+    functions::{Function, Mobility, fallback::Stage},
     memory::Footprint,
     nodes::NodePhase,
     placement::{
@@ -36,10 +38,12 @@ pub(super) struct Rollout<'a, 'd> {
     name: &'a FunctionName,
     function: &'a Function,
     draft: &'d mut Draft<'a>,
-    /// Replicas of the current version that can stay on their nodes.
+    /// Replicas of the target version that can stay on their nodes.
     fresh: Replicas<'a>,
     /// Replicas that run an older version or must move. Replicas on nodes that are down are in `lost` instead.
     old: Replicas<'a>,
+    /// The replica with which an update keeps trying while the fallback serves.
+    trial: Option<ReplicaId>,
     /// Replicas on nodes that are down.
     lost: Replicas<'a>,
     /// The number of draining replicas on nodes that can stop them. Their capacity will be free soon.
@@ -78,6 +82,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             draft,
             fresh: Vec::new(),
             old: Vec::new(),
+            trial: None,
             lost: Vec::new(),
             draining: 0,
             place: Vec::new(),
@@ -107,7 +112,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             // If a node's card has failed, even a ready replica may fail every call, because the card may be unreadable
             // as well as unwritable.
             let must_move = node.is_evacuating() || rollout.draft.has_failed_card(replica.node);
-            if rollout.draft.is_expected(node) && replica.version == function.version {
+            if rollout.draft.is_expected(node) && replica.version == function.target_version() {
                 rollout.fresh.push((id, replica));
             } else if node.phase == NodePhase::Down {
                 rollout.lost.push((id, replica));
@@ -116,8 +121,10 @@ impl<'a, 'd> Rollout<'a, 'd> {
             } else if excess.contains(&id) || misplaced() {
                 rollout.draining += 1;
                 rollout.drain.insert(id);
-            } else if replica.version == function.version && !must_move {
+            } else if replica.version == function.target_version() && !must_move {
                 rollout.fresh.push((id, replica));
+            } else if replica.version == function.version && !must_move && rollout.lacks_trial() {
+                rollout.trial = Some(id);
             } else {
                 rollout.old.push((id, replica));
             }
@@ -147,6 +154,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         self.drain_forbidden();
         self.drain_surplus(is_moving, workers);
         self.drop_lost();
+        self.place_trial();
         if let Some(node) = stranded_on
             && is_called
             && workers.is_none()
@@ -165,6 +173,23 @@ impl<'a, 'd> Rollout<'a, 'd> {
 
     fn wanted(&self) -> usize {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
+    }
+
+    fn lacks_trial(&self) -> bool {
+        self.function.stage() == Some(Stage::NotReady) && self.trial.is_none() && self.wanted() > 0
+    }
+
+    /// Lets an update that is not ready keep trying, if there is room beside the fallback.
+    fn place_trial(&mut self) {
+        let is_settled = self.refusals.is_empty() && self.old.is_empty() && self.draining == 0;
+        if !self.lacks_trial() || !is_settled {
+            return;
+        }
+        let request = PlacementRequest::of_current(self.function);
+        if let Some(node) = self.draft.best_node(request, &BTreeMap::new(), Occasion::Missing) {
+            self.place
+                .push(self.draft.add_version(node, self.function, self.function.version));
+        }
     }
 
     /// Returns the number of the function's replicas on each node, including the planned ones.
@@ -187,7 +212,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     /// Returns the node of a stuck replica that no other node can take.
     fn replace_stuck(&mut self, is_called: bool) -> Option<NodeId> {
         let draft = &*self.draft;
-        let may_move = is_called && matches!(Mobility::of(&self.function.spec), Mobility::Free);
+        let may_move = is_called && matches!(Mobility::of(self.function.target_spec()), Mobility::Free);
         let stuck = self.fresh.extract_if(.., |(id, replica)| {
             let is_blocked = || draft.is_blocked(replica.node, *id);
             let blocks_function = || draft.blocks(replica.node, self.name);
@@ -240,7 +265,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
                 && self.draft.state.is_cached(replica)
                 && self.draft.engine(replica.node) == EngineHealth::Working
                 && !self.draft.blocks(replica.node, self.name)
-                && self.function.spec.memory_request() <= self.draft.room(replica.node).available()
+                && self.function.target_spec().memory_request() <= self.draft.room(replica.node).available()
         })
     }
 
@@ -271,7 +296,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     fn place_missing(&mut self, occasion: Occasion) {
-        let surge = match Mobility::of(&self.function.spec) {
+        let surge = match Mobility::of(self.function.target_spec()) {
             // A new replica may run alongside the one that it replaces.
             Mobility::Free | Mobility::DeviceBound => usize::from(!self.old.is_empty()),
         };
@@ -309,7 +334,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .into_iter()
             .filter_map(|node| Some((node, self.room_on(node)?)));
         let options: Vec<_> = options.collect();
-        let new = Footprint::of(self.draft.state, &self.function.spec);
+        let new = Footprint::of(self.draft.state, self.function.target_spec());
         let request = new.request;
         // A node never loads a cached replica into reserved memory.
         let can_overlap = |node: NodeId, memory: Memory| {
@@ -342,7 +367,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     fn room_on(&self, node_id: NodeId) -> Option<Vec<ReplicaId>> {
         let state = self.draft.state;
         let node = state.node(node_id)?;
-        let spec = &self.function.spec;
+        let spec = self.function.target_spec();
         let request = PlacementRequest::of(self.function);
         if schedule::closed(node)
             .or_else(|| schedule::unfit(node, request))
@@ -449,7 +474,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     fn drop_lost(&mut self) {
         let running = self.fresh.len() + self.old.len() + self.place.len();
         let keep = self.wanted().saturating_sub(running);
-        let version = self.function.version;
+        let version = self.function.target_version();
         self.lost
             .sort_by_key(|(id, replica)| (replica.version != version, *id));
         self.drain.extend(self.lost.iter().skip(keep).map(|(id, _)| *id));

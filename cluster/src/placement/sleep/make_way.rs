@@ -97,7 +97,7 @@ impl<'a> MakeWay<'a> {
                 // The first round finds room that is already being freed, and only a call gets the last round.
                 let last = waiting.contains_key(name).then_some(SETTLE);
                 let mut rounds = [Duration::MAX, MAKE_WAY_AFTER].into_iter().chain(last);
-                let new = Footprint::of(state, &function.spec);
+                let new = Footprint::of(state, function.target_spec());
                 _ = rounds.any(|idle| nodes.clone().any(|(node, _)| self.on_node(*node, &new, idle)));
             }
         }

@@ -1,4 +1,4 @@
-//! Finds schedules that fail, or that need a clock that is not set.
+//! Finds updates of functions that do not work, and schedules that fail or need a clock that is not set.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,21 +13,63 @@ use crate::{
     functions::Function,
     nodes::NodePhase,
     problems::{Onset, Problem, Survey},
-    views::summary,
+    state::State,
+    views::{sentences, summary},
 };
 
 /// The time that the leader may take to reach a time server.
 const CLOCK_TIME: Duration = Duration::from_mins(5);
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
+    check_updates(evidence, survey);
+    check_schedules(evidence, survey);
+}
+
+/// Whether a function's failures are listed. Those of pupils are a normal part of a lesson, and may be private.
+fn is_listed(state: &State, name: &FunctionName) -> bool {
+    state.pupil(name.namespace()).is_none()
+        && !is_private_function(state, name)
+        && state.suspension(name).is_none()
+}
+
+fn function_problem(id: &str, name: &FunctionName, texts: [Message; 3]) -> Problem {
+    let link = format!("/ui/functions/{}/{}", name.namespace(), name.name());
+    Problem {
+        function: Some(name.clone()),
+        ..Problem::new(id, Severity::Warning, &link, texts)
+    }
+}
+
+fn check_updates(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
+    let functions = state.functions().iter();
+    for (name, _) in
+        functions.filter(|(name, function)| function.active_fallback().is_some() && is_listed(state, name))
+    {
+        let texts = [
+            message!(
+                "problems.function-update",
+                "The update of {name} does not work",
+                name
+            ),
+            // The first sentence only counts the replicas.
+            Message::join(" ", sentences(state, memory, name).into_iter().skip(1)),
+            message!(
+                "problems.function-update-fix",
+                "Find the cause with `bramble logs {name}`, then deploy a corrected version or the previous one.",
+                name
+            ),
+        ];
+        let problem = function_problem(&ProblemKind::FunctionUpdateFailed.id(name), name, texts);
+        survey.add(problem, Onset::After(RECOVERY_TIME));
+    }
+}
+
+fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
     let Evidence { state, memory, .. } = *evidence;
-    // Skip pupils' functions, because their failures are a normal part of a lesson and may be private.
-    let scheduled = state.functions().iter().filter(|(name, function)| {
-        function.spec.schedule_annotation().is_some()
-            && state.pupil(name.namespace()).is_none()
-            && !is_private_function(state, name)
-            && state.suspension(name).is_none()
-    });
+    let scheduled = state
+        .functions()
+        .iter()
+        .filter(|(name, function)| function.spec.schedule_annotation().is_some() && is_listed(state, name));
     let mut dead_letters = None;
     let mut needs_clock = false;
     for (name, function) in scheduled {
@@ -60,11 +102,7 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
                 name
             ),
         ];
-        let link = format!("/ui/functions/{}/{}", name.namespace(), name.name());
-        let problem = Problem {
-            function: Some(name.clone()),
-            ..Problem::new(&id, Severity::Warning, &link, texts)
-        };
+        let problem = function_problem(&id, name, texts);
         let awaits_lost_node = state.wanted(function) > 0
             && state.nodes().values().any(|node| node.phase == NodePhase::Down)
             && state.replicas_of(name).all(|(_, replica)| {

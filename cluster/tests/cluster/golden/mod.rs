@@ -13,6 +13,7 @@ mod drafts;
 mod earlier_files;
 mod events;
 mod exclusions;
+mod fallback;
 mod mqtt_grants;
 mod packages;
 mod people;

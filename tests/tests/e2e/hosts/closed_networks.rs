@@ -161,6 +161,7 @@ impl Fixture {
             devices: Default::default(),
             source: None,
             egress: Some(egress.parse().unwrap()),
+            is_update: false,
         };
         let replica = ReplicaId(replica);
         self.run(Step::Start {

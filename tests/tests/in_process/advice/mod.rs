@@ -38,6 +38,7 @@ tests::advice_table! {
     controllers::lagging_follower,    ControllerBehind,     1, "Check its network connection and SD card";
     controllers::unwritable_log,      ControllerStopped,    1, "if the card has failed, replace it";
     upkeep::failing_schedule,         ScheduleFailing,      1, "The next successful run clears this problem";
+    upkeep::broken_update,            FunctionUpdateFailed, 1, "deploy a corrected version or the previous one";
     upkeep::misplaced_access_rule,    AccessRuleIgnored,    1, "Correct or remove the key";
     upkeep::unset_clock,              ClockNotSet,          1, "Set the clocks";
     upkeep::unformatted_stick,        BackupFailed,         1, "unplug the stick and plug it in again";

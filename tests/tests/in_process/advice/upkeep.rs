@@ -52,6 +52,24 @@ pub(super) fn failing_schedule(row: Row) -> Cleared {
     owner.sees_it_clear()
 }
 
+pub(super) fn broken_update(row: Row) -> Cleared {
+    let mut owner = start(row, 1);
+    let function =
+        |constraints: &[&str]| json!({"service": "bell", "image": "bramble/env", "constraints": constraints});
+    owner.request("POST", "/system/functions", &function(&[]));
+    owner.request("PUT", "/system/functions", &function(&["node=typo"]));
+    let problem = owner.sees_problem().to_string();
+    assert!(
+        problem.contains("previous version") && problem.contains("node=typo"),
+        "{problem}"
+    );
+    owner.wait("a call to succeed", |owner| {
+        owner.pis.invoke(0, "bell").then_some(())
+    });
+    owner.request("PUT", "/system/functions", &function(&[]));
+    owner.sees_it_clear()
+}
+
 /// A deployment refuses such a rule, so it can only come from an earlier release.
 pub(super) fn misplaced_access_rule(row: Row) -> Cleared {
     let mut owner = start(row, 1);

@@ -1,0 +1,109 @@
+//! State transitions of a function's fallback.
+
+use std::sync::Arc;
+
+use api::{FunctionName, FunctionSpec, Message, leader::sync::Phase, message};
+
+use super::{Fallback, Stage};
+use crate::{
+    Action,
+    functions::Function,
+    state::{
+        State,
+        apply::Change,
+        message_ids::stored,
+        outcome::{Refusal, Stale},
+    },
+};
+
+/// Whether the current version of `function` is the best one to return to. A version that is asleep or starting is
+/// presumed to work, unless it is itself an update that has never been ready.
+fn has_worked(state: &State, function: &Function) -> bool {
+    let has = |phase| {
+        let mut replicas = state.replicas_of(&function.spec.name);
+        replicas.any(|(_, replica)| replica.version == function.version && replica.phase == phase)
+    };
+    let is_failing = has(Phase::Failing) && !has(Phase::Ready);
+    match function.stage() {
+        None | Some(Stage::Serving) => !is_failing && !function.lacks_image(),
+        Some(Stage::Starting | Stage::Blocked | Stage::NotReady) => has(Phase::Ready),
+        Some(Stage::Failed) => false,
+    }
+}
+
+impl Change<'_> {
+    pub(super) fn keep_fallback(&mut self, name: &FunctionName, action: Action) -> Result<(), Refusal> {
+        let before = self.state.functions.get(name);
+        let before = before
+            .filter(|function| has_worked(self.state, function))
+            .cloned();
+        action.apply(self)?;
+        let after = self.state.functions.get_mut(name);
+        let Some((before, after)) = before
+            .zip(after)
+            .filter(|(before, after)| before.version != after.version)
+        else {
+            return Ok(());
+        };
+        let after = Arc::make_mut(after);
+        after.keep_older(&before);
+        after.fallback = Some(Fallback {
+            version: before.version,
+            spec: Arc::clone(&before.spec),
+            stage: Stage::Starting,
+            reason: Message::default(),
+        });
+        self.forget_old_versions(name);
+        Ok(())
+    }
+
+    pub(super) fn judge_update(
+        &mut self,
+        name: &FunctionName,
+        version: u64,
+        stage: Option<Stage>,
+        reason: Message,
+        restricted: Option<Arc<FunctionSpec>>,
+    ) -> Result<(), Refusal> {
+        let stale = || Refusal::Stale(Stale::Function(name.clone()));
+        let function = self.state.functions.get_mut(name);
+        let function = function
+            .filter(|function| function.version == version)
+            .ok_or_else(stale)?;
+        let before = function.fallback.clone().ok_or_else(stale)?;
+        let (function, reason) = (Arc::make_mut(function), stored(reason));
+        function.fallback = stage.map(|stage| Fallback {
+            stage,
+            reason: reason.clone(),
+            ..before.clone()
+        });
+        if let Some(spec) = restricted {
+            function.older.insert(before.version, spec);
+            function.older_egress.remove(&before.version);
+            let replicas = self.state.replicas_of(name);
+            let replicas = replicas.filter(|(_, replica)| replica.version == before.version);
+            for id in Vec::from_iter(replicas.map(|(id, _)| id)) {
+                self.drain(id);
+            }
+        }
+        self.forget_old_versions(name);
+        let text = match stage.filter(|stage| *stage != before.stage) {
+            Some(Stage::NotReady | Stage::Failed) if !before.stage.falls_back() => message!(
+                "functions.fell-back",
+                "The update of {name} does not work, so its previous version serves: {reason}.",
+                name,
+                reason
+            ),
+            Some(Stage::Serving) if before.stage.falls_back() => {
+                message!(
+                    "functions.update-recovered",
+                    "The update of {name} is ready after all.",
+                    name
+                )
+            }
+            _ => return Ok(()),
+        };
+        self.record(Some(name.clone()), None, text);
+        Ok(())
+    }
+}
