@@ -443,6 +443,7 @@ pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
             address: None,
             usage: None,
             source: None,
+            limit_s: None,
         };
         (id, report)
     });

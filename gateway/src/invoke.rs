@@ -314,7 +314,11 @@ impl Inner {
                         }
                     }
                 });
-                let is_progressing = || is_uploading() || self.job_callers.contains(&entry.function);
+                let is_progressing = || {
+                    is_uploading()
+                        || self.job_callers.contains(&entry.function)
+                        || self.has_longer_limit(&entry, call.started.elapsed())
+                };
                 timeout_unless_progressing(is_progressing, response, limit).await
             };
             let Some(outcome) = outcome else {
@@ -366,6 +370,16 @@ impl Inner {
                 Err(AttemptError::Refused | AttemptError::Moved) => responses::unreachable(name),
             };
         }
+    }
+
+    /// Whether the function's time limit has grown beyond `elapsed` since `entry` was loaded. An image's limit is known
+    /// only once a call has started it.
+    #[cold]
+    fn has_longer_limit(&self, entry: &Entry, elapsed: Duration) -> bool {
+        let limit = |entry: &Entry| entry.invoke_limit(self.config.invoke_limit);
+        let table = self.table.load();
+        let current = table.find(&entry.function.to_string());
+        current.is_some_and(|current| limit(current) > limit(entry).max(elapsed))
     }
 
     /// Credits a wait to the calling function, and steers later calls away from a replica that was blocked.

@@ -45,15 +45,22 @@ pub(crate) struct Entry {
     timeout: Option<Duration>,
     /// The minimum response timeout, derived from the function's own time limit.
     own_limit: Duration,
+    /// Whether the route lists no replica.
+    is_empty: bool,
 }
 
 /// How long the gateway waits beyond a function's own time limit, so that the watchdog can report what happened.
 const WATCHDOG_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 impl Entry {
-    /// Returns how long a call waits for a replica, or `fallback` if the bramble has no setting.
+    /// Returns how long a call waits for a replica, or `fallback` if the bramble has no setting. If the only replica
+    /// has left the route during a long call, the wait lasts as long as that call may.
     pub(crate) fn wait_limit(&self, fallback: Duration) -> Duration {
-        self.timeout.unwrap_or(fallback)
+        if self.is_empty {
+            self.invoke_limit(fallback)
+        } else {
+            self.timeout.unwrap_or(fallback)
+        }
     }
 
     /// Returns the time limit for the start of a response, using `fallback` if the bramble has no setting.
@@ -361,6 +368,7 @@ impl TableBuilder {
             policy: route.policy.clone(),
             timeout: table.routes.gateway.upstream_timeout(),
             own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + WATCHDOG_GRACE_PERIOD),
+            is_empty: route.ready.is_empty(),
             counts: counts.clone(),
             is_limited: limit(&targets, &route.limits, &counts.limiter, leaving),
             targets,

@@ -48,6 +48,7 @@ mod tests {
             address: None,
             usage: None,
             source: None,
+            limit_s: None,
         };
         phases
             .iter()

@@ -418,6 +418,7 @@ impl Replicas {
                     address: tracked.address(),
                     usage: None,
                     source: None,
+                    limit_s: None,
                 },
             );
         }

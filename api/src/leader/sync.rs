@@ -240,6 +240,10 @@ pub struct ReplicaReport {
     /// The source code version that the next call runs, if the function has source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
+    /// The time limit of its calls in seconds. It is sent while the replica is ready, if the deployment has no
+    /// `exec_timeout`, and while a call keeps the replica from responding to probes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_s: Option<u32>,
 }
 
 /// The resource usage of a replica.
@@ -550,7 +554,7 @@ pub struct FunctionRoute {
     /// The concurrency limit of each ready replica that has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<ReplicaId, u32>,
-    /// The function's own timeout in seconds, if it has one.
+    /// The function's own timeout in seconds, if it has one. If no replica is ready, it is set only while one is busy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_s: Option<u32>,
     /// Whether the function is served on the public port.

@@ -215,6 +215,7 @@ fn sync_requests_match_their_golden_files() {
                 address: Some("172.18.0.2:8080".parse().unwrap()),
                 usage: None,
                 source: None,
+                limit_s: None,
             },
         )])),
         counters: vec![FunctionCounters {

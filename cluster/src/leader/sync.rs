@@ -31,7 +31,11 @@ use crate::{
         routes::{route_changes, routes},
     },
     protection,
-    state::{State, action::Action},
+    state::{
+        State,
+        action::Action,
+        versions::{Release, controllers_before},
+    },
     time::Moment,
     updates,
 };
@@ -125,7 +129,7 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
             continue;
         }
         if !replica.is_draining() {
-            changes.extend(change(replica, reports.get(&id)).map(|change| (id, change)));
+            changes.extend(change(state, replica, reports.get(&id)).map(|change| (id, change)));
         } else if up_to_date && !reports.contains_key(&id) {
             gone.insert(id);
         }
@@ -137,16 +141,21 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
     }))
 }
 
-/// Returns the part of a report that goes into the log: a new phase or a restart. Progress messages change constantly
-/// and stay in the leader's memory. A missing replica, for example after a reboot, is treated as starting.
-fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
+/// Returns the part of a report that goes into the log: a new phase, a restart or a time limit. Progress messages
+/// change constantly and stay in the leader's memory. A missing replica, for example after a reboot, is treated as starting.
+fn change(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
     let (phase, reason, restarts) = match report {
         Some(report) if report.phase == Phase::Draining => return None,
         Some(report) => (report.phase, report.reason.clone(), report.restarts),
         None => (Phase::Starting, Message::default(), replica.restarts),
     };
-    ((phase, restarts) != (replica.phase, replica.restarts))
-        .then(|| PhaseChange::new(phase, reason, restarts))
+    let limit_s = report.and_then(|report| report.limit_s);
+    // A replica may be reported as ready before its node has seen its image. Older controllers would not update the route.
+    let has_new_limit = limit_s > replica.limit_s && controllers_before(state, Release::V0_10).is_empty();
+    ((phase, restarts) != (replica.phase, replica.restarts) || has_new_limit).then(|| PhaseChange {
+        limit_s,
+        ..PhaseChange::new(phase, reason, restarts)
+    })
 }
 
 /// Returns the replicas that `node` should run.

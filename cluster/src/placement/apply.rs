@@ -142,6 +142,7 @@ impl Change<'_> {
             reason: Message::default(),
             restarts: 0,
             since: self.at,
+            limit_s: None,
         };
         self.state.replicas.insert(id, Arc::new(replica));
     }
@@ -230,11 +231,17 @@ impl Change<'_> {
         let replica = Arc::make_mut(replica);
         let before = std::mem::replace(&mut replica.phase, change.phase);
         replica.set_reason(change.reason);
-        replica.restarts = change.restarts;
+        let restarts = std::mem::replace(&mut replica.restarts, change.restarts);
         if before == change.phase {
+            if restarts == change.restarts && change.limit_s > replica.limit_s {
+                replica.limit_s = change.limit_s;
+                let function = replica.function.clone();
+                self.route_changed(&function);
+            }
             return;
         }
         replica.since = self.at;
+        replica.limit_s = change.limit_s;
         let (function, reason) = (replica.function.clone(), replica.reason.clone());
         if before == Phase::Ready || change.phase == Phase::Ready {
             self.route_changed(&function);

@@ -33,6 +33,10 @@ pub struct Replica {
     pub restarts: u32,
     /// When the replica entered its current phase.
     pub since: Timestamp,
+    /// The time limit of its calls, as the node reported it with the phase. Controllers before 0.10 drop it, which only
+    /// leaves the gateway's own limit in force.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_s: Option<u32>,
 }
 
 impl Replica {
@@ -72,6 +76,9 @@ pub struct PhaseChange {
     /// The number of times that the replica was restarted after exiting.
     #[serde(default)]
     pub restarts: u32,
+    /// See [`Replica::limit_s`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_s: Option<u32>,
 }
 
 impl PhaseChange {
@@ -81,6 +88,7 @@ impl PhaseChange {
             phase,
             reason: stored(reason.into()),
             restarts,
+            limit_s: None,
         }
     }
 }

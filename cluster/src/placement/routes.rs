@@ -80,10 +80,13 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
         private: is_private_namespace(state, name.namespace()),
         ..FunctionRoute::default()
     };
-    for (id, replica) in state
-        .replicas_of(name)
-        .filter(|(_, replica)| state.is_serving(replica))
-    {
+    for (id, replica) in state.replicas_of(name) {
+        if !replica.is_draining() {
+            route.limit_s = route.limit_s.max(replica.limit_s);
+        }
+        if !state.is_serving(replica) {
+            continue;
+        }
         route.ready.insert(id, replica.node);
         // Use the spec of the version that this replica runs, so that the route changes only when the set of ready
         // replicas changes.
@@ -163,11 +166,13 @@ mod tests {
         ReplicaId,
         encoding::versioned::{decode, encode},
         gateway::GatewaySettings,
+        leader::sync::Phase,
     };
 
     use super::*;
     use crate::{
-        NodeAction, SettingsAction,
+        NodeAction, PlacementAction, SettingsAction,
+        placement::PhaseChange,
         testing::{bramble, name, pi},
     };
 
@@ -197,6 +202,31 @@ mod tests {
         let world = world.deployed(&timed("20s"));
         assert_eq!(limit(&world), Some(600), "the old one still serves");
         assert_eq!(limit(&world.settled()), Some(20));
+    }
+
+    #[test]
+    fn the_limit_that_a_node_reports_with_a_phase_reaches_the_route() {
+        let reported = |world: crate::testing::World, phase, limit_s| {
+            let change = PhaseChange {
+                limit_s,
+                ..PhaseChange::new(phase, "", 0)
+            };
+            world.does(PlacementAction::ReplicaPhases {
+                node: pi(1),
+                changes: [(ReplicaId(1), change)].into(),
+                gone: BTreeSet::new(),
+            })
+        };
+        let mut world = bramble().nodes(1).deployed("env").planned();
+        for (phase, limit) in [
+            (Phase::Ready, None),
+            (Phase::Ready, Some(300)),
+            (Phase::Starting, Some(300)),
+            (Phase::Failing, None),
+        ] {
+            world = reported(world, phase, limit);
+            assert_eq!(routes(&world.state).functions[&name("env")].limit_s, limit);
+        }
     }
 
     #[test]

@@ -69,8 +69,8 @@ fn local_replica_is_routable_once_its_address_is_known() {
 
 #[test]
 fn function_timeout_can_only_extend_the_global_timeout() {
-    let limit = |setting: Option<u32>, own: Option<u32>| {
-        let mut routes = routes(1, &[]);
+    let limit_with = |replicas: &[_], setting: Option<u32>, own: Option<u32>| {
+        let mut routes = routes(1, replicas);
         routes.gateway.upstream_timeout_s = setting;
         for route in routes.functions.values_mut() {
             route.limit_s = own;
@@ -84,6 +84,12 @@ fn function_timeout_can_only_extend_the_global_timeout() {
             entry.invoke_limit(fallback).as_secs(),
         )
     };
+    assert_eq!(
+        limit_with(&[], None, Some(600)),
+        (605, 605),
+        "its replica is busy"
+    );
+    let limit = |setting, own| limit_with(&[(1, REMOTE_NODE)], setting, own);
     assert_eq!(limit(None, None), (60, 60));
     assert_eq!(limit(None, Some(10)), (60, 60));
     assert_eq!(limit(None, Some(600)), (60, 605));
