@@ -13,6 +13,7 @@ use std::{
 };
 
 use api::ReplicaId;
+use http::StatusCode;
 use parking_lot::Mutex;
 use tokio::{
     sync::Notify,
@@ -28,6 +29,10 @@ pub struct Activity {
     pub started: u64,
     /// The number of calls that are waiting or running. Those whose clients have left count as one.
     pub in_flight: u32,
+    /// The number of calls that were sent, and whose response has not begun. Their gateways enforce a time limit.
+    pub unanswered: u32,
+    /// The number of responses that were not server errors.
+    pub answered: u64,
     /// The depth of the deepest of those calls, which is 0 unless it is nested.
     pub depth: u8,
     /// Whether the replica has a nested call or a job open.
@@ -122,6 +127,8 @@ pub(crate) struct Work {
     pub(crate) signals: Arc<Signals>,
     started: AtomicU64,
     in_flight: AtomicU32,
+    unanswered: AtomicU32,
+    answered: AtomicU64,
     /// The number of nested calls in flight, by depth.
     depths: Mutex<BTreeMap<u8, u32>>,
     calling: AtomicU32,
@@ -149,6 +156,8 @@ impl Work {
     pub(crate) fn activity(&self) -> Activity {
         Activity {
             in_flight: self.in_flight(),
+            unanswered: self.unanswered.load(Relaxed),
+            answered: self.answered.load(Relaxed),
             started: self.started.load(Relaxed),
             depth: self.depths.lock().last_key_value().map_or(0, |(depth, _)| *depth),
             is_calling: self.calling.load(SeqCst) > 0,
@@ -172,7 +181,8 @@ impl Work {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Waiting,
-    Running,
+    Sent,
+    Responding,
     Finished,
 }
 
@@ -216,28 +226,54 @@ impl LocalCall {
     /// Records that the request is being sent to the replica, and returns the time.
     pub(crate) fn run(&mut self) -> Instant {
         let now = Instant::now();
-        self.stage = Stage::Running;
+        self.enter_stage(Stage::Sent);
         self.load.work.last_sent.set(now);
         now
     }
 
+    /// Moves to `stage`, and returns the previous one.
+    fn enter_stage(&mut self, stage: Stage) -> Stage {
+        let (before, unanswered) = (self.stage, &self.load.work.unanswered);
+        if before == Stage::Sent {
+            unanswered.fetch_sub(1, Relaxed);
+        }
+        if stage == Stage::Sent {
+            unanswered.fetch_add(1, Relaxed);
+        }
+        self.stage = stage;
+        before
+    }
+
     /// Records that the request has not reached the replica after all.
     pub(crate) fn wait_again(&mut self) {
-        self.stage = Stage::Waiting;
+        self.enter_stage(Stage::Waiting);
+    }
+
+    /// Records that the response has begun with `status`. Only a successful handler may still be writing it.
+    pub(crate) fn respond(&mut self, status: StatusCode) {
+        if !status.is_server_error() {
+            self.load.work.answered.fetch_add(1, Relaxed);
+        }
+        self.enter_stage(if status.is_success() {
+            Stage::Responding
+        } else {
+            Stage::Finished
+        });
     }
 
     /// Records that the handler will not outlive this guard.
     pub(crate) fn finish(&mut self) {
-        self.stage = Stage::Finished;
+        self.enter_stage(Stage::Finished);
     }
 }
 
 impl Drop for LocalCall {
     fn drop(&mut self) {
+        let stage = self.enter_stage(Stage::Finished);
         let work = &self.load.work;
-        match self.stage {
+        match stage {
             Stage::Waiting => {}
-            Stage::Running => {
+            Stage::Sent | Stage::Responding => {
                 abandoned::keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished))
             }
             Stage::Finished => work.last_finished.set(Instant::now()),
@@ -249,7 +285,7 @@ impl Drop for LocalCall {
             });
         }
         let is_last = work.in_flight.fetch_sub(1, SeqCst) == 1;
-        if self.stage == Stage::Waiting && (is_last || self.depth > 0) {
+        if stage == Stage::Waiting && (is_last || self.depth > 0) {
             work.signals.agent.notify_one();
         } else if is_last {
             work.signals.activity_changed();

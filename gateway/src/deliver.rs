@@ -92,9 +92,9 @@ impl Inner {
             }
             local_call.wait_again();
         };
-        // Only a handler that is still writing its response can be abandoned from here on.
-        if !result.as_ref().is_ok_and(|response| response.status.is_success()) {
-            local_call.finish();
+        match &result {
+            Ok(response) => local_call.respond(response.status),
+            Err(_) => local_call.finish(),
         }
         let result = result.inspect_err(|error| {
             debug!(
