@@ -72,6 +72,7 @@ async fn run(builtin_dir: OsString, run_dir: OsString) -> Result<(), Box<dyn Err
                     replica,
                     desired,
                     generation: Generation::default(),
+                    allows_init: true,
                 },
                 &progress,
             )

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 
 use crate::engine::{
     CallerIdentity, Engine, EngineError, EngineFacts, ExitInfo, LogSelection, Measured, ObservedReplica,
-    OutputLine, Progress, State, Step, egress,
+    OutputLine, Progress, State, Step, Upstream, egress,
 };
 
 /// Simulates replicas in memory.
@@ -34,6 +34,8 @@ pub struct FakeEngine {
     pub is_open: bool,
     /// Simulates a firewall between the replicas and the gateway.
     pub is_gateway_blocked: bool,
+    /// The server behind every replica's watchdog.
+    pub upstream: Option<Upstream>,
 }
 
 impl FakeEngine {
@@ -65,6 +67,7 @@ impl FakeEngine {
                 replica,
                 desired,
                 generation,
+                ..
             } => {
                 let same = |seen: &ObservedReplica| {
                     seen.matches(desired) && matches!(seen.state, State::Running { .. })
@@ -79,7 +82,8 @@ impl FakeEngine {
                     function: desired.spec.name.clone(),
                     version: desired.version,
                     generation: *generation,
-                    grace: desired.spec.stop_grace(),
+                    grace: desired.spec.timeouts().stop_grace(),
+                    implied_limit: None,
                     memory: desired.spec.memory_request(),
                     egress: egress(desired),
                     run: self.starts.to_string(),
@@ -222,6 +226,10 @@ impl Engine for SharedFakeEngine {
 
     async fn has_lock_file(&self, _: ReplicaId) -> bool {
         false
+    }
+
+    async fn upstream(&self, _: &str) -> Result<Option<Upstream>, EngineError> {
+        self.lock_if_reachable().map(|engine| engine.upstream.clone())
     }
 
     async fn changed(&self) {

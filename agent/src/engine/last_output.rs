@@ -5,7 +5,7 @@ const MAX_LINES: usize = 3;
 const MAX_CHARS: usize = 300;
 
 /// Returns the last lines of `output`, joined into one.
-pub(super) fn of(output: &[u8]) -> String {
+pub(crate) fn of(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
     let lines: Vec<String> = text
         .lines()

@@ -7,11 +7,12 @@
 pub mod cpu_group;
 pub mod docker;
 pub mod fake;
-mod last_output;
+pub(crate) mod last_output;
 mod log_source;
 pub(crate) mod platforms;
 pub mod process;
 mod step;
+mod upstream;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,6 +46,7 @@ pub(crate) use crate::logs::source::ago;
 pub use crate::logs::source::{LogSelection, OutputLine};
 pub use docker::{LeftoversError, remove_leftovers};
 pub use step::Step;
+pub use upstream::Upstream;
 
 /// The interface that the agent requires of an engine.
 pub trait Engine: Send + Sync + 'static {
@@ -144,6 +146,15 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
+
+    /// Looks at the server behind the watchdog of the replica identified by [`ObservedReplica::run`]. Returns `None` if
+    /// it has no such server, or if this engine cannot see it.
+    ///
+    /// # Errors
+    /// Fails if the engine cannot be reached or the replica has exited.
+    fn upstream(&self, _run: &str) -> impl Future<Output = Result<Option<Upstream>, EngineError>> + Send {
+        async { Ok(None) }
+    }
 
     /// Returns the image's `HEALTHCHECK`, if any, for the replica identified by [`ObservedReplica::run`].
     fn health_check(
@@ -412,6 +423,8 @@ pub struct ObservedReplica {
     pub generation: Generation,
     /// The time allowed for finishing invocations when the replica is stopped.
     pub grace: Duration,
+    /// The time limit of its calls, if it has one although the deployment sets no `exec_timeout`.
+    pub implied_limit: Option<Duration>,
     /// The memory that the replica requests.
     pub memory: Memory,
     /// The destinations, besides the gateway, that the replica was allowed to reach when it started.
@@ -471,6 +484,8 @@ pub struct ExitInfo {
     pub memory_limit: Option<Memory>,
     /// The last few lines of the replica's output.
     pub last_output: String,
+    /// Whether the program ran under the engine's init process.
+    pub had_init: bool,
 }
 
 /// Returns a replica's host name, such as `env-r7`, within the limit of 63 characters.

@@ -15,6 +15,8 @@ pub enum Step {
         desired: Box<DesiredReplica>,
         /// The generation of the leader's orders that requested this replica.
         generation: Generation,
+        /// Whether the engine may run the program under an init process.
+        allows_init: bool,
     },
     /// Ask the replica to exit, kill it after `grace`, and remove it. Cancels a start that is in progress.
     Stop {

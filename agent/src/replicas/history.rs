@@ -10,6 +10,7 @@ use crate::{
     replicas::{
         plan::{Actual, Busy, Now, Step},
         reasons,
+        stall::{Calls, Stall},
     },
 };
 
@@ -50,10 +51,23 @@ struct Checkpoint {
     failure_reason: Message,
 }
 
+/// Whether a replica's program works under the engine's init process. Some programs must be process 1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Init {
+    #[default]
+    Untried,
+    /// The program has exited before it was ready, so one start goes without the init.
+    Suspected,
+    Works,
+    Breaks,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     run: String,
     run_since: Now,
+    /// The time that the user lets pass before the first readiness probe.
+    probe_delay: Duration,
     ready_since: Option<Now>,
     /// Whether the replica has been ready since its last start. Updated only when a probe fails.
     was_ready: bool,
@@ -68,6 +82,10 @@ pub(super) struct History {
     /// Whether the replica has passed its image's `HEALTHCHECK` since its last start.
     passed_health_check: bool,
     last_probe_error: Message,
+    stall: Option<Stall>,
+    /// The failed liveness probes that calls have excused since one last passed.
+    excused: u32,
+    init: Init,
     /// Whether this run's exit was already counted, or was caused by the agent.
     exit_counted: bool,
     /// Whether a start has succeeded since the engine last listed its replicas.
@@ -112,7 +130,21 @@ impl History {
 
     /// Returns whether the current run has yet to respond, and still has time to do so.
     pub(super) fn is_starting(&self, now: Now) -> bool {
-        !self.is_ready() && !self.was_ready && now < self.run_since + READY_TIMEOUT
+        !self.is_ready() && !self.was_ready && now < self.run_since + self.ready_timeout()
+    }
+
+    fn ready_timeout(&self) -> Duration {
+        READY_TIMEOUT + self.probe_delay
+    }
+
+    /// Returns whether the replica has not responded to a probe since a call kept it busy.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.stall.is_some()
+    }
+
+    /// Returns whether the next start may use the engine's init process.
+    pub(super) fn allows_init(&self) -> bool {
+        matches!(self.init, Init::Untried | Init::Works)
     }
 
     /// Returns whether there is no reason yet to expect that the replica responds once it is loaded.
@@ -142,7 +174,7 @@ impl History {
         } else {
             self.has_worked = false;
             self.record_failure(
-                reasons::not_ready(READY_TIMEOUT, &self.last_probe_error),
+                reasons::not_ready(self.ready_timeout(), &self.last_probe_error),
                 actual,
                 now,
             );
@@ -237,6 +269,17 @@ impl History {
                 self.exit_counted = true;
                 self.exit_excused = true;
             }
+            State::Exited(exit)
+                if !self.exit_counted
+                    && exit.had_init
+                    && self.init == Init::Untried
+                    && !exit.out_of_memory =>
+            {
+                self.init = Init::Suspected;
+                self.mark_down(actual);
+                self.exit_counted = true;
+                self.exit_excused = true;
+            }
             State::Exited(exit) if !self.exit_counted => {
                 self.reset_failures_if_stable(now);
                 let uptime = now.saturating_sub(self.run_since);
@@ -268,6 +311,8 @@ impl History {
         self.liveness_failures = 0;
         self.health_check_failures = 0;
         self.passed_health_check = false;
+        self.stall = None;
+        self.excused = 0;
     }
 
     /// Resets the failure count if the replica has been ready for [`HEALTHY_AFTER`].
@@ -290,12 +335,16 @@ impl History {
         self.save_checkpoint(now);
         self.failure_reason = reason;
         self.is_presumed_ready = false;
+        if self.init == Init::Suspected {
+            self.init = Init::Untried;
+        }
         self.mark_down(actual);
         self.failures = self.failures.saturating_add(1);
         actual.retry_at = now + backoff(self.failures);
     }
 
-    pub(super) fn record_start(&mut self, actual: &mut Actual, now: Now) {
+    pub(super) fn record_start(&mut self, actual: &mut Actual, probe_delay: Duration, now: Now) {
+        self.probe_delay = probe_delay;
         match actual.state() {
             Some(State::Exited(_)) if !self.exit_excused => self.restarts = self.restarts.saturating_add(1),
             // A container keeps its run id when it is loaded again.
@@ -309,12 +358,14 @@ impl History {
         self.reset_probes();
     }
 
+    /// Records a probe's result. `calls` is `None` if the user has configured the liveness probe, which then ignores them.
     pub(super) fn record_probe(
         &mut self,
         actual: &mut Actual,
         kind: ProbeKind,
         result: Result<(), Message>,
         (readiness, liveness): &(Probe, Probe),
+        calls: Option<Calls>,
         now: Now,
     ) {
         if let ProbeKind::HealthCheck { retries, grace } = kind {
@@ -329,6 +380,11 @@ impl History {
                         self.is_presumed_ready = false;
                         self.outages = 0;
                         self.has_worked = true;
+                        self.init = if self.allows_init() {
+                            Init::Works
+                        } else {
+                            Init::Breaks
+                        };
                         self.ready_since.get_or_insert(now);
                         self.reset_failures_if_stable(now);
                         actual.routable = true;
@@ -336,6 +392,10 @@ impl History {
                 }
                 if kind != ProbeKind::Readiness {
                     self.liveness_failures = 0;
+                    self.excused = 0;
+                }
+                if self.is_ready() && self.excused == 0 {
+                    self.stall = None;
                 }
             }
             Err(error) => {
@@ -348,7 +408,11 @@ impl History {
                 // Liveness failures count only once the replica has been ready, so that a slow start is not treated as
                 // a failure.
                 if kind != ProbeKind::Readiness && self.was_ready {
-                    self.liveness_failures = self.liveness_failures.saturating_add(1);
+                    if calls.is_some_and(|calls| calls.excuse(&mut self.stall, now)) {
+                        (self.liveness_failures, self.excused) = (0, self.excused.saturating_add(1));
+                    } else {
+                        self.liveness_failures = self.liveness_failures.saturating_add(1);
+                    }
                 }
                 if self.readiness_failures >= readiness.failures {
                     self.reset_failures_if_stable(now);
@@ -448,7 +512,7 @@ impl History {
 
     /// Returns the time at which an unresponsive replica is reported as failing.
     pub(super) fn ready_deadline(&self) -> Option<Now> {
-        (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + READY_TIMEOUT)
+        (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + self.ready_timeout())
     }
 
     /// Returns the replica's phase, and the reason for it.
@@ -456,7 +520,9 @@ impl History {
         let is_loading = actual.address().is_some() && actual.busy.is_none()
             || matches!(actual.busy, Some(Busy::Starting(_)));
         let is_overdue = is_loading && !self.is_starting(now);
-        if (self.is_ready() || self.is_presumed_ready && !is_overdue) && !actual.must_restart {
+        // Only the default liveness probe excuses failures.
+        let is_ready = self.is_ready() && self.excused < Probe::default().failures;
+        if (is_ready || self.is_presumed_ready && !is_overdue) && !actual.must_restart {
             // Replicas without a container get no reason, because hundreds of them would double the size of the report.
             let text = if actual.state() == Some(&State::Unloaded) && actual.busy.is_none() {
                 message!("replicas.unloaded", "asleep, and stopped to free its memory")
@@ -464,6 +530,13 @@ impl History {
                 Message::default()
             };
             return (Phase::Ready, text);
+        }
+        if self.is_stalled() && !actual.must_restart {
+            let text = message!(
+                "replicas.stalled",
+                "it has not responded since a call began, and gets no new calls until it does"
+            );
+            return (Phase::Starting, text);
         }
         if self.failures > 0 || actual.must_restart {
             return (Phase::Failing, self.failure_reason.clone());
@@ -487,12 +560,12 @@ impl History {
                 let waited = now.saturating_sub(self.run_since);
                 if waited < REPORT_PROBE_ERROR_AFTER || self.last_probe_error.is_empty() {
                     (Phase::Starting, Message::default())
-                } else if waited < READY_TIMEOUT {
+                } else if waited < self.ready_timeout() {
                     (Phase::Starting, self.last_probe_error.clone())
                 } else {
                     (
                         Phase::Failing,
-                        reasons::not_ready(READY_TIMEOUT, &self.last_probe_error),
+                        reasons::not_ready(self.ready_timeout(), &self.last_probe_error),
                     )
                 }
             }

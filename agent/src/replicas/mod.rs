@@ -29,6 +29,7 @@ pub(crate) mod reconciler;
 pub(crate) mod renewal;
 mod residence;
 pub(crate) mod runs;
+mod stall;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -59,6 +60,7 @@ use crate::{
 pub use entries::Advice;
 use entries::Profile;
 use history::History;
+use stall::Calls;
 use tracked::TrackedReplica;
 
 /// The highest possible generation. A node that leaves its bramble uses it to stop all replicas and reject any later
@@ -306,13 +308,20 @@ impl Replicas {
             return;
         }
         let probes = self.probes(replica);
+        let spares_calls = self
+            .desired(replica)
+            .is_none_or(|desired| !desired.spec.configures_liveness());
         let Some(tracked) = self.tracked.get_mut(&replica) else {
             return;
         };
         if tracked.is_probed() && tracked.actual.seen.as_ref().is_some_and(|seen| seen.run == run) {
+            let calls = spares_calls.then(|| Calls {
+                activity: tracked.demand.activity,
+                time_limit: tracked.time_limit(),
+            });
             tracked
                 .history
-                .record_probe(&mut tracked.actual, kind, result, &probes, now);
+                .record_probe(&mut tracked.actual, kind, result, &probes, calls, now);
             tracked.advance(now);
         }
     }
@@ -418,7 +427,7 @@ impl Replicas {
                     address: tracked.address(),
                     usage: None,
                     source: None,
-                    limit_s: None,
+                    limit_s: tracked.limit_to_report(phase),
                 },
             );
         }

@@ -64,11 +64,12 @@ pub enum Busy {
 
 impl DesiredSet {
     /// Returns the step that starts `replica`, if it is desired.
-    pub(super) fn start(&self, replica: ReplicaId) -> Option<Step> {
+    pub(super) fn start(&self, replica: ReplicaId, allows_init: bool) -> Option<Step> {
         Some(Step::Start {
             replica,
             desired: Box::new(self.replicas.get(&replica)?.clone()),
             generation: self.generation,
+            allows_init,
         })
     }
 }

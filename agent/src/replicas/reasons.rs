@@ -61,11 +61,14 @@ pub(crate) fn exited(exit: &ExitInfo, uptime: Duration, failures: u32) -> Messag
         count => message!("replicas.repeated", "{what} ({count} times)", what, count),
     }];
     parts.extend(advice(exit));
-    let output = exit.last_output.trim();
-    if !exit.out_of_memory && !output.is_empty() {
-        parts.push(message!("replicas.last-output", "last output: {output}", output));
-    }
+    parts.extend(last_output(&exit.last_output).filter(|_| !exit.out_of_memory));
     Message::join("; ", parts)
+}
+
+/// Quotes a replica's last output, if it has written any.
+pub(crate) fn last_output(output: &str) -> Option<Message> {
+    let output = output.trim();
+    (!output.is_empty()).then(|| message!("replicas.last-output", "last output: {output}", output))
 }
 
 /// Returns advice on preventing this kind of exit, if there is a known fix.
@@ -137,7 +140,7 @@ mod tests {
             code: 137,
             out_of_memory: true,
             memory_limit: Some(Memory::from_mib(64)),
-            last_output: String::new(),
+            ..ExitInfo::default()
         };
         assert_eq!(
             exited(&exit, Duration::from_secs(3), 1),

@@ -32,7 +32,7 @@ use crate::{
         monitor::Monitor,
         plan::{Now, Step},
         probe::{DEFAULT_PATH, send_probe},
-        prober,
+        prober::{Prober, UpstreamChecks},
     },
 };
 
@@ -274,6 +274,7 @@ impl<E: Engine> Reconciler<E> {
                 let (address, run) = process.clone();
                 let desired = replicas.desired(replica);
                 let (mut readiness, mut liveness) = replicas.probes(replica);
+                let upstream = desired.map(UpstreamChecks::of).unwrap_or_default();
                 if desired.is_some_and(|desired| desired.source.is_some()) {
                     // Bramble's watchdog serves this path. Naming it avoids the slow search for a lock file.
                     for probe in [&mut readiness, &mut liveness] {
@@ -281,15 +282,15 @@ impl<E: Engine> Reconciler<E> {
                     }
                 }
                 let probed = (process, desired.map(|desired| desired.version));
-                let prober = prober::run(
-                    self.engine.clone(),
-                    self.event_sender.clone(),
+                let prober = Prober {
+                    engine: self.engine.clone(),
+                    events: self.event_sender.clone(),
                     replica,
-                    move |probe| async move { send_probe(address, &probe).await },
                     run,
-                    readiness,
-                    liveness,
-                );
+                    upstream,
+                };
+                let send = move |probe| async move { send_probe(address, &probe).await };
+                let prober = prober.run(send, readiness, liveness);
                 let handlers = adoption::watch_handlers(self.replicas.clone(), replica, address);
                 (probed, tokio::spawn(join(prober, handlers)).abort_handle())
             });
@@ -340,7 +341,13 @@ impl<E: Engine> Reconciler<E> {
                 run,
                 kind,
                 result,
-            } => replicas.record_probe(replica, &run, kind, result, now),
+            } => {
+                if result.is_err() {
+                    // A call that began after the last pass may be the cause.
+                    replicas.set_activity(&self.gateway.activity(), now);
+                }
+                replicas.record_probe(replica, &run, kind, result, now);
+            }
         }
     }
 

@@ -174,7 +174,8 @@ impl Replicas {
             } else if plan.freeze.contains(&replica) {
                 steps.push(tracked.begin(Step::Freeze { replica }, now));
             } else if (is_restart || plan.load.contains(&replica)) && tracked.can_step(now) {
-                steps.extend(wanted.start(replica).map(|step| tracked.begin(step, now)));
+                let start = wanted.start(replica, tracked.history.allows_init());
+                steps.extend(start.map(|step| tracked.begin(step, now)));
             } else if plan.defer.contains(&replica) {
                 tracked.history.presume_ready();
                 tracked.advance(now);

@@ -1,8 +1,10 @@
 //! Tests planning and replica history together, with a simulated engine and clock.
 
+mod busy;
 mod cache;
 mod freezing;
 mod health_check;
+mod init;
 mod outages;
 mod probes;
 mod reservations;

@@ -1,8 +1,8 @@
 //! The agent's record of one replica, and the effect of steps and listings on it.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
-use api::{Memory, Message, memory::Residence};
+use api::{Memory, Message, leader::sync::Phase, memory::Residence};
 
 use super::{
     entries::{Demand, Profile},
@@ -67,9 +67,10 @@ impl TrackedReplica {
 
     /// Records that `step` has begun, and returns it.
     pub(super) fn begin(&mut self, step: Step, now: Now) -> Step {
-        self.actual.busy = Some(match step {
-            Step::Start { .. } => {
-                self.history.record_start(&mut self.actual, now);
+        self.actual.busy = Some(match &step {
+            Step::Start { desired, .. } => {
+                let probe_delay = Duration::from_millis(desired.spec.readiness().initial_delay_ms);
+                self.history.record_start(&mut self.actual, probe_delay, now);
                 self.loaded_at = Some(now);
                 self.measured = None;
                 self.adopted_at = None;
@@ -132,13 +133,32 @@ impl TrackedReplica {
         now + backoff(self.setbacks)
     }
 
+    fn implied_limit(&self) -> Option<Duration> {
+        self.actual.seen.as_ref()?.implied_limit
+    }
+
+    /// Returns the time limit of a call, if it is known.
+    pub(super) fn time_limit(&self) -> Option<Duration> {
+        self.profile.time_limit.or(self.implied_limit())
+    }
+
+    /// Returns [`api::leader::sync::ReplicaReport::limit_s`].
+    pub(super) fn limit_to_report(&self, phase: Phase) -> Option<u32> {
+        let limit = match phase {
+            Phase::Ready => self.implied_limit(),
+            Phase::Starting if self.history.is_stalled() => self.time_limit(),
+            _ => None,
+        };
+        u32::try_from(limit?.as_secs()).ok()
+    }
+
     /// Returns the time until which the replica counts as busy without a known call. It may have failed to unload, or
     /// still be running a handler that began before the agent did.
     pub(super) fn busy_until(&self) -> Now {
         let handlers_end = self
             .adopted_at
             .zip(self.actual.seen.as_ref())
-            .map(|(at, seen)| at + self.profile.time_limit.unwrap_or(seen.grace).min(seen.grace));
+            .map(|(at, seen)| at + self.time_limit().unwrap_or(seen.grace).min(seen.grace));
         self.unload_retry_at.max(handlers_end.unwrap_or_default())
     }
 

@@ -130,6 +130,7 @@ mod tests {
             version: 1,
             generation: Generation::default(),
             grace: Duration::ZERO,
+            implied_limit: None,
             memory: api::Memory::ZERO,
             egress: Egress::ALL,
             run: format!("id-{replica}"),

@@ -250,6 +250,7 @@ impl DockerEngine {
             version: labels.version,
             generation: labels.generation,
             grace: labels.grace,
+            implied_limit: labels.implied_limit,
             memory: labels.memory,
             egress: labels.egress,
             run: sandboxes::run_id(&id, tag),

@@ -8,7 +8,7 @@ use api::{
     apps::HOSTS_LABEL,
     functions::{
         source::Runtime,
-        spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
+        spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec, Timeouts},
     },
 };
 use bollard::models::{
@@ -86,7 +86,7 @@ pub(super) fn container_name(replica: ReplicaId, spec_name: &str, node: NodeId) 
     format!("bramble-{spec_name}-{replica}-{}", node.tail())
 }
 
-/// Builds the request that creates a replica's container.
+/// Builds the request that creates a replica's container, apart from its variables.
 pub(super) fn body(
     node: NodeId,
     bramble: &str,
@@ -115,7 +115,6 @@ pub(super) fn body(
         hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
         image: Some(spec.image.clone()),
         user: spec.user().map(|user| user.to_string()),
-        env: Some(env(spec)),
         labels: Some(self::labels(node, bramble, labels, spec)),
         ..body
     }
@@ -242,7 +241,7 @@ pub(super) fn grant_capabilities(body: &mut ContainerCreateBody, user: &str) {
 }
 
 /// Returns the environment variables that a replica of `spec` gets in addition to its image's.
-pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
+pub(super) fn env(spec: &FunctionSpec, timeouts: Timeouts<'_>) -> Vec<String> {
     // The limit in a sandbox's control group also covers the parent interpreter.
     let limit = Runtime::from_image(&spec.image).and(spec.memory_limit());
     let limit = limit.map(|limit| limit.bytes().to_string());
@@ -256,7 +255,7 @@ pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
     let defaults = defaults
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)));
-    let watchdog = spec.watchdog_env();
+    let watchdog = timeouts.watchdog_env();
     // Docker uses the last value of a repeated variable, so the user's variables override the defaults. `fprocess` is
     // an exception, because the command has its own field in the spec.
     let user_vars = spec
@@ -374,15 +373,19 @@ mod tests {
             ..Capabilities::default()
         };
         let gateway = Some(IpAddr::from([172, 20, 0, 1]));
-        body(
-            NODE,
-            "hedge",
-            "bramble-7f2a",
-            gateway,
-            &labels,
-            &desired.spec,
-            &capabilities,
-        )
+        let spec = &desired.spec;
+        ContainerCreateBody {
+            env: Some(env(spec, spec.timeouts())),
+            ..body(
+                NODE,
+                "hedge",
+                "bramble-7f2a",
+                gateway,
+                &labels,
+                spec,
+                &capabilities,
+            )
+        }
     }
 
     #[test]

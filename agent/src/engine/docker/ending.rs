@@ -44,7 +44,8 @@ impl ExitCache {
             .inspect_container(id, None::<InspectContainerOptions>)
             .await?;
         let state = details.state.unwrap_or_default();
-        let limit = details.host_config.and_then(|host| host.memory).unwrap_or(0);
+        let host = details.host_config.unwrap_or_default();
+        let limit = host.memory.unwrap_or(0);
         let limit = u64::try_from(limit).ok().filter(|bytes| *bytes > 0);
         let own_limit = label(container, labels::MEMORY_LIMIT).and_then(|bytes| bytes.parse().ok());
         let limit = limit.map(|limit| limit.min(own_limit.unwrap_or(limit)));
@@ -61,6 +62,7 @@ impl ExitCache {
                 || (limit.is_some() && function_was_killed(&last_output)),
             memory_limit: limit.map(Memory::from_bytes),
             last_output,
+            had_init: host.init == Some(true),
         };
         self.0.lock().insert(id.to_owned(), exit.clone());
         Ok(exit)

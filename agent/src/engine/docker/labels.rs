@@ -24,6 +24,8 @@ pub const VERSION: &str = "bramble.version";
 pub const GENERATION: &str = "bramble.generation";
 /// The grace period for stopping, in seconds.
 pub const GRACE: &str = "bramble.grace";
+/// The time limit of calls in seconds, if it does not come from the deployment's `exec_timeout`.
+pub const TIME_LIMIT: &str = "bramble.time-limit";
 /// The replica's memory request, in bytes; absent before version 0.6.
 pub const MEMORY: &str = "bramble.memory";
 /// The function's own memory limit, in bytes. Docker does not know it in a sandbox. Absent before version 0.9.
@@ -70,6 +72,7 @@ pub(super) struct Labels {
     pub(super) version: u64,
     pub(super) generation: Generation,
     pub(super) grace: Duration,
+    pub(super) implied_limit: Option<Duration>,
     pub(super) memory: Memory,
     pub(super) egress: Egress,
 }
@@ -81,7 +84,8 @@ impl Labels {
             function: desired.spec.name.clone(),
             version: desired.version,
             generation,
-            grace: desired.spec.stop_grace(),
+            grace: desired.spec.timeouts().stop_grace(),
+            implied_limit: None,
             memory: desired.spec.memory_request(),
             egress: egress(desired),
         }
@@ -103,6 +107,10 @@ impl Labels {
         texts
             .into_iter()
             .chain(egress)
+            .chain(
+                self.implied_limit
+                    .map(|limit| (TIME_LIMIT, limit.as_secs().to_string())),
+            )
             .map(|(key, text)| (key.to_owned(), text))
             .collect()
     }
@@ -121,6 +129,7 @@ impl Labels {
             version: get(labels, VERSION)?,
             generation: get(labels, GENERATION)?,
             grace: Duration::from_secs(get(labels, GRACE)?),
+            implied_limit: get(labels, TIME_LIMIT).map(Duration::from_secs),
             memory: get(labels, MEMORY).unwrap_or(DEFAULT_MEMORY_REQUEST),
             egress: if labels.contains_key(EGRESS) {
                 get(labels, EGRESS)?
@@ -143,6 +152,7 @@ mod tests {
             version: 3,
             generation: Generation { epoch: 1, number: 9 },
             grace: Duration::from_secs(60),
+            implied_limit: Some(Duration::from_secs(300)),
             memory: Memory::from_mib(160),
             egress: Egress::ALL,
         };

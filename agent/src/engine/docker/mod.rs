@@ -8,12 +8,12 @@
 //! | `client`, `events` | connection, error messages and change notifications |
 //! | `start`, `containers`, `listing` | starting, listing, stopping and removing containers |
 //! | `sandboxes`, `turns` | pre-started containers, and the order of starts |
-//! | `create`, `labels`, `devices` | container configuration |
+//! | `create`, `program`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
 //! | `network`, `rules`, `firewall`, `netlink` | open and closed networks |
 //! | `host_firewall` | other programs' rules that block the gateway |
 //! | `sleep`, `freezer` | idle containers |
-//! | `health_check` | an image's `HEALTHCHECK` |
+//! | `health_check`, `upstream` | an image's `HEALTHCHECK`, and the server behind its watchdog |
 //! | `logs`, `output`, `log_shares` | reading, keeping and throttling container output |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
 //! | `cgroups` | the location of containers' control groups |
@@ -46,12 +46,14 @@ mod network;
 mod output;
 mod priority;
 mod probe;
+mod program;
 mod rules;
 mod sandboxes;
 pub(crate) mod self_test;
 mod sleep;
 mod start;
 mod turns;
+mod upstream;
 mod usage;
 
 use std::{
@@ -79,7 +81,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     CallerIdentity, Engine, EngineError, EngineFacts, HealthCheck, LogSelection, Measured, ObservedReplica,
-    OutputLine, Progress, SandboxStock, StartPolicy, Step,
+    OutputLine, Progress, SandboxStock, StartPolicy, Step, Upstream,
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
@@ -102,9 +104,11 @@ use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
 use output::Feeds;
 pub use probe::{Flaw, NoDocker, Probed, probe};
+use program::ReplacedWatchdogs;
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
 use turns::StartQueue;
+use upstream::Upstreams;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
@@ -149,6 +153,8 @@ pub struct DockerEngine {
     images: Images,
     listing: Listing,
     exits: ExitCache,
+    upstreams: Upstreams,
+    replaced_watchdogs: ReplacedWatchdogs,
     start_queue: StartQueue,
     sandboxes: Sandboxes,
     cgroups: Cgroups,
@@ -212,6 +218,8 @@ impl DockerEngine {
             connection: Mutex::default(),
             listing: Listing::default(),
             exits: ExitCache::default(),
+            upstreams: Upstreams::default(),
+            replaced_watchdogs: ReplacedWatchdogs::default(),
             start_queue: StartQueue::new(),
             freezer: Freezer::new(cgroups.clone()),
             frozen: Mutex::default(),
@@ -351,6 +359,7 @@ impl Engine for DockerEngine {
             ));
         }
         self.exits.keep_only(&containers);
+        self.upstreams.keep_only(&containers);
         self.sandboxes.observe(&containers);
         self.log_shares.watch(&connection.docker, &containers);
         self.output
@@ -375,8 +384,10 @@ impl Engine for DockerEngine {
                 replica,
                 desired,
                 generation,
+                allows_init,
             } => {
-                self.start(&connection?, *replica, desired, *generation, progress)
+                let labels = labels::Labels::new(*replica, desired, *generation);
+                self.start(&connection?, labels, desired, *allows_init, progress)
                     .await
             }
             Step::Stop { replica, grace } => self.stop(&connection?, *replica, *grace).await,
@@ -489,6 +500,10 @@ impl Engine for DockerEngine {
             .get_container_archive_info(&id, Some(options))
             .await
             .is_ok()
+    }
+
+    async fn upstream(&self, run: &str) -> Result<Option<Upstream>, EngineError> {
+        self.observe_upstream(run).await
     }
 
     async fn health_check(&self, run: &str) -> Result<Option<HealthCheck>, EngineError> {

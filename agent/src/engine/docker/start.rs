@@ -1,13 +1,13 @@
 //! Starts a replica, by reusing its container, taking a sandbox or creating a new container.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use api::{
-    Generation, Message, ReplicaId, leader::sync::DesiredReplica, memory::tuning::ENGINE_HUNG, message,
+    Message, functions::images::built_in, leader::sync::DesiredReplica, memory::tuning::ENGINE_HUNG, message,
 };
 use bollard::{
     errors::Error,
-    models::{ContainerCreateBody, ContainerSummary},
+    models::{ContainerCreateBody, ContainerSummary, ImageConfig},
     query_parameters::StartContainerOptions,
 };
 use tokio::time::timeout;
@@ -17,20 +17,30 @@ use super::{
     client::{is_unreachable, start_failed, status},
     create, devices, images,
     labels::{Labels, RUNTIME},
-    network, sandboxes,
+    network, program, sandboxes,
 };
 use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image, sandbox_kind};
 
+/// An image on this node.
+pub(super) struct LocalImage {
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) config: ImageConfig,
+    /// The node's folders that the image needs.
+    mounts: BTreeSet<PathBuf>,
+}
+
 impl DockerEngine {
-    /// Ensures that `replica` runs as `desired`, replacing its container if the container does not match.
+    /// Ensures that the replica with these `labels` runs as `desired`, replacing its container if the container does not match.
     pub(super) async fn start(
         &self,
         connection: &Connection,
-        replica: ReplicaId,
+        mut labels: Labels,
         desired: &DesiredReplica,
-        generation: Generation,
+        allows_init: bool,
         progress: &Progress,
     ) -> Result<(), EngineError> {
+        let replica = labels.replica;
         for container in self.containers_of(&connection.docker, replica).await? {
             let seen = self.observe_replica(connection, &container).await?;
             let is_running = match seen.filter(|(_, seen)| seen.matches(desired)) {
@@ -63,7 +73,6 @@ impl DockerEngine {
                     .await?;
             }
         }
-        let labels = Labels::new(replica, desired, generation);
         if self.start_in_sandbox(connection, &labels, desired).await? {
             return Ok(());
         }
@@ -86,6 +95,14 @@ impl DockerEngine {
         // Recreates the network if it was removed.
         let gateway = self.ensure_network(&connection.docker, &labels.egress).await?;
         let network = network::name(self.config.node, &labels.egress);
+        let image = self.find_image(connection, &image).await?;
+        // Source code gets the same variables as in a sandbox.
+        let image_env = image.config.env.as_deref().filter(|_| desired.source.is_none());
+        let image_env = program::variables(image_env);
+        let timeouts = spec.timeouts_in(&image_env);
+        if desired.source.is_none() {
+            (labels.grace, labels.implied_limit) = (timeouts.stop_grace(), timeouts.implied_limit());
+        }
         let mut body = create::body(
             self.config.node,
             &self.config.bramble,
@@ -95,6 +112,14 @@ impl DockerEngine {
             spec,
             &connection.capabilities,
         );
+        body.env = Some(create::env(spec, timeouts));
+        if allows_init
+            && self
+                .needs_init(connection, &image, built_in(&spec.image).is_some())
+                .await
+        {
+            body.host_config.get_or_insert_default().init = Some(true);
+        }
         if desired.source.is_some()
             && let Some(runtime) = self.runtime_label(&spec.image).await
         {
@@ -115,8 +140,7 @@ impl DockerEngine {
         }
         let device_files = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
         devices::attach(&mut body, &device_files);
-        self.set_image(connection, &mut body, &image, !device_files.is_empty())
-            .await?;
+        self.set_image(&mut body, image, !device_files.is_empty()).await;
         let mut name = create::container_name(replica, spec.name.name(), self.config.node);
         if self.sandboxes.has_abandoned() {
             // The replica's old container may still have the usual name.
@@ -125,29 +149,42 @@ impl DockerEngine {
         self.launch(connection, &name, body, Some(desired)).await
     }
 
+    /// Looks up an image that this node has.
+    pub(super) async fn find_image(
+        &self,
+        connection: &Connection,
+        image: &str,
+    ) -> Result<LocalImage, EngineError> {
+        let name = self.images.local_name(image);
+        let found = images::inspect(&connection.docker, &name)
+            .await?
+            .unwrap_or_default();
+        Ok(LocalImage {
+            id: found.id.unwrap_or_default(),
+            name,
+            config: found.config.unwrap_or_default(),
+            mounts: self.images.mounts_for(image).await.unwrap_or_default(),
+        })
+    }
+
     /// Sets a container's image, with the capabilities and the mounts that the image needs.
     pub(super) async fn set_image(
         &self,
-        connection: &Connection,
         body: &mut ContainerCreateBody,
-        image: &str,
+        image: LocalImage,
         has_devices: bool,
-    ) -> Result<(), EngineError> {
-        for path in self.images.mounts_for(image).await.unwrap_or_default() {
-            create::mount(body, &path, &path.to_string_lossy());
+    ) {
+        for path in &image.mounts {
+            create::mount(body, path, &path.to_string_lossy());
         }
-        let image = self.images.local_name(image);
-        let found = images::inspect(&connection.docker, &image).await?;
-        let image_config = found.and_then(|found| found.config).unwrap_or_default();
-        create::grant_capabilities(body, image_config.user.as_deref().unwrap_or_default());
-        body.image = Some(image);
-        if let Some(kit) = self.images.kit_for(&image_config).await {
+        create::grant_capabilities(body, image.config.user.as_deref().unwrap_or_default());
+        body.image = Some(image.name);
+        if let Some(kit) = self.images.kit_for(&image.config).await {
             // gpiozero needs the board's revision, and Docker hides the device tree.
             let board = has_devices.then(|| hardware::board::read(&self.config.root));
             let revision = board.and_then(|board| Some(board.revision?.code));
             create::mount_kit(body, &kit, self.config.is_virtual, revision);
         }
-        Ok(())
     }
 
     /// Creates and starts a container. `desired` is `None` for a sandbox.
@@ -155,7 +192,7 @@ impl DockerEngine {
         &self,
         connection: &Connection,
         name: &str,
-        body: ContainerCreateBody,
+        mut body: ContainerCreateBody,
         desired: Option<&DesiredReplica>,
     ) -> Result<(), EngineError> {
         let _change = self.listing.change();
@@ -170,7 +207,10 @@ impl DockerEngine {
             _ if is_unreachable(&error) => self.convert_error(Message::default(), error),
             _ => start_failed(display_name, &connection.platform, error),
         };
-        let id = connection.create_container(name, body).await.map_err(refused)?;
+        let id = connection
+            .create_container(name, body.clone())
+            .await
+            .map_err(refused)?;
         if let Some(desired) = desired
             && let Err(error) = self.check_page_size(connection, desired, &id, &image).await
         {
@@ -182,10 +222,13 @@ impl DockerEngine {
             .start_container(&id, None::<StartContainerOptions>)
             .await
         {
-            let error = refused(error);
             // A container that failed to start would block the next attempt.
             _ = self.remove(&connection.docker, &id).await;
-            return Err(error);
+            let init = body.host_config.as_mut().and_then(|host| host.init.take());
+            if init.is_some() && program::lacks_init(&error) {
+                return Box::pin(self.launch(connection, name, body, desired)).await;
+            }
+            return Err(refused(error));
         }
         Ok(())
     }

@@ -264,14 +264,15 @@ impl ProcessEngine {
             };
             command.envs(kit.environment(&root, self.config.mock_pins));
         }
+        let timeouts = spec.timeouts_in(&image_env);
         command
-            .envs(image_env)
+            .envs(&image_env)
             // Uses the IP address, which works regardless of name resolution.
             .env(
                 "kv_url",
                 format!("http://{}:8080/kv/~{token}", self.config.gateway),
             )
-            .envs(spec.watchdog_env())
+            .envs(timeouts.watchdog_env())
             .envs(environment(spec));
         command.env(&function.port_env, address.port().to_string());
         command.env("bramble_listen_address", address.ip().to_string());
@@ -325,7 +326,8 @@ impl ProcessEngine {
             function: spec.name.clone(),
             version: desired.version,
             generation,
-            grace: spec.stop_grace(),
+            grace: timeouts.stop_grace(),
+            implied_limit: timeouts.implied_limit().filter(|_| desired.source.is_none()),
             memory: spec.memory_request(),
             egress: egress(desired),
             run: running.pid().to_string(),
@@ -448,6 +450,7 @@ impl Replica {
                 code,
                 memory_limit: self.memory_limit,
                 last_output,
+                had_init: false,
             });
         } else if self.frozen {
             seen.state = State::Frozen {
@@ -522,6 +525,7 @@ impl Engine for ProcessEngine {
                 replica,
                 desired,
                 generation,
+                ..
             } => return self.start(*replica, desired, *generation).await,
             Step::Stop { replica, grace } => self.stop(*replica, *grace).await,
             Step::Freeze { replica } => self.freeze(*replica, true),

@@ -11,10 +11,10 @@ use tokio::{
 
 use super::*;
 use crate::{
-    engine::fake::SharedFakeEngine,
+    engine::{Upstream, fake::SharedFakeEngine},
     replicas::{
         probe::{ProbeOutcome, send_probe},
-        prober,
+        prober::{Prober, UpstreamChecks},
         reconciler::TaskEvent,
     },
 };
@@ -41,8 +41,18 @@ fn annotated(annotations: &[(&str, &str)]) -> DesiredReplica {
 /// Probes a replica for a minute, and returns each change with its time in seconds. After [`FAILS_AFTER`], the replica
 /// fails the probes of `broken_path`, or all probes if that is `None`.
 async fn changes(annotations: &[(&str, &str)], broken_path: Option<&'static str>) -> Vec<(Change, u64)> {
+    changes_with(annotated(annotations), broken_path, |_| None).await
+}
+
+/// Like [`changes`]. `upstream` describes the server behind the watchdog in each second.
+async fn changes_with(
+    desired: DesiredReplica,
+    broken_path: Option<&'static str>,
+    upstream: fn(u64) -> Option<Upstream>,
+) -> Vec<(Change, u64)> {
     let mut world = World::new();
-    world.order(&[(R1, annotated(annotations))]);
+    let checks = UpstreamChecks::of(&desired);
+    world.order(&[(R1, desired)]);
     world.reconcile();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
     let (readiness, liveness) = world.replicas.probes(R1);
@@ -54,7 +64,21 @@ async fn changes(annotations: &[(&str, &str)], broken_path: Option<&'static str>
     };
     let (sender, mut events) = mpsc::channel(1);
     let engine = Arc::new(SharedFakeEngine::default());
-    let prober = tokio::spawn(prober::run(engine, sender, R1, respond, run, readiness, liveness));
+    let server = engine.clone();
+    tokio::spawn(async move {
+        loop {
+            server.lock().upstream = upstream(start.elapsed().as_secs());
+            tokio::time::sleep(secs(1)).await;
+        }
+    });
+    let prober = Prober {
+        engine,
+        events: sender,
+        replica: R1,
+        run,
+        upstream: checks,
+    };
+    let prober = tokio::spawn(prober.run(respond, readiness, liveness));
 
     let (mut changes, mut was_ready) = (Vec::new(), false);
     while let Ok(Some(TaskEvent::ProbeFinished {
@@ -131,6 +155,42 @@ async fn probe_annotations_set_when_a_replica_is_ready_and_restarted() {
     ] {
         assert_eq!(changes(&[(key, value)], None).await, expected, "{key}={value}");
     }
+}
+
+/// Returns a server that listens with this `backlog`, or does not listen.
+fn server(backlog: Option<u64>) -> Option<Upstream> {
+    let variables = [("mode", "http"), ("upstream_url", "http://127.0.0.1:5000")];
+    let mut upstream = Upstream::of(&variables.map(|(name, value)| (name.into(), value.into())).into())?;
+    let line = backlog.map(|backlog| format!("0: 00000000:1388 00000000:0000 0A 00000000:{backlog:08X}"));
+    upstream.add_sockets(&line.unwrap_or_default());
+    Some(upstream)
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_probes_follow_the_server_behind_a_healthy_watchdog() {
+    let changes = async |annotations: &[(&str, &str)], upstream| {
+        let mut desired = annotated(annotations);
+        "team/flask:1".clone_into(&mut desired.spec.image);
+        changes_with(desired, Some("/never"), upstream).await
+    };
+    let never = |_| server(None);
+    assert_eq!(changes(&[], never).await, []);
+    assert_eq!(changes(&[("ready.http.path", "/_/ready")], never).await, []);
+    assert_eq!(
+        changes(&[("ready.http.path", "/own")], never).await[0],
+        (Ready, 0)
+    );
+    let slow = changes(&[], |second| server((second >= 20).then_some(0))).await;
+    assert!(matches!(slow[..], [(Ready, 20..=21)]), "{slow:?}");
+
+    let hangs = |second: u64| server(Some(second.saturating_sub(10)));
+    assert_eq!(changes(&[], hangs).await, [(Ready, 0), (Restarted, 19)]);
+    assert_eq!(
+        changes(&[("health.http.path", "/_/health")], hangs).await,
+        [(Ready, 0)]
+    );
+    let leaves = |second| server((second < 9).then_some(0));
+    assert_eq!(changes(&[], leaves).await, [(Ready, 0), (Restarted, 14)]);
 }
 
 #[tokio::test(start_paused = true)]

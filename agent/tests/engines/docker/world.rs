@@ -89,6 +89,7 @@ pub(crate) fn start(replica: ReplicaId, desired: DesiredReplica) -> Step {
         replica,
         desired: Box::new(desired),
         generation: Generation { epoch: 1, number: 5 },
+        allows_init: true,
     }
 }
 

@@ -105,6 +105,7 @@ impl World {
             replica,
             desired: Box::new(desired),
             generation: Generation::default(),
+            allows_init: true,
         })
         .await
     }

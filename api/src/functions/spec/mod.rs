@@ -8,6 +8,7 @@ mod patch;
 mod probe;
 mod protection;
 mod settings;
+mod timeouts;
 mod triggers;
 
 use std::{
@@ -27,7 +28,7 @@ use crate::{
         source::Runtime,
         templates::{HANDLER_TEMPLATE, check_conventions},
     },
-    gateway::{MAX_TIMEOUT, PUBLIC},
+    gateway::PUBLIC,
     ids::FunctionName,
     nodes::devices::{self, Devices},
     queue::events::EventKind,
@@ -38,6 +39,7 @@ pub use constraint::{Constraint, ConstraintKey};
 pub use error::SpecError;
 pub use patch::FunctionPatch;
 pub use probe::Probe;
+pub use timeouts::{Timeouts, Variables};
 
 /// The annotation that marks a function as a task for pupils, if set to `true`.
 pub const TASK: &str = "bramble.task";
@@ -74,14 +76,6 @@ pub(crate) const SOURCE_MEMORY_LIMIT: &str = "128Mi";
 
 /// The maximum replica count. No bramble can run this many, so a larger number must be a typo.
 pub const MAX_REPLICAS: u32 = 10_000;
-
-/// The default for each of the watchdog's timeouts.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The minimum read and write timeout when `exec_timeout` is above its default. Both timeouts also exceed
-/// `exec_timeout` by at least `TIMEOUT_MARGIN`.
-const MIN_IO_TIMEOUT: Duration = Duration::from_secs(600);
-const TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// The watchdog's environment variables whose values are durations.
 const WATCHDOG_DURATIONS: [&str; 4] = [
@@ -378,6 +372,11 @@ impl FunctionSpec {
         }
     }
 
+    /// Whether the user has set any option of the liveness probe.
+    pub fn configures_liveness(&self) -> bool {
+        Probe::is_configured(&self.annotations, "health")
+    }
+
     /// Returns the limit on concurrent calls per replica. The `bramble.max-inflight` label takes precedence over the
     /// watchdog's `max_inflight` variable.
     pub fn max_inflight(&self) -> Option<u32> {
@@ -401,50 +400,6 @@ impl FunctionSpec {
     pub fn is_public(&self) -> bool {
         let label = self.labels.get(PUBLIC);
         label.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
-    }
-
-    fn duration_variable(&self, name: &str) -> Option<Duration> {
-        self.env.get(name).and_then(|text| duration::parse(text))
-    }
-
-    /// Returns the watchdog's `exec_timeout`, if set, capped at one day. A value of 0 (no limit) also returns one day.
-    pub fn exec_timeout(&self) -> Option<Duration> {
-        let limit = self.duration_variable("exec_timeout")?;
-        Some(if limit.is_zero() {
-            MAX_TIMEOUT
-        } else {
-            limit.min(MAX_TIMEOUT)
-        })
-    }
-
-    /// Returns default variables for the watchdog. The user's own variables override them.
-    ///
-    /// A replica receives no more calls once it is asked to stop, so the watchdog need not wait for traffic to drain.
-    /// If `exec_timeout` is long, the read and write timeouts are raised so that they do not cut calls short.
-    pub fn watchdog_env(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let limit = self.exec_timeout().filter(|limit| *limit > DEFAULT_TIMEOUT);
-        let limit = limit.map(|limit| format!("{}s", (limit + TIMEOUT_MARGIN).max(MIN_IO_TIMEOUT).as_secs()));
-        let timeouts = ["read_timeout", "write_timeout"].into_iter();
-        let timeouts = timeouts.flat_map(move |name| Some((name, limit.clone()?)));
-        [("healthcheck_interval", "1s".to_owned())]
-            .into_iter()
-            .chain(timeouts)
-    }
-
-    /// Returns the grace period for stopping a replica. This is the watchdog's `healthcheck_interval` plus
-    /// `write_timeout`, which both default to 30 s in OpenFaaS. The sum is capped at ten minutes or the call timeout,
-    /// whichever is longer.
-    pub fn stop_grace(&self) -> Duration {
-        let max = Duration::from_secs(600);
-        // Limit the wait for a call without a timeout. The call may never end, and its replica would hold memory that
-        // the function's next version needs.
-        let call = self.exec_timeout().unwrap_or_default();
-        let call = if call < MAX_TIMEOUT { call } else { max };
-        let write = self
-            .duration_variable("write_timeout")
-            .unwrap_or(DEFAULT_TIMEOUT.max(call));
-        let drain = self.duration_variable("healthcheck_interval").unwrap_or(write);
-        (write + drain).min(max.max(call))
     }
 }
 

@@ -78,6 +78,12 @@ impl Probe {
         }
     }
 
+    pub(super) fn is_configured(annotations: &BTreeMap<String, String>, kind: &str) -> bool {
+        let prefix = annotation(kind, "");
+        let mut all = annotations.iter();
+        all.any(|(key, text)| key.starts_with(&prefix) && !text.trim().is_empty())
+    }
+
     /// Validates the probes' numbers and durations, because invalid ones would be silently ignored.
     pub(super) fn check(annotations: &BTreeMap<String, String>) -> Result<(), SpecError> {
         type IsValid = fn(&str) -> bool;

@@ -182,37 +182,6 @@ fn max_inflight_comes_from_the_label_or_watchdog_variable() {
 }
 
 #[test]
-fn watchdog_timeouts_determine_the_shutdown_grace_period() {
-    assert_eq!(check("").unwrap().stop_grace(), Duration::from_secs(60));
-    let spec = check(r#","envVars":{"write_timeout":"5s","healthcheck_interval":"1"}"#).unwrap();
-    assert_eq!(spec.stop_grace(), Duration::from_secs(6));
-}
-
-#[test]
-fn long_exec_timeout_extends_io_timeouts_and_the_grace_period() {
-    let watchdog = |env: &str| {
-        let spec = check(&format!(r#","envVars":{{{env}}}"#)).unwrap();
-        let env: Vec<_> = spec
-            .watchdog_env()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        (env.join(" "), spec.stop_grace().as_secs())
-    };
-    let base = "healthcheck_interval=1s".to_owned();
-    assert_eq!(watchdog(""), (base.clone(), 60));
-    assert_eq!(watchdog(r#""exec_timeout":"20s""#), (base.clone(), 60));
-    let with_timeouts = |seconds: u64| format!("{base} read_timeout={seconds}s write_timeout={seconds}s");
-    assert_eq!(watchdog(r#""exec_timeout":"1m""#), (with_timeouts(600), 120));
-    assert_eq!(watchdog(r#""exec_timeout":"10m""#), (with_timeouts(605), 600));
-    assert_eq!(watchdog(r#""exec_timeout":"2h""#), (with_timeouts(7205), 7200));
-    assert_eq!(
-        watchdog(r#""exec_timeout":"0""#),
-        (with_timeouts(86_405), 600),
-        "no limit"
-    );
-}
-
-#[test]
 fn function_is_public_only_if_labelled() {
     for (labels, is_public) in [
         ("", false),

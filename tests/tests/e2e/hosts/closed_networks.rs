@@ -168,6 +168,7 @@ impl Fixture {
             replica,
             desired: Box::new(desired),
             generation: Generation::default(),
+            allows_init: true,
         })
         .await;
         wait::Wait::up_to(TIMEOUT)

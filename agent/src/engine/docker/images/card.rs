@@ -100,8 +100,8 @@ impl DockerEngine {
             labels: Some(HashMap::from([(labels::NODE.to_owned(), node.to_string())])),
             ..create::confined(&network, gateway, &egress, None, None, &connection.capabilities)
         };
-        self.set_image(connection, &mut body, Runtime::Python.image(), false)
-            .await?;
+        let image = self.find_image(connection, Runtime::Python.image()).await?;
+        self.set_image(&mut body, image, false).await;
         let name = format!("bramble-warm-up-{}", node.tail());
         self.launch(connection, &name, body, None).await?;
         let mut exit = docker.wait_container(&name, None::<WaitContainerOptions>);

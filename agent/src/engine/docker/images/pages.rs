@@ -64,7 +64,7 @@ fn entry_point_paths(image: &ImageInspect) -> Vec<String> {
 }
 
 /// Reads the first bytes of a file in `container`.
-async fn head(docker: &Docker, container: &str, path: &str) -> Option<Vec<u8>> {
+pub(in super::super) async fn head(docker: &Docker, container: &str, path: &str) -> Option<Vec<u8>> {
     let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
     let mut archive = std::pin::pin!(docker.download_from_container(container, Some(options)));
     let mut bytes = Vec::new();

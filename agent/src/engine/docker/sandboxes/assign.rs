@@ -224,7 +224,10 @@ impl DockerEngine {
         folder::Assignment {
             labels: create::labels(self.config.node, &self.config.bramble, labels, spec),
             origins,
-            environment: [host].into_iter().chain(create::env(spec)).collect(),
+            environment: [host]
+                .into_iter()
+                .chain(create::env(spec, spec.timeouts()))
+                .collect(),
         }
     }
 }

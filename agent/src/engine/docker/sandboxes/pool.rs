@@ -195,7 +195,8 @@ impl DockerEngine {
         if let Some(packages) = packages_for_image(image, &self.config.packages_dir) {
             create::mount(&mut body, packages, PACKAGES);
         }
-        self.set_image(connection, &mut body, image, false).await?;
+        let image = self.find_image(connection, image).await?;
+        self.set_image(&mut body, image, false).await;
         Ok(body)
     }
 }
