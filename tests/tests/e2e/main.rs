@@ -19,3 +19,4 @@ mod memory;
 mod portal;
 mod relay;
 mod secrets;
+mod servers;
