@@ -14,9 +14,11 @@
 //! Packets are never delayed or reordered. Use [`crate::sim`] to test that.
 
 mod blocked_start;
+mod drive;
 mod host;
 mod laptop;
 mod machine;
+mod pi;
 pub mod recovery;
 mod resolver;
 
@@ -34,9 +36,11 @@ use serde_json::Value;
 use wait::{Check, Wait};
 
 pub use blocked_start::BlockedStart;
+pub use drive::{BLKIO, Drive};
 pub use host::Host;
 pub use laptop::AddressRecord;
 pub use machine::HOSTNAME;
+pub use pi::Pi;
 pub use resolver::{Resolver, Software};
 
 use crate::inbox::Inbox;

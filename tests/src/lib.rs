@@ -16,7 +16,7 @@
 //! - [`rogue`]: a server that impersonates a bramble
 //! - [`linearizable`]: clients of the key-value store, and a check of their results
 //! - [`loops`], [`plot`]: call loops that trigger autoscaling, and a chart of the result
-//! - [`sections`], [`timing`], [`process_usage`]: helpers for benchmarks
+//! - [`sections`], [`timing`], [`process`], [`process_usage`]: helpers for benchmarks
 //! - [`dashboard`]: the queries of the Grafana dashboard
 //!
 //! Each test may run in a separate process. Use `fixtures::lock` instead of a static `Mutex`, and [`reserved`] instead of a
@@ -41,6 +41,7 @@ pub mod loops;
 pub mod plot;
 pub mod portal;
 pub mod preload;
+pub mod process;
 pub mod process_usage;
 pub mod reserved;
 pub mod rogue;

@@ -6,10 +6,11 @@ use agent::engine::cpu_group::CpuGroup;
 use tempfile::NamedTempFile;
 use tests::{
     capped::{CappedDemo, read_number},
+    process::Background,
     process_usage::ticks,
 };
 
-use crate::{process::Background, table};
+use crate::table;
 
 pub(crate) const MS_PER_TICK: u64 = 10;
 

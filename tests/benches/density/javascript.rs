@@ -11,13 +11,13 @@ use std::{
 use serde_json::json;
 use tests::{
     demo::{Client, wait_for},
+    process::{Background, output},
     reserved::Reserved,
     timing::median,
 };
 
 use crate::{
     options::{self, in_repository},
-    process::{Background, output},
     table::{self, Aim},
 };
 

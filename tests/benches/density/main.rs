@@ -27,7 +27,6 @@ mod load;
 mod mixture;
 mod options;
 mod priority;
-mod process;
 mod regression;
 mod rest;
 mod sorts;

@@ -9,42 +9,47 @@ use std::{
     time::Duration,
 };
 
+use api::Memory;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tests::{demo::wait_for, hosts::Host, process_usage::ticks};
 use transport::NodeKey;
 
-use super::drive::Drive;
-use crate::{
-    bramble::NODE_MEMORY,
-    costs::{MS_PER_TICK, container_cpu_ms},
-    options,
-    process::Background,
-};
+use super::{Drive, Host};
+use crate::{demo::wait_for, process::Background};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
-const CONTAINERD_OPTIONS: &str = "appliance/files/usr/lib/bramble/containerd.toml";
+const CONTAINERD_OPTIONS: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../appliance/files/usr/lib/bramble/containerd.toml"
+);
 
-pub(super) struct Pi {
-    pub(super) drive: Drive,
+/// The card and daemons of one host.
+#[derive(Debug)]
+pub struct Pi {
+    /// The card.
+    pub drive: Drive,
+    /// The name of the control group that holds the containers.
+    pub group: String,
+    /// A limit on the memory of the containers and the node together. It needs cgroup v1.
+    pub memory: Option<Memory>,
     run: TempDir,
-    /// The name of the control group that holds the containers and limits their memory together with the node's.
-    group: String,
     containerd: Option<Background>,
 }
 
 impl Pi {
     /// Mounts a new card. Only hosts that are created afterwards can see it.
-    pub(super) fn new() -> Self {
+    pub fn with_new_card() -> Self {
         Self {
             drive: Drive::mount(),
             run: tempfile::tempdir_in("/dev/shm").expect("/dev/shm is writable"),
-            group: format!("bramble_bench_{}", fastrand::u64(..)),
+            group: format!("bramble_pi_{}", fastrand::u64(..)),
+            memory: None,
             containerd: None,
         }
     }
 
-    pub(super) fn install(&self, host: &mut Host) {
+    /// Makes `host` keep its data on the card.
+    pub fn install(&self, host: &mut Host) {
         fs::create_dir(host.folder().join("docker")).expect("the folder is writable");
         for (link, target) in [
             ("state", self.drive.root.join("bramble")),
@@ -54,13 +59,12 @@ impl Pi {
             fs::create_dir_all(&target).expect("the card is writable");
             symlink(target, host.folder().join(link)).expect("the folder is writable");
         }
-        host.program = options::program();
     }
 
     /// Starts containerd, Docker and the node. As on a card, the node does not wait for Docker.
-    pub(super) fn power_on(&mut self, host: &mut Host) {
+    pub fn power_on(&mut self, host: &mut Host) {
         let socket = self.run.path().join("containerd.sock");
-        let config = options::in_repository(CONTAINERD_OPTIONS);
+        let config = PathBuf::from(CONTAINERD_OPTIONS);
         // Each Pi needs its own root, on the kind of storage that the image chooses.
         let is_in_memory = fs::read_to_string(&config).is_ok_and(|text| text.contains("\nroot = \"/run/"));
         let root = if is_in_memory {
@@ -89,21 +93,17 @@ impl Pi {
             "engine = \"docker\"\ndocker = \"{docker}\"\njoin_key = \"otter paper violet engine\"\n"
         ));
         host.power_on();
+        let Some(limit) = self.memory else { return };
         let memory = Path::new(CGROUPS).join("memory").join(&self.group);
         fs::create_dir_all(&memory)
-            .and_then(|()| {
-                fs::write(
-                    memory.join("memory.limit_in_bytes"),
-                    NODE_MEMORY.bytes().to_string(),
-                )
-            })
+            .and_then(|()| fs::write(memory.join("memory.limit_in_bytes"), limit.bytes().to_string()))
             .and_then(|()| fs::write(memory.join("cgroup.procs"), host.pid().to_string()))
             .expect("control groups are writable");
     }
 
     /// Kills everything and discards the run folders. Unlike with [`Host::cut_power`], Docker does not see its
     /// containers end, so it has to clear them away at its next start.
-    pub(super) fn cut_power(&mut self, host: &mut Host) {
+    pub fn kill(&mut self, host: &mut Host) {
         host.unplug();
         (host.docker, self.containerd) = (None, None);
         self.kill_containers();
@@ -148,13 +148,8 @@ impl Pi {
     }
 
     /// Returns the number of containers that Docker has stored.
-    pub(super) fn containers(&self) -> usize {
+    pub fn containers(&self) -> usize {
         subfolders(&self.drive.root.join("docker/containers")).len()
-    }
-
-    /// Returns the CPU time of the node and its containers.
-    pub(super) fn cpu_ms(&self, host: &Host) -> u64 {
-        ticks(host.pid()) * MS_PER_TICK + container_cpu_ms(&self.group)
     }
 }
 

@@ -1,12 +1,14 @@
-//! Runs the other programs that the benchmark needs.
+//! Runs the other programs that tests and benchmarks need.
 
 use std::process::{Child, Command};
 
 /// A process that is killed on drop.
-pub(crate) struct Background(Child);
+#[derive(Debug)]
+pub struct Background(Child);
 
 impl Background {
-    pub(crate) fn start(command: &mut Command) -> Self {
+    /// Starts `command`, which must exist.
+    pub fn start(command: &mut Command) -> Self {
         Self(
             command
                 .spawn()
@@ -23,7 +25,7 @@ impl Drop for Background {
 }
 
 /// Runs a command that must succeed, and returns its output.
-pub(crate) fn output(command: &mut Command) -> String {
+pub fn output(command: &mut Command) -> String {
     match command.output() {
         Ok(output) if output.status.success() => String::from_utf8_lossy(&output.stdout).trim().to_owned(),
         failure => panic!("{command:?}: {failure:?}"),

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::process::output;
 
 /// Only cgroup v1 can throttle a device for the whole computer, including the kernel's own writes.
-pub(super) const BLKIO: &str = "/sys/fs/cgroup/blkio";
+pub const BLKIO: &str = "/sys/fs/cgroup/blkio";
 
 /// The rates of an old card. A1 cards promise 500 writes a second.
 const LIMITS: [(&str, u32); 2] = [
@@ -21,15 +21,19 @@ const LIMITS: [(&str, u32); 2] = [
     ("blkio.throttle.write_bps_device", 10_000_000),
 ];
 
-pub(super) struct Drive {
-    pub(super) root: PathBuf,
+/// A card, which is unmounted on drop.
+#[derive(Debug)]
+pub struct Drive {
+    /// The mount point.
+    pub root: PathBuf,
     /// The loop device, as `MAJOR:MINOR`.
     device: String,
     _folder: TempDir,
 }
 
 impl Drive {
-    pub(super) fn mount() -> Self {
+    /// Formats and mounts a new card.
+    pub fn mount() -> Self {
         let folder = tempfile::tempdir().expect("a folder can be created");
         let (file, root) = (folder.path().join("card.img"), folder.path().join("card"));
         fs::create_dir(&root).expect("the folder is writable");
@@ -54,18 +58,21 @@ impl Drive {
         }
     }
 
-    pub(super) fn throttle(&self, is_slow: bool) {
+    /// Slows writes down to the rates of an old card, or removes that limit.
+    pub fn throttle(&self, is_slow: bool) {
         for (file, limit) in LIMITS {
             let rule = format!("{} {}", self.device, if is_slow { limit } else { 0 });
             fs::write(Path::new(BLKIO).join(file), rule).expect("the kernel can throttle devices");
         }
     }
 
-    pub(super) fn flush(&self) {
+    /// Writes everything that is pending.
+    pub fn flush(&self) {
         output(Command::new("sync").arg("--file-system").arg(&self.root));
     }
 
-    pub(super) fn written_bytes(&self) -> u64 {
+    /// Returns the number of bytes that have reached the card.
+    pub fn written_bytes(&self) -> u64 {
         let stat =
             fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device)).expect("the device exists");
         let sectors = stat

@@ -1,8 +1,5 @@
 //! Measures a class on three Pis with slow cards, against the same class on a second bramble with unthrottled cards.
 
-mod drive;
-mod pi;
-
 use std::{
     iter,
     path::Path,
@@ -14,15 +11,18 @@ use serde_json::Value;
 use tests::{
     classroom::{change, open_lesson, python},
     demo::Client,
-    hosts::{Host, Lan},
+    hosts::{BLKIO, Host, Lan, Pi},
+    process_usage::ticks,
     timing::percentile,
 };
 
 use crate::{
+    bramble::NODE_MEMORY,
+    costs::{MS_PER_TICK, container_cpu_ms},
+    options,
     rest::{self, Activity},
     table::{self, Aim},
 };
-use pi::Pi;
 
 const PIS: usize = 3;
 const PUPILS: usize = 30;
@@ -35,7 +35,7 @@ const EARLIER_MIB: f64 = 32.0;
 const REFILL_SECONDS: u32 = 16;
 
 pub(crate) fn run() {
-    if !Path::new(drive::BLKIO).exists() {
+    if !Path::new(BLKIO).exists() {
         return table::not_measured("A class on slow cards", "needs the blkio controller of cgroup v1");
     }
     table::heading("Thirty pupils on three unthrottled cards");
@@ -84,7 +84,7 @@ struct Class {
 impl Class {
     /// Starts a lesson in which the teacher has run one program, and waits until the bramble is at rest.
     fn start(is_slow: bool) -> Self {
-        let pis = [(); PIS].map(|()| Pi::new());
+        let pis = [(); PIS].map(|()| Pi::with_new_card());
         let mut lan = Lan::create().expect("network namespaces are available");
         lan.add(PIS, "");
         let mut class = Self {
@@ -93,7 +93,11 @@ impl Class {
             pupils: Vec::new(),
             failures: 0,
         };
-        class.for_each_pi(|pi, host| pi.install(host));
+        class.for_each_pi(|pi, host| {
+            pi.install(host);
+            pi.memory = Some(NODE_MEMORY);
+            host.program = options::program();
+        });
         class.for_each_pi(Pi::power_on);
         let leader = &class.lan.hosts[class.lan.wait_for_controllers(PIS, TIMEOUT)];
         let teacher = leader.client();
@@ -128,7 +132,7 @@ impl Class {
         rest::wait(quiet_seconds, || Activity {
             changes: self.written_bytes(),
             cpu_ms: iter::zip(&self.pis, &self.lan.hosts)
-                .map(|(pi, host)| pi.cpu_ms(host))
+                .map(|(pi, host)| ticks(host.pid()) * MS_PER_TICK + container_cpu_ms(&pi.group))
                 .sum(),
         });
         self.pis.iter().for_each(|pi| pi.drive.flush());
@@ -156,7 +160,7 @@ impl Class {
     fn recover_from_power_cut(&mut self) -> f64 {
         // No node may react to the loss of another.
         self.for_each_pi(|_, host| host.pause(true));
-        self.for_each_pi(Pi::cut_power);
+        self.for_each_pi(Pi::kill);
         let started = Instant::now();
         self.for_each_pi(Pi::power_on);
         self.all_pupils("After a power cut", started, |client, pupil| {
@@ -216,7 +220,7 @@ impl Drop for Class {
     fn drop(&mut self) {
         self.for_each_pi(|pi, host| {
             pi.drive.throttle(false);
-            pi.cut_power(host);
+            pi.kill(host);
         });
     }
 }
