@@ -41,7 +41,14 @@ impl DockerEngine {
         let address = format!("unix://{}/docker.sock", folder.display());
         let log = File::create(folder.join("dockerd.log")).expect("made above");
         let config = folder.join("daemon.json");
-        fs::write(&config, default_options().to_string()).expect("made above");
+        // Only Docker's own image store has storage drivers.
+        let has_driver = extra_args.iter().any(|arg| arg.starts_with("--storage-driver"));
+        let options = if has_driver {
+            CARD_OPTIONS.to_owned()
+        } else {
+            default_options().to_string()
+        };
+        fs::write(&config, options).expect("made above");
         let child = dockerd
             .arg("--config-file")
             .arg(config)

@@ -132,7 +132,7 @@ impl Class {
         rest::wait(quiet_seconds, || Activity {
             changes: self.written_bytes(),
             cpu_ms: iter::zip(&self.pis, &self.lan.hosts)
-                .map(|(pi, host)| ticks(host.pid()) * MS_PER_TICK + container_cpu_ms(&pi.group))
+                .map(|(pi, host)| ticks(host.pid()) * MS_PER_TICK + container_cpu_ms(pi.group()))
                 .sum(),
         });
         self.pis.iter().for_each(|pi| pi.drive.flush());

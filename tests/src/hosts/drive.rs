@@ -1,4 +1,5 @@
-//! A loop-mounted file system that stands for an SD card. It models a card's rate of writes, but not its stalls.
+//! A loop-mounted file system that stands for an SD card. It models a card's rate of writes and the loss of unsynced
+//! ones, but a real card also stalls, and may reorder writes.
 
 use std::{
     fs,
@@ -28,6 +29,8 @@ pub struct Drive {
     pub root: PathBuf,
     /// The loop device, as `MAJOR:MINOR`.
     device: String,
+    /// The file that holds the file system.
+    file: PathBuf,
     _folder: TempDir,
 }
 
@@ -45,24 +48,54 @@ impl Drive {
                 .arg(&file)
                 .arg("4G"),
         );
-        output(
-            Command::new("mount")
-                .args(["-o", "loop,noatime,commit=30"])
-                .args([&file, &root]),
-        );
-        let device = fs::metadata(&root).expect("it is mounted").dev();
         Self {
+            device: mount(&file, &root),
             root,
-            device: format!("{}:{}", major(device), minor(device)),
+            file,
             _folder: folder,
         }
+    }
+
+    /// Loses everything that has not reached the card, and mounts it again. The processes that use it must be stopped
+    /// already, and `kill` must end them. They must not end sooner, because unmounting a container syncs the card.
+    pub fn cut_power(&mut self, kill: impl FnOnce()) {
+        let copy = self.file.with_extension("cut");
+        loop {
+            let before = self.written_bytes();
+            output(
+                Command::new("cp")
+                    .arg("--sparse=always")
+                    .args([&self.file, &copy]),
+            );
+            if self.written_bytes() == before {
+                break;
+            }
+        }
+        self.throttle(false);
+        kill();
+        output(Command::new("umount").arg("--lazy").arg(&self.root));
+        fs::rename(copy, &self.file).expect("the folder is writable");
+        let check = Command::new("e2fsck").arg("-p").arg(&self.file).output();
+        let check = check.expect("e2fsck is installed");
+        // Status 1 means that errors were corrected.
+        assert!(matches!(check.status.code(), Some(0 | 1)), "{check:?}");
+        self.device = mount(&self.file, &self.root);
+    }
+
+    /// Syncs one file, as some program on a Pi usually has just before a cut. That commits the journal, so unsynced files
+    /// are then empty after the cut instead of missing.
+    pub fn commit_journal(&self) {
+        let file = fs::File::create(self.root.join(format!("synced-{}", fastrand::u64(..))));
+        file.and_then(|file| file.sync_all())
+            .expect("the card is writable");
     }
 
     /// Slows writes down to the rates of an old card, or removes that limit.
     pub fn throttle(&self, is_slow: bool) {
         for (file, limit) in LIMITS {
             let rule = format!("{} {}", self.device, if is_slow { limit } else { 0 });
-            fs::write(Path::new(BLKIO).join(file), rule).expect("the kernel can throttle devices");
+            let result = fs::write(Path::new(BLKIO).join(file), rule);
+            assert!(result.is_ok() || !is_slow, "the kernel cannot throttle devices");
         }
     }
 
@@ -81,6 +114,17 @@ impl Drive {
             .and_then(|field| field.parse::<u64>().ok());
         512 * sectors.expect("the kernel counts writes")
     }
+}
+
+/// Mounts `file` with a card's options, and returns its loop device.
+fn mount(file: &Path, root: &Path) -> String {
+    output(
+        Command::new("mount")
+            .args(["-o", "loop,noatime,commit=30"])
+            .args([file, root]),
+    );
+    let device = fs::metadata(root).expect("it is mounted").dev();
+    format!("{}:{}", major(device), minor(device))
 }
 
 impl Drop for Drive {

@@ -114,6 +114,16 @@ impl Machine {
         self.network.try_clone().expect("there are file descriptors left")
     }
 
+    /// Stops every process on this machine, without ending it.
+    pub(super) fn stop_all(&self) {
+        // The second pass finds processes that were started during the first.
+        for _ in 0..2 {
+            for pid in self.processes() {
+                _ = kill_process(pid, Signal::STOP);
+            }
+        }
+    }
+
     /// Kills every process on this machine, as a power cut would.
     pub(super) fn kill_all(&self) {
         let deadline = Instant::now() + KILL_TIMEOUT;

@@ -15,7 +15,10 @@ use tempfile::TempDir;
 use transport::NodeKey;
 
 use super::{Drive, Host};
-use crate::{demo::wait_for, process::Background};
+use crate::{
+    demo::wait_for,
+    process::{Background, output},
+};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 const CONTAINERD_OPTIONS: &str = concat!(
@@ -28,11 +31,16 @@ const CONTAINERD_OPTIONS: &str = concat!(
 pub struct Pi {
     /// The card.
     pub drive: Drive,
-    /// The name of the control group that holds the containers.
-    pub group: String,
     /// A limit on the memory of the containers and the node together. It needs cgroup v1.
     pub memory: Option<Memory>,
+    system: System,
+}
+
+/// The parts of a Pi that do not survive a power cut.
+#[derive(Debug)]
+struct System {
     run: TempDir,
+    group: String,
     containerd: Option<Background>,
 }
 
@@ -41,10 +49,12 @@ impl Pi {
     pub fn with_new_card() -> Self {
         Self {
             drive: Drive::mount(),
-            run: tempfile::tempdir_in("/dev/shm").expect("/dev/shm is writable"),
-            group: format!("bramble_pi_{}", fastrand::u64(..)),
             memory: None,
-            containerd: None,
+            system: System {
+                run: tempfile::tempdir_in("/dev/shm").expect("/dev/shm is writable"),
+                group: format!("bramble_pi_{}", fastrand::u64(..)),
+                containerd: None,
+            },
         }
     }
 
@@ -54,21 +64,22 @@ impl Pi {
         for (link, target) in [
             ("state", self.drive.root.join("bramble")),
             ("docker/data", self.drive.root.join("docker")),
-            ("docker/exec", self.run.path().to_owned()),
+            ("docker/exec", self.system.run.path().to_owned()),
         ] {
             fs::create_dir_all(&target).expect("the card is writable");
             symlink(target, host.folder().join(link)).expect("the folder is writable");
         }
+        self.drive.flush();
     }
 
     /// Starts containerd, Docker and the node. As on a card, the node does not wait for Docker.
     pub fn power_on(&mut self, host: &mut Host) {
-        let socket = self.run.path().join("containerd.sock");
+        let socket = self.system.run.path().join("containerd.sock");
         let config = PathBuf::from(CONTAINERD_OPTIONS);
         // Each Pi needs its own root, on the kind of storage that the image chooses.
         let is_in_memory = fs::read_to_string(&config).is_ok_and(|text| text.contains("\nroot = \"/run/"));
         let root = if is_in_memory {
-            self.run.path()
+            self.system.run.path()
         } else {
             self.drive.root.as_path()
         };
@@ -76,17 +87,17 @@ impl Pi {
         for (option, path) in [
             ("--config", config),
             ("--root", root.join("containerd-root")),
-            ("--state", self.run.path().join("state")),
+            ("--state", self.system.run.path().join("state")),
             ("--address", socket.clone()),
         ] {
             containerd.arg(option).arg(path);
         }
-        self.containerd = Some(host.inside(|| Background::start(containerd.stderr(Stdio::null()))));
+        self.system.containerd = Some(host.inside(|| Background::start(containerd.stderr(Stdio::null()))));
         wait_for("containerd to listen", || socket.exists());
         host.start_docker(&[
             "--storage-driver=overlay2",
             &format!("--containerd={}", socket.display()),
-            &format!("--cgroup-parent=/{}", self.group),
+            &format!("--cgroup-parent=/{}", self.system.group),
         ]);
         let docker = host.docker.as_ref().expect("started above").address();
         host.set_card(&format!(
@@ -94,16 +105,47 @@ impl Pi {
         ));
         host.power_on();
         let Some(limit) = self.memory else { return };
-        let memory = Path::new(CGROUPS).join("memory").join(&self.group);
+        let memory = Path::new(CGROUPS).join("memory").join(&self.system.group);
         fs::create_dir_all(&memory)
             .and_then(|()| fs::write(memory.join("memory.limit_in_bytes"), limit.bytes().to_string()))
             .and_then(|()| fs::write(memory.join("cgroup.procs"), host.pid().to_string()))
             .expect("control groups are writable");
     }
 
-    /// Kills everything and discards the run folders. Unlike with [`Host::cut_power`], Docker does not see its
-    /// containers end, so it has to clear them away at its next start.
+    /// Pulls the plug, so that all unsynced writes are lost. Files that were not synced are left empty.
+    pub fn cut_power(&mut self, host: &mut Host) {
+        host.pause(true);
+        host.machine.stop_all();
+        self.drive.commit_journal();
+        let root = self.drive.root.clone();
+        self.drive.cut_power(|| self.system.kill(host, &root));
+        // The host has its own mounts, which still include the old card.
+        let device = output(Command::new("findmnt").args(["-no", "SOURCE"]).arg(&root));
+        host.run(&format!(
+            "umount --lazy {0} && mount {device} {0}",
+            root.display()
+        ));
+    }
+
+    /// Kills everything and discards the run folders, but loses no writes. Unlike with [`Host::cut_power`], Docker does
+    /// not see its containers end, so it has to clear them away at its next start.
     pub fn kill(&mut self, host: &mut Host) {
+        self.system.kill(host, &self.drive.root);
+    }
+
+    /// Returns the name of the control group that holds the containers.
+    pub fn group(&self) -> &str {
+        &self.system.group
+    }
+
+    /// Returns the number of containers that Docker has stored.
+    pub fn containers(&self) -> usize {
+        subfolders(&self.drive.root.join("docker/containers")).len()
+    }
+}
+
+impl System {
+    fn kill(&mut self, host: &mut Host, card: &Path) {
         host.unplug();
         (host.docker, self.containerd) = (None, None);
         self.kill_containers();
@@ -113,7 +155,7 @@ impl Pi {
             .rev()
             .filter_map(|line| line.split(' ').nth(1))
             .map(Path::new);
-        let folders = [self.run.path(), &self.drive.root.join("docker")].map(Path::to_owned);
+        let folders = [self.run.path(), &card.join("docker")].map(Path::to_owned);
         let stale = points.filter(|point| folders.iter().any(|folder| point.starts_with(folder)));
         _ = Command::new("umount").arg("--lazy").args(stale).output();
         _ = fs::remove_dir_all(&self.run);
@@ -145,11 +187,6 @@ impl Pi {
             }
             sleep(Duration::from_millis(100));
         }
-    }
-
-    /// Returns the number of containers that Docker has stored.
-    pub fn containers(&self) -> usize {
-        subfolders(&self.drive.root.join("docker/containers")).len()
     }
 }
 
