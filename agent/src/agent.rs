@@ -151,7 +151,9 @@ impl Agent {
             sync_outputs.holders.subscribe(),
         );
         let image_store = match &config.engine {
-            EngineConfig::Docker { address } => Some(DockerImageStore::new(address.clone())),
+            EngineConfig::Docker { address } => {
+                Some(DockerImageStore::new(address.clone()).with_state_in(&config.state_dir, &config.root))
+            }
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
         };
         let config = Arc::new(config);

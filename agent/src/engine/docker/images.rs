@@ -1,5 +1,6 @@
 //! Provides the images that replicas need: finds local ones, pulls others, and creates the built-in ones.
 
+pub(super) mod arrivals;
 pub(super) mod build;
 pub(super) mod card;
 mod image_disk;
@@ -43,6 +44,7 @@ use crate::{
     },
 };
 use api::{Platform, ToMessage, functions::source::Runtime, leader::sync::DesiredReplica, message};
+use arrivals::Arrivals;
 use image_disk::ImageDisk;
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
@@ -81,7 +83,7 @@ pub(super) struct Images {
 impl Images {
     pub(super) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
-            builtin: BuiltinImages::new(builtin_dir),
+            builtin: BuiltinImages::new(builtin_dir, image_store.arrivals.clone()),
             image_store,
             sources,
             download_lock: Mutex::new(()),
@@ -189,8 +191,9 @@ impl Images {
             (None, None) => {
                 let best = platforms.first().map(ToString::to_string).unwrap_or_default();
                 let disk = ImageDisk::of(docker).await;
-                let pulling = Box::pin(pull(docker, image, &best, progress));
-                disk.watch(pulling).await.map_err(EngineError::NoRoom)??;
+                let pulling = Box::pin(disk.watch(pull(docker, image, &best, progress)));
+                let pulled = self.image_store.arrivals.receive(docker, pulling).await?;
+                pulled.map_err(EngineError::NoRoom)??;
             }
         }
         Ok(image.clone())
@@ -203,14 +206,16 @@ pub(super) struct BuiltinImages {
     builtin_dir: PathBuf,
     builtins: OnceCell<Arc<Builtins>>,
     programs: Programs,
+    arrivals: Arrivals,
     /// Serialises the creation of built-in images. They are created in one batch. Images that contain a program from
     /// the host are created separately, because many nodes never need them.
     create_lock: Mutex<()>,
 }
 
 impl BuiltinImages {
-    pub(super) fn new(builtin_dir: PathBuf) -> Self {
+    pub(super) fn new(builtin_dir: PathBuf, arrivals: Arrivals) -> Self {
         Self {
+            arrivals,
             builtin_dir,
             builtins: OnceCell::new(),
             programs: Programs::default(),
@@ -278,16 +283,9 @@ impl BuiltinImages {
         };
         info!(bytes = archive.bytes(), "loading the built-in images");
         let docker = docker.clone().with_timeout(LOAD_TIMEOUT);
-        let archive = Arc::new(archive);
-        let mut retries = 0..LOAD_RETRIES;
-        while let Err(error) = load(&docker, archive.clone()).await {
-            // Retry if another node on this Docker daemon is loading the same images. containerd's image store rejects
-            // one of two concurrent loads.
-            let collided = docker_message(&error).is_some_and(|message| message.contains("already exists"));
-            if !collided || retries.next().is_none() {
-                return Err(failed(Box::new(error)));
-            }
-        }
+        let loading = Box::pin(load_with_retries(&docker, Arc::new(archive)));
+        let loaded = self.arrivals.receive(&docker, loading).await?;
+        loaded.map_err(|error| failed(Box::new(error)))?;
         remove_replaced(&docker).await;
         Ok(())
     }
@@ -304,6 +302,19 @@ impl BuiltinImages {
             .cloned()
             .map_err(EngineError::from)
     }
+}
+
+/// Retries if another node on this Docker daemon is loading the same images. containerd's image store rejects one of two
+/// concurrent loads.
+async fn load_with_retries(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
+    let mut retries = 0..LOAD_RETRIES;
+    while let Err(error) = load(docker, archive.clone()).await {
+        let collided = docker_message(&error).is_some_and(|message| message.contains("already exists"));
+        if !collided || retries.next().is_none() {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {

@@ -312,6 +312,7 @@ impl Engine for DockerEngine {
             warnings.extend(gap.as_ref().map(FirewallGap::warning));
             self.networks.lock().await.tolerate(gap);
         }
+        self.config.image_store.arrivals.recover(&docker).await;
         self.remove_foreign_containers(&docker).await?;
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;
         let adopted = self.networks.lock().await.adopt(&docker).await;

@@ -26,7 +26,7 @@ use super::{
     connect, create,
     ending::{KILLED, read_last_output},
     host_firewall::is_listening,
-    images::{BuiltinImages, card::python_binds, inspect},
+    images::{BuiltinImages, arrivals::Arrivals, card::python_binds, inspect},
     labels, network,
     rules::GATEWAY_PORT,
 };
@@ -233,7 +233,7 @@ impl Tester {
             return Ok(());
         }
         let progress: Progress = Arc::new(|_| ());
-        let images = BuiltinImages::new(builtin_dir.to_owned());
+        let images = BuiltinImages::new(builtin_dir.to_owned(), Arrivals::default());
         images
             .ensure(&self.docker, &self.image, self.function, &progress)
             .await

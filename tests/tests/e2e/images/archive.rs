@@ -35,6 +35,19 @@ pub(crate) fn architecture() -> &'static str {
 /// Returns an image whose function responds to every request with `response_body`. The image is enlarged with `padding`
 /// random bytes.
 pub(crate) fn image(name: &str, architecture: &str, response_body: &str, padding: usize) -> Vec<u8> {
+    let layer = program_layer(response_body, padding);
+    pack(name, architecture, vec![layer], &program_settings())
+}
+
+/// Like [`image`], but the padding is a second layer.
+pub(crate) fn two_layers(name: &str, response_body: &str, padding: usize) -> Vec<u8> {
+    let mut second = Builder::new(Vec::new());
+    add_file(&mut second, "zeros", 0o644, &vec![0; padding]);
+    let layers = vec![program_layer(response_body, 0), second];
+    pack(name, architecture(), layers, &program_settings())
+}
+
+fn program_layer(response_body: &str, padding: usize) -> Builder<Vec<u8>> {
     let mut layer = Builder::new(Vec::new());
     add_folder(&mut layer, "tmp/", 0o1777);
     add_folder(&mut layer, "usr/bin/", 0o755);
@@ -47,11 +60,14 @@ pub(crate) fn image(name: &str, architecture: &str, response_body: &str, padding
     let mut bytes = vec![0; padding];
     random.fill(&mut bytes);
     add_file(&mut layer, "ballast", 0o644, &bytes);
-    let settings = serde_json::json!({
+    layer
+}
+
+fn program_settings() -> serde_json::Value {
+    serde_json::json!({
         "Env": ["PATH=/usr/bin", "fprocess=functions cat /says", "mode=serializing"],
         "Entrypoint": ["fwatchdog"],
-    });
-    pack(name, architecture, layer, &settings)
+    })
 }
 
 /// Returns an image that contains `programs` and their shared libraries, copied from this machine.
@@ -66,7 +82,7 @@ pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json
     for path in libraries.chain(programs.iter().copied()).collect::<BTreeSet<_>>() {
         add_file(&mut layer, &path[1..], 0o755, &std::fs::read(path).unwrap());
     }
-    pack(name, architecture(), layer, settings)
+    pack(name, architecture(), vec![layer], settings)
 }
 
 /// Combines archives from [`image`] as containerd's store saves an image with several platforms: `index.json` lists all
@@ -122,20 +138,30 @@ pub(crate) fn multi_platform(name: &str, images: &[Vec<u8>]) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-fn pack(name: &str, architecture: &str, layer: Builder<Vec<u8>>, settings: &serde_json::Value) -> Vec<u8> {
-    let layer = layer.into_inner().unwrap();
-    let diff_id = format!("sha256:{}", hex(&Sha256::digest(&layer)));
+fn pack(
+    name: &str,
+    architecture: &str,
+    layers: Vec<Builder<Vec<u8>>>,
+    settings: &serde_json::Value,
+) -> Vec<u8> {
+    let mut archive = Builder::new(Vec::new());
+    let (mut paths, mut diff_ids) = (Vec::new(), Vec::new());
+    for layer in layers {
+        let (layer, path) = (layer.into_inner().unwrap(), format!("layer{}.tar", paths.len()));
+        add_file(&mut archive, &path, 0o644, &layer);
+        diff_ids.push(format!("sha256:{}", hex(&Sha256::digest(&layer))));
+        paths.push(path);
+    }
+    let history = serde_json::json!({"created": "2026-01-01T00:00:00Z", "created_by": "test"});
     let config = serde_json::json!({
         "architecture": architecture, "os": "linux", "created": "2026-01-01T00:00:00Z",
         "config": settings,
-        "rootfs": {"type": "layers", "diff_ids": [diff_id]},
-        "history": [{"created": "2026-01-01T00:00:00Z", "created_by": "test"}],
+        "rootfs": {"type": "layers", "diff_ids": diff_ids},
+        "history": vec![history; paths.len()],
     })
     .to_string();
     let config_name = format!("{}.json", hex(&Sha256::digest(config.as_bytes())));
-    let manifest = serde_json::json!([{"Config": config_name, "RepoTags": [name], "Layers": ["layer.tar"]}]);
-    let mut archive = Builder::new(Vec::new());
-    add_file(&mut archive, "layer.tar", 0o644, &layer);
+    let manifest = serde_json::json!([{"Config": config_name, "RepoTags": [name], "Layers": paths}]);
     add_file(&mut archive, &config_name, 0o644, config.as_bytes());
     add_file(
         &mut archive,

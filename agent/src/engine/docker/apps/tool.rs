@@ -131,10 +131,9 @@ impl DockerEngine {
             let import = connection
                 .docker
                 .create_image(Some(options), Some(empty_archive), None);
-            import
-                .try_collect::<Vec<_>>()
-                .await
-                .map_err(|error| self.app_error(error))?;
+            let arrivals = &self.config.image_store.arrivals;
+            let imported = arrivals.receive(&connection.docker, import.try_collect::<Vec<_>>());
+            imported.await?.map_err(|error| self.app_error(error))?;
         }
         Ok(HOST_IMAGE.to_owned())
     }

@@ -89,8 +89,13 @@ impl DockerImageBuilder {
             }
         };
         let mut output = Output::default();
+        let build = async {
+            let build = Box::pin(images.build(&docker, request, &mut output, &events));
+            let built = images.image_store.arrivals.receive(&docker, build).await;
+            built.map_err(|error| error.message())?
+        };
         let built = tokio::select! {
-            built = timeout(BUILD_TIMEOUT, images.build(&docker, request, &mut output, &events)) => {
+            built = timeout(BUILD_TIMEOUT, build) => {
                 built.unwrap_or_else(|_| Err(message!("builds.timed-out-on-node", "it took longer than {hours} hours", hours = BUILD_TIMEOUT.as_secs() / 3600)))
             }
             // Docker cancels a build when its connection closes.

@@ -35,6 +35,11 @@ const WARM_UP: [&str; 3] = [
 /// The time limit for [`WARM_UP`], which takes about a second on a Pi 3.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Whether the system under `root` is a card's, whose Docker only Bramble uses.
+pub(super) fn is_card(root: &Path) -> bool {
+    root.join(CARD_UNIT).exists()
+}
+
 /// Whether the system under `root` changes only at a reboot, which also ends all containers.
 pub(super) fn is_immutable(root: &Path) -> bool {
     root.join(RELEASE).exists()
@@ -55,7 +60,7 @@ impl DockerEngine {
     /// On a card, creates the runtimes' images and the usual network. After a failure, the first start that needs them
     /// tries again.
     pub async fn prepare_card(&self) {
-        if self.config.is_virtual || !self.config.root.join(CARD_UNIT).exists() {
+        if self.config.is_virtual || !is_card(&self.config.root) {
             return;
         }
         match self.prepare_runtimes().await {

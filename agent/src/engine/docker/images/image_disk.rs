@@ -3,10 +3,15 @@
 //! A transfer leaves [`CARD_RESERVE`] free. Running apps are stopped only well below that, because their reserve file
 //! counts towards it.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::PathBuf,
+    time::Duration,
+};
 
 use api::{Message, NodeId, apps::sync::CARD_RESERVE, functions::images::space_to_load, message};
-use bollard::{Docker, models::SystemInfo};
+use bollard::{Docker, errors::Error, models::SystemInfo};
 use room::Space;
 use tokio::time::sleep;
 
@@ -19,7 +24,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(25);
 const FLOORS: [u64; 3] = [CARD_RESERVE / 4 * 3, CARD_RESERVE / 4, CARD_RESERVE / 16];
 
 /// The disk that holds the images. A disk that cannot be measured is assumed to have room.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ImageDisk {
     /// The folders that may hold the images. The first one that exists does.
     folders: Vec<PathBuf>,
@@ -28,11 +33,12 @@ pub(super) struct ImageDisk {
 
 impl ImageDisk {
     pub(super) async fn of(docker: &Docker) -> Self {
-        let info = docker.info().await.unwrap_or_default();
-        Self::new(
-            info,
-            &fs::read_to_string("/etc/containerd/config.toml").unwrap_or_default(),
-        )
+        Self::try_of(docker).await.unwrap_or_default()
+    }
+
+    pub(super) async fn try_of(docker: &Docker) -> Result<Self, Error> {
+        let config = fs::read_to_string("/etc/containerd/config.toml").unwrap_or_default();
+        Ok(Self::new(docker.info().await?, &config))
     }
 
     /// With containerd's image store, which is the default since Docker 29, images are outside Docker's data root unless
@@ -63,6 +69,20 @@ impl ImageDisk {
 
     pub(super) fn space(&self) -> Option<Space> {
         self.folders.iter().find_map(|folder| Space::at(folder).ok())
+    }
+
+    /// Writes all pending data to the disk. Does nothing if Docker's folders are on another machine.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        for folder in &self.folders {
+            match File::open(folder) {
+                Ok(folder) => rustix::fs::syncfs(folder)?,
+                // Only root can open the folder, but anyone can sync all disks.
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => rustix::fs::sync(),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     fn free(&self) -> u64 {

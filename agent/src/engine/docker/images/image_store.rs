@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::Path,
     sync::Arc,
     time::Duration,
 };
@@ -23,6 +24,8 @@ use transport::BoxError;
 
 use super::{
     super::client::{connect, docker_message, status},
+    arrivals::Arrivals,
+    card,
     image_disk::ImageDisk,
     image_index::ImageIndex,
     layers,
@@ -47,6 +50,7 @@ const BUFFERED_CHUNKS: usize = 4;
 pub struct DockerImageStore {
     address: Option<String>,
     pub(in super::super) image_index: Arc<ImageIndex>,
+    pub(in super::super) arrivals: Arrivals,
 }
 
 impl DockerImageStore {
@@ -55,7 +59,16 @@ impl DockerImageStore {
         Self {
             address,
             image_index: Arc::default(),
+            arrivals: Arrivals::default(),
         }
+    }
+
+    /// Records running transfers in `state_dir`, so that their images are checked after a power cut. `root` is
+    /// the root of the host's file system.
+    #[must_use]
+    pub fn with_state_in(mut self, state_dir: &Path, root: &Path) -> Self {
+        self.arrivals = Arrivals::new(state_dir, card::is_card(root));
+        self
     }
 
     /// Opens a connection for one transfer.
@@ -108,6 +121,23 @@ impl DockerImageStore {
     /// Loads all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
         let archive = check_archive_magic(archive).await?;
+        let unavailable = |error: EngineError| LoadError::Engine(error.message());
+        let docker = self.docker().await.map_err(unavailable)?;
+        let disk = ImageDisk::of(&docker).await;
+        disk.check_load(length.unwrap_or(0)).map_err(LoadError::NoSpace)?;
+        let loading = Box::pin(self.load_named(&docker, &disk, archive));
+        self.arrivals
+            .receive(&docker, loading)
+            .await
+            .map_err(unavailable)?
+    }
+
+    async fn load_named(
+        &self,
+        docker: &Docker,
+        disk: &ImageDisk,
+        archive: Bytestream,
+    ) -> Result<Loaded, LoadError> {
         let engine = |error: Error| {
             LoadError::Engine(message!(
                 "images.load-rejected",
@@ -115,18 +145,12 @@ impl DockerImageStore {
                 error
             ))
         };
-        let docker = self
-            .docker()
-            .await
-            .map_err(|error| LoadError::Engine(error.message()))?;
-        let disk = ImageDisk::of(&docker).await;
-        disk.check_load(length.unwrap_or(0)).map_err(LoadError::NoSpace)?;
-        let before = self.image_index.list(&docker).await.map_err(engine)?;
-        let loaded = disk.watch(Box::pin(self.load(&docker, archive))).await;
+        let before = self.image_index.list(docker).await.map_err(engine)?;
+        let loaded = disk.watch(Box::pin(self.load(docker, archive))).await;
         let lines = loaded.map_err(LoadError::NoSpace)?.map_err(load_failed)?;
         let (names, ids) = parse_load_output(&lines);
         if let Some(name) = names.iter().find(|name| built_in(name).is_some()) {
-            _ = untag(&docker, name).await;
+            _ = untag(docker, name).await;
             return Err(LoadError::Archive(message!(
                 "images.load-built-in-name",
                 "the name {name} is reserved for a built-in function; give the image another name",
@@ -137,7 +161,7 @@ impl DockerImageStore {
             for id in ids {
                 // Removing an id also removes its name, so keep an image that the node already had.
                 if before.iter().all(|image| image.id != id) {
-                    _ = untag(&docker, &id).await;
+                    _ = untag(docker, &id).await;
                 }
             }
             return Err(LoadError::Archive(message!(
@@ -145,7 +169,7 @@ impl DockerImageStore {
                 "the image in the archive has no name; save it by name with `docker save NAME:TAG -o FILE`"
             )));
         }
-        let images = self.protect(&docker, &before, names).await.map_err(engine)?;
+        let images = self.protect(docker, &before, names).await.map_err(engine)?;
         Ok(Loaded { images })
     }
 

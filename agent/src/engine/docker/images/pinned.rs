@@ -64,7 +64,10 @@ impl Images {
                 let _guard = self.download_lock.lock().await;
                 match self.find(docker, &need, requested).await? {
                     Some(held) => held,
-                    None => self.download(docker, &need, requested, progress).await?,
+                    None => {
+                        let download = Box::pin(self.download(docker, &need, requested, progress));
+                        self.image_store.arrivals.receive(docker, download).await??
+                    }
                 }
             }
         };
