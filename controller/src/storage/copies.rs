@@ -46,8 +46,18 @@ impl Storage {
         if let Some(file) = self.store.open(sha256).await {
             return Some(file);
         }
-        self.obtain(sha256).await;
+        self.fetch(sha256).await;
         self.store.open(sha256).await
+    }
+
+    /// Copies a file from the first controller that has it intact, in place of any copy here.
+    pub(super) async fn fetch(&self, sha256: &str) -> bool {
+        for peer in self.other_controllers() {
+            if self.copy_from(peer, sha256).await.is_some() {
+                return true;
+            }
+        }
+        false
     }
 
     fn other_controllers(&self) -> Vec<Peer> {
@@ -134,15 +144,7 @@ impl Folder for Storage {
     }
 
     async fn obtain(&self, sha256: &str) -> bool {
-        if self.store.has(sha256) {
-            return true;
-        }
-        for peer in self.other_controllers() {
-            if self.copy_from(peer, sha256).await.is_some() {
-                return true;
-            }
-        }
-        false
+        self.store.has(sha256) || self.fetch(sha256).await
     }
 
     fn report_lost(&self, names: &Names) {

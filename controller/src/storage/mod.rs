@@ -3,6 +3,7 @@
 mod copies;
 mod data;
 mod packages;
+mod scrub;
 mod store;
 
 use std::{path::Path, sync::Arc};
@@ -82,7 +83,7 @@ impl Storage {
         ]
     }
 
-    /// Synchronises this controller's wheels and data files until `stop` is cancelled. On the leader, also adds missing
+    /// Synchronises and checks this controller's wheels and data files until `stop` is cancelled. On the leader, also adds missing
     /// wheels to the package locks, and deletes expired earlier files.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
@@ -92,6 +93,7 @@ impl Storage {
         let all = async {
             tokio::join!(
                 Box::pin(mirror::run(&self.bramble, self)),
+                Box::pin(scrub::run(self)),
                 Box::pin(completer),
                 Box::pin(expirer)
             )

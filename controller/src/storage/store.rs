@@ -22,6 +22,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http::StatusCode;
 use parking_lot::Mutex;
+use rustix::fs::{Advice, fadvise};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use tempfile::{NamedTempFile, TempDir, TempPath};
@@ -29,7 +30,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     process::Command,
     task::spawn_blocking,
-    time::timeout,
+    time::{sleep, timeout},
 };
 use tracing::warn;
 
@@ -52,6 +53,16 @@ pub(super) struct Store {
     changed: Arc<AtomicBool>,
     /// The files passed to `renew` since the last check. Their grace period before deletion starts again.
     renewed: Arc<Mutex<BTreeSet<String>>>,
+}
+
+/// The result of checking a stored file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    Intact,
+    Damaged,
+    /// Reading failed, perhaps only this time.
+    Unreadable,
+    Absent,
 }
 
 /// A file that is being received.
@@ -187,18 +198,48 @@ impl Store {
 
     /// Opens a wheel after verifying it. A damaged copy is removed, so that it is fetched again.
     pub(super) async fn open(&self, sha256: &str) -> Option<tokio::fs::File> {
-        let path = self.path(sha256);
-        let mut file = tokio::fs::File::open(&path).await.ok()?;
+        match self.examine(sha256, None).await {
+            Condition::Intact => tokio::fs::File::open(self.path(sha256)).await.ok(),
+            Condition::Damaged => {
+                warn!(sha256, "a stored file is damaged; fetching it again");
+                self.remove(vec![sha256.to_owned()]).await;
+                None
+            }
+            Condition::Unreadable | Condition::Absent => None,
+        }
+    }
+
+    /// Compares a file with its hash. With a `pause` after each chunk, it reads the card itself instead of the kernel's
+    /// cache, and leaves nothing in that cache.
+    pub(super) async fn examine(&self, sha256: &str, pause: Option<Duration>) -> Condition {
+        let mut file = match tokio::fs::File::open(self.path(sha256)).await {
+            Ok(file) => file,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Condition::Absent,
+            Err(_) => return Condition::Unreadable,
+        };
+        let bypass_cache = |file: &tokio::fs::File| {
+            if pause.is_some() {
+                _ = fadvise(file, 0, None, Advice::DontNeed);
+            }
+        };
+        bypass_cache(&file);
         let (mut hasher, mut chunk) = (Sha256::new(), vec![0; 64 << 10]);
-        while let Ok(length @ 1..) = file.read(&mut chunk).await {
-            hasher.update(&chunk[..length]);
+        loop {
+            match file.read(&mut chunk).await {
+                Ok(0) => break,
+                Ok(length) => hasher.update(&chunk[..length]),
+                Err(_) => return Condition::Unreadable,
+            }
+            if let Some(pause) = pause {
+                sleep(pause).await;
+            }
         }
-        if hex(&hasher.finalize()) != sha256 {
-            warn!(sha256, "a stored file is damaged; fetching it again");
-            self.remove(vec![sha256.to_owned()]).await;
-            return None;
+        bypass_cache(&file);
+        if hex(&hasher.finalize()) == sha256 {
+            Condition::Intact
+        } else {
+            Condition::Damaged
         }
-        tokio::fs::File::open(path).await.ok()
     }
 
     /// Returns the names of all files and folders, including temporary ones.

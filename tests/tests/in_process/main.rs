@@ -18,6 +18,7 @@ mod cards;
 mod clocks;
 mod connectors;
 mod counts;
+mod damaged_files;
 mod data_files;
 mod deploying;
 mod doctor;
