@@ -45,6 +45,7 @@ kinds! {
     CardErrors "card-errors",
     CardWorn "card-worn",
     CardStalls "card-stalls",
+    ChangesLost "changes-lost",
     ControllerBehind "controller-behind",
     ControllerDamaged "controller-damaged",
     ControllerLost "controller-lost",

@@ -143,6 +143,14 @@ impl Controller {
         self.bramble().raft.is_card_stalled()
     }
 
+    /// If this controller's log had lost its end at start-up, returns the local time after which changes may be missing.
+    pub fn lost_changes_since(&self) -> Option<String> {
+        let since = self.features.problems.lost_changes.since?;
+        let zone = self.bramble().clock.local(&self.state()).time_zone().clone();
+        let since = jiff::Timestamp::from_millisecond(since.millis().try_into().ok()?).ok()?;
+        Some(since.to_zoned(zone).strftime("%Y-%m-%d %H:%M %Z").to_string())
+    }
+
     /// Explains why changes are impossible, if the bramble has lost its quorum.
     pub fn standstill(&self) -> Option<Message> {
         let detected = self.bramble().standstill.current();

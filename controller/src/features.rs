@@ -57,7 +57,7 @@ pub(crate) struct Features {
     lessons: Lessons,
     storage: Storage,
     names: Names,
-    problems: Problems,
+    pub(crate) problems: Problems,
     runs: Runs,
     protection: Protection,
     settings: Settings,

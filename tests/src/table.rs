@@ -294,12 +294,7 @@ impl Pi {
 
     /// Zeroes the newest Raft log segment from the first occurrence of `text`, like a card that loses synced writes.
     pub fn lose_log_from(&self, text: &str) {
-        let last = last_log(&self.folder.join("state/raft"));
-        let mut log = fs::read(&last).unwrap();
-        let text = text.as_bytes();
-        let lost = log.windows(text.len()).position(|bytes| bytes == text);
-        log[lost.expect("the log contains the text")..].fill(0);
-        fs::write(last, log).unwrap();
+        lose_log_from(&self.folder.join("state/raft"), text);
     }
 
     /// Edits the Pi's `bramble.toml`.
@@ -308,6 +303,16 @@ impl Pi {
         let card = fs::read_to_string(&file).unwrap();
         fs::write(&file, change(card)).unwrap();
     }
+}
+
+/// Zeroes the newest log segment in `raft` from the first occurrence of `text`.
+pub(crate) fn lose_log_from(raft: &Path, text: &str) {
+    let last = last_log(raft);
+    let mut log = fs::read(&last).unwrap();
+    let text = text.as_bytes();
+    let lost = log.windows(text.len()).position(|bytes| bytes == text);
+    log[lost.expect("the log contains the text")..].fill(0);
+    fs::write(last, log).unwrap();
 }
 
 /// Returns the newest log segment in the folder `raft`.

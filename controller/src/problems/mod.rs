@@ -7,6 +7,7 @@
 
 mod delivery;
 mod http;
+mod lost_changes;
 mod outage;
 mod payload;
 mod send;
@@ -43,6 +44,7 @@ pub(crate) struct Problems {
     bulk: Client,
     /// The file that stores an outage's details until a leader has recorded the outage.
     outage_file: PathBuf,
+    pub(crate) lost_changes: lost_changes::LostChanges,
     local: Arc<Mutex<Local>>,
 }
 
@@ -63,6 +65,7 @@ impl Problems {
             bulk: bulk.clone(),
             // Keep this file outside the Raft log's folder, because a recovery replaces that folder.
             outage_file: log_dir.with_extension("outage"),
+            lost_changes: lost_changes::LostChanges::check(bramble, log_dir),
             local: Arc::default(),
         }
     }
@@ -83,6 +86,7 @@ impl Problems {
             Box::pin(stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Watch(self)))),
             Box::pin(delivery::run(self, stop)),
             Box::pin(outage::run(self, stop)),
+            Box::pin(self.lost_changes.run(&self.bramble, stop)),
         );
     }
 

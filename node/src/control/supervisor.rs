@@ -274,7 +274,7 @@ impl ControllerSupervisor {
                     }
                     (Some(_), true) => Some(warnings::fetching_copy()),
                     (Some(_), false) if started.elapsed() < RESTART_DELAY => return false,
-                    _ => None,
+                    _ => controller.lost_changes_since().map(warnings::changes_lost),
                 };
                 std::mem::replace(warning, current.clone()) != current
             });

@@ -1,4 +1,4 @@
-//! Builds the warnings that explain why this node's controller is not running.
+//! Builds the warnings that explain why this node's controller is not running, or has lost data.
 
 use std::path::Path;
 
@@ -81,6 +81,24 @@ pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
              for this one. If no Pi has a copy, reflash the card \
              and restore a backup in the portal or with `bramble restore`. The damaged data is in {path}.",
             path = directory.display()
+        ),
+    )
+}
+
+/// The only voting controller has lost the end of its log, and with it the changes after `time`.
+pub(crate) fn changes_lost(time: String) -> Warning {
+    warning(
+        "changes-lost",
+        Severity::Serious,
+        message!(
+            "nodes.changes-lost",
+            "This Pi's card has lost data. Changes made between {time} and this Pi's last start may be missing.",
+            time
+        ),
+        message!(
+            "nodes.changes-lost-fix",
+            "Repeat those changes, and check that removed users, tokens and functions have not returned. Then restart \
+             this Pi to clear the warning. Download a backup and replace the card soon."
         ),
     )
 }

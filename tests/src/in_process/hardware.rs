@@ -101,6 +101,11 @@ impl Nodes {
         damage_log(&self.nodes[node].folder.join("raft"));
     }
 
+    /// Zeroes a node's Raft log from the first occurrence of `text`, like a card that loses synced writes.
+    pub fn lose_log_from(&self, node: usize, text: &str) {
+        crate::table::lose_log_from(&self.nodes[node].folder.join("raft"), text);
+    }
+
     /// Flips a bit of each file in a folder of a node's card.
     pub fn damage_files(&self, node: usize, folder: &str) {
         for entry in fs::read_dir(self.nodes[node].folder.join(folder)).unwrap() {

@@ -23,7 +23,8 @@ use crate::{
 const NO_SPARE: &str = ProblemKind::NoSpareController.as_str();
 
 /// The problems that suggest a failing card.
-const CARD_FAULTS: [ProblemKind; 7] = [
+const CARD_FAULTS: [ProblemKind; 8] = [
+    ProblemKind::ChangesLost,
     ProblemKind::CardReadOnly,
     ProblemKind::RootReadOnly,
     ProblemKind::CardErrors,
@@ -196,6 +197,9 @@ fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) ->
             "The card of {node} has become read-only",
             node
         ),
+        Some(ProblemKind::ChangesLost) => {
+            message!("problems.changes-lost", "{node} has lost recent changes", node)
+        }
         Some(ProblemKind::GatewayBlocked) => message!(
             "problems.gateway-blocked",
             "Functions on {node} cannot reach the gateway",

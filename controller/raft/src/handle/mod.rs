@@ -333,6 +333,11 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.log.is_behind()
     }
 
+    /// Returns how far this member's log reaches.
+    pub fn extent(&self) -> crate::log::LogExtent {
+        self.inner.log.extent()
+    }
+
     /// Returns whether a write has been running for so long that the SD card may be failing. The other controllers can
     /// still commit changes in the meantime.
     pub fn is_card_stalled(&self) -> bool {

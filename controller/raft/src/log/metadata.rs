@@ -10,6 +10,15 @@ use openraft::{
 
 use super::record::{Begin, Record};
 
+/// How far a log reaches, as indexes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogExtent {
+    /// The last entry.
+    pub last: u64,
+    /// The last entry known to be committed.
+    pub committed: u64,
+}
+
 /// The log's state, apart from its entries.
 #[derive(Clone, Debug)]
 pub struct LogMetadata<C: RaftTypeConfig> {

@@ -23,7 +23,7 @@ mod writer;
 
 pub use disk::{Disk, DiskFile, RealDisk};
 pub use error::StoreError;
-pub use metadata::LogMetadata;
+pub use metadata::{LogExtent, LogMetadata};
 pub use record::{Batch, Begin, Record};
 pub(crate) use recover::read_metadata;
 pub use recover::{Recovered, TornWrite};

@@ -23,7 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::{
     disk::Disk,
     error::StoreError,
-    metadata::LogMetadata,
+    metadata::{LogExtent, LogMetadata},
     record::Record,
     recover::{Recovered, TornWrite},
     wal::Wal,
@@ -163,6 +163,16 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// Whether this log replaced an earlier one, and still lacks entries that the node had acknowledged there.
     pub fn is_behind(&self) -> bool {
         self.contents().metadata.is_behind()
+    }
+
+    /// Returns the indexes of the last entry and of the last committed one.
+    pub fn extent(&self) -> LogExtent {
+        let contents = self.contents();
+        let index = |id: &Option<LogIdOf<C>>| id.as_ref().map_or(0, |id| id.index);
+        LogExtent {
+            last: index(&contents.metadata.last),
+            committed: index(&contents.committed),
+        }
     }
 
     /// Returns how long the current write has been running.

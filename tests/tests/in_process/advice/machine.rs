@@ -37,6 +37,27 @@ pub(super) fn weak_power_supply(row: Row) -> Cleared {
     )
 }
 
+pub(super) fn lost_end_of_log(row: Row) -> Cleared {
+    let mut owner = start(row, 1);
+    let secret = serde_json::json!({"name": "forgotten", "value": "x"});
+    owner.pis.change(0, "POST", "/system/secrets", &secret);
+    owner.pis.advance(std::time::Duration::from_secs(2));
+    owner.pis.unplug(0);
+    owner.pis.lose_log_from(0, "forgotten");
+    owner.pis.power_on(0);
+    owner.pis.advance(std::time::Duration::from_secs(5));
+    // The warning outlives a second power cut.
+    owner.pis.unplug(0);
+    owner.pis.power_on(0);
+    let problem = owner.sees_problem();
+    assert!(
+        problem.to_string().contains("Changes made between 2"),
+        "{problem}"
+    );
+    restart(&mut owner, &problem);
+    owner.sees_it_clear()
+}
+
 pub(super) fn overheating(row: Row) -> Cleared {
     fixed_at_once(row, TEMPERATURE, "101000", "50000")
 }
