@@ -86,6 +86,9 @@ impl Unavailable {
 pub struct Footer {
     /// The apps that cannot be restored from this backup.
     pub missing_apps: Vec<String>,
+    /// Whether data files or wheels are missing from the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_files: bool,
 }
 
 impl Versioned for Footer {
@@ -168,6 +171,9 @@ pub struct StickReport {
     /// The apps that cannot be restored from the new backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_apps: Vec<String>,
+    /// Whether data files or wheels are missing from the new backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_files: bool,
 }
 
 impl Versioned for StickReport {
@@ -205,6 +211,7 @@ mod tests {
     fn a_footer_has_room_for_every_app() {
         let footer = Footer {
             missing_apps: vec!["a".repeat(63); crate::apps::MAX_APPS],
+            lacks_files: true,
         };
         assert_eq!(decode::<Footer>(&footer.padded()).unwrap(), footer);
     }

@@ -11,13 +11,15 @@ use std::{
 use api::{
     backup::EXTENSION,
     v1::{
-        BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup, NewBackup, SKIPPED_APPS_HEADER,
+        BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, INCOMPLETE_HEADER, LastBackup, NewBackup,
+        SKIPPED_APPS_HEADER,
     },
 };
 use clap::{Args, ValueEnum};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use percent_encoding::percent_decode;
 use tempfile::NamedTempFile;
 
 use super::{
@@ -224,16 +226,27 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         exclude_volumes: args.exclude,
         all_volumes: args.all_volumes,
     };
-    download(&api, &request, path, out).await.map(drop)
+    if download(&api, &request, path, out).await?.lacks_files {
+        return Err(Failure::failed("the backup was saved, but it is incomplete"));
+    }
+    Ok(())
 }
 
-/// Saves a backup to a file or into a folder. Returns the apps whose data it lacks, in whole or in part.
+/// What a saved backup lacks.
+pub(crate) struct Omissions {
+    /// The apps whose data is missing, in whole or in part.
+    pub(crate) apps: Vec<String>,
+    /// Whether data files or wheels could not be read.
+    lacks_files: bool,
+}
+
+/// Saves a backup to a file or into a folder. One that lacks files never replaces an existing file.
 pub(crate) async fn download(
     api: &Api,
     request: &NewBackup,
     path: PathBuf,
     out: &Out,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Omissions, Failure> {
     let body = serde_json::to_vec(request).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
@@ -255,8 +268,15 @@ pub(crate) async fn download(
     };
     let skipped = response.headers().get(SKIPPED_APPS_HEADER).cloned();
     let excluded = response.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
-    let (path, length) = save(response, &path, !is_folder, out).await?;
+    let incomplete = response.headers().get(INCOMPLETE_HEADER).cloned();
+    let (path, length) = save(response, &path, !is_folder && incomplete.is_none(), out).await?;
     out.line(format!("Saved: {} ({}).", path.display(), human::bytes(length)))?;
+    if let Some(warning) = &incomplete {
+        out.note(format!(
+            "Warning: {}",
+            percent_decode(warning.as_bytes()).decode_utf8_lossy()
+        ));
+    }
     if let Some(apps) = skipped.as_ref().and_then(|apps| apps.to_str().ok()) {
         out.note(format!(
             "Warning: these apps cannot be restored from this backup: {apps}."
@@ -272,10 +292,11 @@ pub(crate) async fn download(
         .chain(&excluded)
         .filter_map(|list| list.to_str().ok());
     let items = lists.flat_map(|list| list.split(','));
-    Ok(items
-        .filter_map(|item| item.trim().split('/').next())
-        .map(str::to_owned)
-        .collect())
+    let apps = items.filter_map(|item| item.trim().split('/').next());
+    Ok(Omissions {
+        apps: apps.map(str::to_owned).collect(),
+        lacks_files: incomplete.is_some(),
+    })
 }
 
 /// Returns the file name that the bramble suggests.

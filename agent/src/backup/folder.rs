@@ -18,7 +18,7 @@ use super::{
     rotation::{Slot, Stored, surplus},
 };
 
-/// The suffix of the extra file that is saved next to a backup if some apps are missing from it. The file contains the
+/// The suffix of the extra file that is saved next to a backup if apps or files are missing from it. The file contains the
 /// backup's [`Footer`].
 const MISSING_APPS_SUFFIX: &str = ".missing-apps.json";
 
@@ -31,6 +31,7 @@ pub(super) struct Latest {
     /// Whether the backup has just been saved.
     pub(super) is_new: bool,
     pub(super) missing_apps: Vec<String>,
+    pub(super) lacks_files: bool,
 }
 
 /// Returns the names of the files in `folder`.
@@ -64,8 +65,7 @@ fn stored(folder: &Path, slot: Slot) -> Stored {
         Ok(bytes) => decode(&bytes).ok(),
         Err(error) => (error.kind() == io::ErrorKind::NotFound).then(Footer::default),
     };
-    let missing_apps = footer.map(|footer| footer.missing_apps);
-    Stored { slot, missing_apps }
+    Stored { slot, footer }
 }
 
 /// Removes files left by an interrupted save, and returns this bramble's backups sorted by date. `today` is the
@@ -110,7 +110,7 @@ fn write(
 }
 
 /// Writes the backup from `chunks` to a new file, and removes the backups that are no longer needed. Writes nothing if
-/// the latest backup has the same content.
+/// the latest backup is complete and has the same content.
 pub(super) fn save(
     folder: &Path,
     header: Header,
@@ -121,21 +121,23 @@ pub(super) fn save(
     order::sort(folder, &header.name, &mut earlier);
     if let Some(slot) = earlier.last()
         && let Some(last) = read_header(folder, slot).filter(|last| last.content == header.content)
+        && stored(folder, slot.clone()).footer == Some(Footer::default())
     {
         return Ok(Latest {
             name: slot.name(),
             header: last,
             is_new: false,
             missing_apps: Vec::new(),
+            lacks_files: false,
         });
     }
     let (slot, mut footer) = (Slot::next(&earlier, &header.name), Footer::default());
     replace(&path(folder, &slot, EXTENSION), 0o600, |file| {
         footer = write(file, chunks, has_footer)?;
-        if footer.missing_apps.is_empty() {
+        if footer == Footer::default() {
             return Ok(());
         }
-        // Write the list of missing apps first, because without it the backup would look complete.
+        // Write the footer first, because without it the backup would look complete.
         replace(&path(folder, &slot, MISSING_APPS_SUFFIX), 0o600, |list| {
             list.write_all(&encode(&footer))
         })
@@ -162,6 +164,7 @@ pub(super) fn save(
         header,
         is_new: true,
         missing_apps: footer.missing_apps,
+        lacks_files: footer.lacks_files,
     })
 }
 

@@ -126,7 +126,11 @@ impl StickState {
             .as_ref()
             .is_none_or(|before| before.name != latest.header.name);
         self.wants_retry = is_first && !latest.missing_apps.is_empty();
-        self.latest = Some(latest.header.clone());
+        let header = self.latest.insert(latest.header.clone());
+        if latest.lacks_files {
+            // The files may be readable tomorrow, even if nothing changes.
+            header.content.clear();
+        }
     }
 
     /// Records that a backup is impossible, and returns whether to report it now.
@@ -358,7 +362,7 @@ impl Sticks {
         match outcome {
             Ok(latest) => {
                 (report.name, report.saved) = (latest.name, latest.is_new);
-                report.missing_apps = latest.missing_apps;
+                (report.missing_apps, report.lacks_files) = (latest.missing_apps, latest.lacks_files);
             }
             Err(problem) => report.problem = Some(problem),
         }
@@ -446,6 +450,7 @@ mod tests {
                 header: Header::from_age(day, head.as_bytes()).unwrap(),
                 is_new: true,
                 missing_apps: vec!["shop".to_owned()],
+                lacks_files: false,
             });
             stick.unavailable(start)
         };

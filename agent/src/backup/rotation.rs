@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use api::backup::Footer;
+
 /// The number of days whose first backup is kept. Days without a backup do not count.
 const RETAINED_DAYS: usize = 7;
 
@@ -69,14 +71,14 @@ impl Slot {
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) slot: Slot,
-    /// The apps missing from the backup, or `None` if that list is unreadable.
-    pub(super) missing_apps: Option<Vec<String>>,
+    /// What is missing from the backup, or `None` if that record is unreadable.
+    pub(super) footer: Option<Footer>,
 }
 
 /// Returns the backups that are no longer needed. `backups` must be ordered from oldest to newest.
 ///
 /// The last backup that contains an app is kept while any backup in the normal rotation lists that app as missing. It
-/// is therefore still there after the user removes the app in order to restore it.
+/// is therefore still there after the user removes the app in order to restore it. So is the last backup with all files.
 pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
     let (mut days, mut others, mut regular) = (BTreeSet::new(), 0, Vec::new());
     for (index, Stored { slot, .. }) in backups.iter().enumerate().rev() {
@@ -91,14 +93,18 @@ pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
     }
     let mut retained = BTreeSet::from_iter(regular.iter().copied());
     for index in regular {
-        for app in backups[index].missing_apps.iter().flatten() {
-            let has_app = |older: &Stored| {
-                older
-                    .missing_apps
-                    .as_ref()
-                    .is_some_and(|apps| !apps.contains(app))
-            };
-            retained.extend(backups[..index].iter().rposition(has_app));
+        let Some(footer) = &backups[index].footer else {
+            continue;
+        };
+        let last_with = |has: &dyn Fn(&Footer) -> bool| {
+            let mut older = backups[..index].iter();
+            older.rposition(|older| older.footer.as_ref().is_some_and(has))
+        };
+        for app in &footer.missing_apps {
+            retained.extend(last_with(&|older| !older.missing_apps.contains(app)));
+        }
+        if footer.lacks_files {
+            retained.extend(last_with(&|older| !older.lacks_files));
         }
     }
     let surplus = backups

@@ -16,6 +16,9 @@ pub const SKIPPED_APPS_HEADER: &str = "x-bramble-skipped-apps";
 /// The response header with a comma-separated list of the volumes excluded from a backup, each as `APP/VOLUME`.
 pub const EXCLUDED_VOLUMES_HEADER: &str = "x-bramble-excluded-volumes";
 
+/// The response header of a backup that lacks data files or wheels. It holds a percent-encoded sentence that names them.
+pub const INCOMPLETE_HEADER: &str = "x-bramble-incomplete";
+
 /// Body of POST `/api/v1/backup` and `/api/v1/backup/downloads`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -53,6 +56,9 @@ pub struct BackupDownload {
     /// The volumes that the backup excludes, as `APP/VOLUME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_volumes: Vec<String>,
+    /// Warnings about files that the backup lacks, as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::Reason>,
 }
 
 /// Response to POST `/api/v1/restore` and `/api/v1/restore/apps/{name}`.
@@ -79,7 +85,7 @@ pub struct Restored {
     /// The volumes that were restored empty because the backup excludes them, as `APP/VOLUME`. Their apps are stopped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub empty_volumes: Vec<String>,
-    /// Warnings about the restored apps and pupils, as sentences.
+    /// Warnings about the restored apps and pupils, and about missing files, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::Reason>,
 }

@@ -703,10 +703,17 @@ fn backup_messages_match_their_golden_files() {
         saved: true,
         problem: None,
         missing_apps: Vec::new(),
+        lacks_files: false,
     };
     matches_golden("stick-report", &report);
     let missing_apps = vec!["shop".to_owned()];
-    matches_golden("backup-footer", &Footer { missing_apps });
+    matches_golden(
+        "backup-footer",
+        &Footer {
+            missing_apps,
+            lacks_files: false,
+        },
+    );
 }
 
 #[test]

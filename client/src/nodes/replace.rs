@@ -209,7 +209,7 @@ async fn back_up(
         exclude_volumes: Vec::new(),
         all_volumes: false,
     };
-    let incomplete = download(api, &request, folder, out).await?;
+    let incomplete = download(api, &request, folder, out).await?.apps;
     let mut stuck = current
         .apps
         .iter()

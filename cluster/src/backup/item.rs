@@ -1,7 +1,7 @@
 //! The items that a backup consists of, and their stored form.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fmt,
     sync::{Arc, LazyLock},
 };
@@ -177,17 +177,24 @@ impl fmt::Display for Item {
 }
 
 impl Item {
-    /// Returns the SHA-256 of the stored files that a backup must contain for this item.
-    pub fn files(&self) -> Vec<String> {
+    /// Returns the hashes of the stored files that the item needs, each with a name for users.
+    pub fn files(&self) -> Vec<(String, Message)> {
         match self {
-            Self::Wheel { sha256, .. } => vec![sha256.clone()],
+            Self::Wheel { sha256, wheel } => vec![(sha256.clone(), wheel.file.clone().into())],
             Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
-                let data = function.source.iter().flat_map(|source| source.data.values());
-                let files = data
-                    .map(|stored| &stored.file)
-                    .chain(function.earlier_files.in_use());
-                let hashes: BTreeSet<_> = files.map(|file| file.sha256.clone()).collect();
-                hashes.into_iter().collect()
+                let name = &function.spec.name;
+                let earlier = function.earlier_files.in_use().map(|file| {
+                    let name = message!("backup.item-earlier-file", "an earlier file of {name}", name);
+                    (file.sha256.clone(), name)
+                });
+                let data = function.source.iter().flat_map(|source| &source.data);
+                let current = data.map(|(path, stored)| {
+                    let name = message!("backup.item-file", "{path} of {name}", path, name);
+                    (stored.file.sha256.clone(), name)
+                });
+                // A current file's name takes precedence.
+                let files: BTreeMap<_, _> = earlier.chain(current).collect();
+                files.into_iter().collect()
             }
             _ => Vec::new(),
         }

@@ -18,6 +18,7 @@ use super::{
     archive::{self, Parts, Reader},
     file::BadBackup,
     make::Output,
+    wheels::Files,
 };
 use crate::{apps::SavedApp, http::ApiError};
 
@@ -76,7 +77,7 @@ pub(super) fn volumes_path(app: &str) -> String {
     format!("apps/{app}/volumes.tar")
 }
 
-/// The apps of a backup that is about to be created.
+/// The apps of a backup that is about to be created, and what it omits.
 pub(super) struct Selection {
     apps: Vec<SavedApp>,
     pub(super) skipped: Vec<String>,
@@ -84,6 +85,8 @@ pub(super) struct Selection {
     problems: Vec<Message>,
     /// The volumes to leave out, as `APP/VOLUME`.
     pub(super) excluded: Vec<String>,
+    /// The stored files that the user has been told are missing.
+    pub(super) missing_files: Files,
     /// The footer that lists missing apps, if the client expects one. Without a footer, one failed app aborts the whole
     /// backup.
     pub(super) footer: Option<Footer>,
@@ -198,6 +201,7 @@ impl Backups {
                 skipped,
                 problems,
                 excluded: excluded.into_iter().collect(),
+                missing_files: Files::default(),
                 footer: None,
                 grace: Duration::ZERO,
                 is_for_stick: false,

@@ -22,7 +22,7 @@ use cluster::{
     settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -37,6 +37,7 @@ use super::{
     one_app::{Destination, not_in_backup},
     stick,
     upload::Upload,
+    wheels::{Files, incomplete},
 };
 use crate::{
     access::auth::Auth,
@@ -46,6 +47,9 @@ use crate::{
 
 /// The minimum passphrase length, in characters. It equals the join key's minimum, because both can be guessed offline.
 const MIN_PASSPHRASE_LENGTH: usize = api::settings::file::MIN_JOIN_KEY_CHARS;
+
+/// The ASCII characters that are percent-encoded in a header's text.
+const HEADER_TEXT: &AsciiSet = &CONTROLS.add(b'%');
 
 pub(super) fn routes() -> Vec<Route<Backups>> {
     vec![
@@ -143,7 +147,7 @@ async fn prepare_backup(
 ) -> Result<BackupRequest, ApiError> {
     let request: v1::NewBackup = read_json(body)?;
     let salt = new_salt(&request.passphrase)?;
-    let apps = backups.select_apps(&Omissions {
+    let mut apps = backups.select_apps(&Omissions {
         unavailable_apps: request.skip_unavailable_apps,
         volumes: &request.exclude_volumes,
         only_these_volumes: request.all_volumes,
@@ -154,6 +158,8 @@ async fn prepare_backup(
     } else {
         Key::Age(key(Some(age::COST)).await?)
     };
+    let files = Files::of(&backup::items(&backups.bramble.state()));
+    apps.missing_files = backups.unreadable(files).await;
     let name = backups.name();
     Ok(BackupRequest {
         user,
@@ -185,6 +191,7 @@ async fn issue_ticket(
         file: format!("{}{EXTENSION}", request.name),
         excluded_volumes: request.apps.excluded.clone(),
         skipped_apps: request.apps.skipped.clone(),
+        warnings: Vec::from_iter(request.apps.missing_files.warning().map(Into::into)),
         ticket: backups.tickets.issue(request)?,
     }))
 }
@@ -210,6 +217,7 @@ async fn deliver(
 ) -> Result<Response, ApiError> {
     let skipped = (!apps.skipped.is_empty()).then(|| apps.skipped.join(", "));
     let excluded = (!apps.excluded.is_empty()).then(|| apps.excluded.join(", "));
+    let warning = apps.missing_files.warning();
     let (_, file) = backups.back_up(&key, apps).await?;
     let mut text = match &skipped {
         None => message!("backup.created", "A backup was created."),
@@ -227,6 +235,9 @@ async fn deliver(
         );
         text = Message::join(" ", [text, without]);
     }
+    if warning.is_some() {
+        text = Message::join(" ", [text, incomplete()]);
+    }
     let note = BackupAction::note(text, None, false);
     // Record the event in the background and ignore failures. Recording needs a leader, but a backup is needed most
     // when there is none.
@@ -241,7 +252,13 @@ async fn deliver(
     ];
     let skipped = skipped.map(|apps| [(v1::SKIPPED_APPS_HEADER, apps)]);
     let excluded = excluded.map(|volumes| [(v1::EXCLUDED_VOLUMES_HEADER, volumes)]);
-    Ok((headers, skipped, excluded, file).into_response())
+    let warning = warning.map(|text| {
+        [(
+            v1::INCOMPLETE_HEADER,
+            utf8_percent_encode(text.as_str(), HEADER_TEXT).to_string(),
+        )]
+    });
+    Ok((headers, skipped, excluded, warning, file).into_response())
 }
 
 /// The query of `/api/v1/restore`.

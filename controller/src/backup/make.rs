@@ -1,6 +1,6 @@
 //! Creates a backup and streams it in chunks.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{io, time::Duration};
 
 use api::{backup::Footer, encoding::versioned::encode, functions::secrets::SecretBytes, text::hex};
 use axum::body::Body;
@@ -14,6 +14,7 @@ use cluster::{
 use futures_util::{Stream, stream};
 use sha2::{Digest, Sha256};
 use tokio::{sync::mpsc, task::yield_now, time::timeout};
+use tracing::warn;
 use zeroize::Zeroizing;
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
     archive::Parts,
     file::{ARCHIVE_MARK, PassphraseKey, Sealer},
     stick,
-    wheels::FileChunks,
+    wheels::Files,
 };
 use crate::{
     leader::VaultError,
@@ -71,7 +72,7 @@ impl Output {
         timeout(time, self.sender.closed()).await.is_err().then_some(())
     }
 
-    async fn record(&mut self, record: &Record) -> Option<()> {
+    pub(super) async fn record(&mut self, record: &Record) -> Option<()> {
         let bytes = match &mut self.records {
             Some(parts) => parts.add(&line(record)),
             None => line(record),
@@ -135,7 +136,7 @@ impl Backups {
             revision: state.revision(),
             images: backup::images(&state),
         });
-        let files: BTreeSet<String> = items.iter().flat_map(Item::files).collect();
+        let files = Files::of(&items).hashes();
         let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = located_calls(&state);
@@ -159,10 +160,18 @@ impl Backups {
             for record in [about].into_iter().chain(records) {
                 out.record(&record).await?;
             }
+            let announced = apps.missing_files.hashes();
             for sha256 in files {
-                let mut chunks = FileChunks::open(&backups.storage, &sha256).await;
-                while let Some(record) = chunks.next().await {
-                    out.record(&record).await?;
+                if backups.write_file(&sha256, &mut out).await? || announced.contains(&sha256) {
+                    continue;
+                }
+                warn!(sha256, "no controller has an intact copy of this file");
+                match &mut apps.footer {
+                    Some(footer) => footer.lacks_files = true,
+                    // Nodes before 0.8 cannot be told, and would ask again for ever.
+                    None if apps.is_for_stick => {}
+                    // The user has been told that this file is included.
+                    None => return None,
                 }
             }
             for (call, file, place) in calls {

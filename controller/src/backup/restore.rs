@@ -34,6 +34,7 @@ use super::{
     archive::Reader,
     file::{BadBackup, Content, Head, PassphraseKey, Sealer},
     stick,
+    wheels::Files,
 };
 use crate::{
     http::ApiError,
@@ -370,6 +371,7 @@ impl Backups {
                 confirmation_prompt(&changes),
             ));
         }
+        let files = Files::of(items.iter().map(|(_, item)| item));
         let actions = batches(items).into_iter();
         let actions: Vec<_> = actions
             .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
@@ -387,6 +389,7 @@ impl Backups {
         if backup.has_wheels {
             self.store_wheels(Arc::clone(&file), key.clone()).await?;
         }
+        let missing_files = self.unreadable(files).await.warning();
         for action in actions {
             self.bramble.change(user, action).await?;
         }
@@ -420,7 +423,12 @@ impl Backups {
             added: changes.added,
             kept: changes.kept,
             images: backup.about.images.into_iter().collect(),
-            warnings: displaced.notices().into_iter().map(Into::into).collect(),
+            warnings: displaced
+                .notices()
+                .into_iter()
+                .chain(missing_files)
+                .map(Into::into)
+                .collect(),
             ..v1::Restored::default()
         })
     }

@@ -17,7 +17,7 @@ use http::{HeaderMap, Method, StatusCode, header};
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-use super::{Backups, apps::Omissions, file::PassphraseKey, make::Key};
+use super::{Backups, apps::Omissions, file::PassphraseKey, make::Key, wheels::incomplete};
 use crate::{
     http::{ApiError, NodeRequest},
     leader::{Vault, VaultError},
@@ -65,8 +65,15 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         record_app_backup(&backups.bramble, apps, at).await;
     }
     let state = backups.bramble.state();
-    let text = describe_report(&state.node_name(from), &report);
-    let failure = report.problem.is_some().then(|| text.clone());
+    let mut text = describe_report(&state.node_name(from), &report);
+    if report.lacks_files {
+        let advice = message!(
+            "backup.stick-lacks-files",
+            "Download a backup to see which files are missing."
+        );
+        text = Message::join(" ", [text, incomplete(), advice]);
+    }
+    let failure = (report.problem.is_some() || report.lacks_files).then(|| text.clone());
     let note = Action::Backup(BackupAction::note_with_missing_apps(
         text,
         Some(from),
@@ -104,7 +111,10 @@ async fn current_backup(backups: &Backups, from: NodeId, headers: HeaderMap) -> 
         return Ok(StatusCode::NOT_MODIFIED.into_response());
     }
     let mut apps = select()?;
-    apps.footer = unavailable.map(|_| Footer { missing_apps });
+    apps.footer = unavailable.map(|_| Footer {
+        missing_apps,
+        lacks_files: false,
+    });
     apps.grace = GRACE_PERIOD;
     apps.is_for_stick = true;
     let contents = (apps.complete_apps(), backups.bramble.clock.wall());

@@ -1,42 +1,112 @@
 //! Writes Python wheels and data files to a backup and reads them back, in chunks that fit a small Pi's memory.
 
-use std::{fs::File, sync::Arc};
+use std::{collections::BTreeSet, fs::File, sync::Arc, time::Duration};
 
-use cluster::kv::Value;
-use tokio::{io::AsyncReadExt as _, sync::mpsc, task::spawn_blocking};
-use tracing::warn;
+use api::{Message, message};
+use cluster::{backup::Item, kv::Value};
+use tokio::{
+    io::AsyncReadExt as _,
+    sync::mpsc,
+    task::spawn_blocking,
+    time::{Instant, timeout, timeout_at},
+};
 
-use super::{Backups, Record, file::PassphraseKey, restore::records};
-use crate::{http::ApiError, storage::Storage};
+use super::{Backups, Record, file::PassphraseKey, make::Output, restore::records};
+use crate::http::ApiError;
 
 const CHUNK_BYTES: u64 = 256 << 10;
 
-/// Reads one file as a sequence of chunk records.
-pub(super) struct FileChunks(Option<tokio::fs::File>);
+/// The time limit for reading a chunk. A Pi that loses power does not close its connections.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl FileChunks {
-    /// Opens a file. A missing file yields no records, so that the rest of the backup still succeeds.
-    pub(super) async fn open(storage: &Storage, sha256: &str) -> Self {
-        let file = storage.open_file(sha256).await;
-        if file.is_none() {
-            warn!(sha256, "no controller has this file, so the backup lacks it");
-        }
-        Self(file)
+/// How long a download may spend on checking files before it begins. Clients wait 70 seconds for a response.
+const CHECK_TIME: Duration = Duration::from_secs(40);
+
+/// The maximum number of missing files that a message names.
+const MAX_NAMED: usize = 12;
+
+/// Stored files, as pairs of a hash and a name for users. Files with the same contents share a hash.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Files(Vec<(String, Message)>);
+
+impl Files {
+    pub(super) fn of<'a>(items: impl IntoIterator<Item = &'a Item>) -> Self {
+        Self(items.into_iter().flat_map(Item::files).collect())
     }
 
-    /// Returns the file's next chunk as a record. An empty chunk marks the end of the file.
-    pub(super) async fn next(&mut self) -> Option<Record> {
-        let mut chunk = Vec::new();
-        let read = self.0.as_mut()?.take(CHUNK_BYTES).read_to_end(&mut chunk).await;
-        if !matches!(read, Ok(1..)) {
-            chunk.clear();
-            self.0 = None;
-        }
-        Some(Record::WheelPiece(Value::from(&chunk[..])))
+    pub(super) fn hashes(&self) -> BTreeSet<String> {
+        self.0.iter().map(|(sha256, _)| sha256.clone()).collect()
+    }
+
+    /// Returns a warning that names these files as missing from a backup, unless there are none.
+    pub(super) fn warning(&self) -> Option<Message> {
+        let files = Message::join(", ", self.0.iter().take(MAX_NAMED).map(|(_, name)| name.clone()));
+        Some(match self.0.len().saturating_sub(MAX_NAMED) {
+            _ if self.0.is_empty() => return None,
+            0 => message!(
+                "backup.files-missing",
+                "The backup is incomplete, because no running Pi had an intact copy of these files: {files}.",
+                files
+            ),
+            more => message!(
+                "backup.files-missing-more",
+                "The backup is incomplete, because no running Pi had an intact copy of these files: {files} and {more} more.",
+                files,
+                more
+            ),
+        })
     }
 }
 
+/// Says that a backup lacks files. It names none, because the activity list has more readers than the files do.
+pub(super) fn incomplete() -> Message {
+    message!(
+        "backup.incomplete",
+        "It is incomplete, because some data files or wheels could not be read."
+    )
+}
+
 impl Backups {
+    /// Returns those of `files` that no running controller has intact.
+    pub(super) async fn unreadable(&self, mut files: Files) -> Files {
+        let deadline = Instant::now() + CHECK_TIME;
+        for sha256 in files.hashes() {
+            let is_readable = match timeout_at(deadline, self.storage.read_file(&sha256)).await {
+                Ok(file) => file.is_some(),
+                // If the file is damaged after all, the download fails. It is removed then, so a retry names it.
+                Err(_) => self.storage.has_file(&sha256),
+            };
+            if is_readable {
+                files.0.retain(|(hash, _)| *hash != sha256);
+            }
+        }
+        files
+    }
+
+    /// Writes one file as chunks, of which the last is empty. Returns whether the file could be read, or `None` if the
+    /// receiver has disconnected.
+    pub(super) async fn write_file(&self, sha256: &str, out: &mut Output) -> Option<bool> {
+        let Some(mut file) = self.storage.read_file(sha256).await else {
+            return Some(false);
+        };
+        loop {
+            let mut chunk = Vec::new();
+            let read = timeout(
+                CHUNK_TIMEOUT,
+                (&mut file).take(CHUNK_BYTES).read_to_end(&mut chunk),
+            )
+            .await;
+            let is_read = matches!(read, Ok(Ok(_)));
+            if !is_read {
+                chunk.clear();
+            }
+            out.record(&Record::WheelPiece(Value::from(&chunk[..]))).await?;
+            if chunk.is_empty() {
+                return Some(is_read);
+            }
+        }
+    }
+
     /// Extracts the Python wheels and data files from the validated backup `file`, and stores each under its hash.
     pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
         let (sender, mut receiver) = mpsc::channel(2);

@@ -1,18 +1,19 @@
 //! Gives every controller a copy of each wheel and data file, and serves wheels to nodes.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use api::packages::{MAX_WHEEL_BYTES, WHEELS_PREFIX};
 use axum::{
     body::Body,
     response::{IntoResponse, Response},
 };
+use bytes::Bytes;
 use cluster::nodes::NodePhase;
-use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
-use tokio::time::timeout;
-use tokio_util::io::ReaderStream;
+use tokio::{io::AsyncRead, time::timeout};
+use tokio_util::io::{ReaderStream, StreamReader};
 use transport::Peer;
 
 use super::{Incoming, Storage, store::IDLE_TIMEOUT};
@@ -41,6 +42,11 @@ impl Storage {
         Ok(())
     }
 
+    /// Returns whether this controller has a copy of a file, without checking it.
+    pub(crate) fn has_file(&self, sha256: &str) -> bool {
+        self.store.has(sha256)
+    }
+
     /// Opens a file, after fetching it from another controller if necessary.
     pub(crate) async fn open_file(&self, sha256: &str) -> Option<tokio::fs::File> {
         if let Some(file) = self.store.open(sha256).await {
@@ -48,6 +54,19 @@ impl Storage {
         }
         self.fetch(sha256).await;
         self.store.open(sha256).await
+    }
+
+    /// Reads an intact copy of a file from any controller. This works even if this card is full or read-only.
+    pub(crate) async fn read_file(&self, sha256: &str) -> Option<Box<dyn AsyncRead + Send + Unpin>> {
+        if let Some(file) = self.store.open(sha256).await {
+            return Some(Box::new(file));
+        }
+        for peer in self.other_controllers() {
+            if let Some(data) = self.request_from(peer, sha256).await {
+                return Some(Box::new(StreamReader::new(Box::pin(data))));
+            }
+        }
+        None
     }
 
     /// Copies a file from the first controller that has it intact, in place of any copy here.
@@ -65,18 +84,25 @@ impl Storage {
             .other_nodes(|node| node.controller && node.phase != NodePhase::Down)
     }
 
-    async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
+    /// Requests a file from a controller, which checks its copy before it responds.
+    async fn request_from(
+        &self,
+        peer: Peer,
+        sha256: &str,
+    ) -> Option<impl Stream<Item = io::Result<Bytes>> + use<>> {
         let request = Request::get(format!("{WHEELS_PREFIX}{sha256}"));
         let request = request.body(transport::Body::empty()).ok()?;
         let response = timeout(IDLE_TIMEOUT, self.bulk.request(peer, request))
             .await
             .ok()?
             .ok()?;
-        if response.status() != StatusCode::OK {
-            return None;
-        }
+        let is_found = response.status() == StatusCode::OK;
+        is_found.then(|| response.into_body().into_data_stream().map_err(io::Error::other))
+    }
+
+    async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
+        let data = self.request_from(peer, sha256).await?;
         let mut incoming = self.store.begin().await.ok()?;
-        let data = response.into_body().into_data_stream();
         incoming.add_all(data, MAX_WHEEL_BYTES).await.ok()?;
         if incoming.sha256() != sha256 {
             return None;

@@ -3,10 +3,13 @@
 use std::{fs, time::Duration};
 
 use api::functions::source::DataFile;
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::in_process::Nodes;
 
-use crate::{running, wait_for_voters};
+use crate::{
+    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    running, wait_for_voters,
+};
 
 const PICTURE: &[u8] = b"\0a picture of a cat";
 
@@ -45,4 +48,61 @@ fn damaged_copy_is_replaced_although_nobody_reads_it() {
 
     nodes.advance(Duration::from_secs(90));
     nodes.wait("the repair", |_| (fs::read(&copy).ok()? == PICTURE).then_some(()));
+}
+
+#[test]
+fn backup_takes_a_damaged_file_from_another_pi() {
+    let mut nodes = running(3);
+    wait_for_voters(&mut nodes, 3);
+    store(&mut nodes, &[("cat.png", PICTURE)]);
+    nodes.wait("all copies", |nodes| {
+        (0..3).all(|node| copy_on(nodes, node).exists()).then_some(())
+    });
+    (0..2).for_each(|node| nodes.damage_files(node, "wheels"));
+    let file = back_up(&mut nodes);
+    drop(nodes);
+
+    let mut nodes = fresh_bramble();
+    let (status, restored) = restore(&mut nodes, file, PASSPHRASE, false);
+    assert_eq!((status, &restored["warnings"]), (200, &Value::Null));
+    assert_eq!(fs::read(copy_on(&nodes, 0)).unwrap(), PICTURE);
+}
+
+#[test]
+fn backup_saves_the_other_files_and_names_one_that_no_pi_has_intact() {
+    let mut nodes = fresh_bramble();
+    store(
+        &mut nodes,
+        &[("k%C3%A4tzchen.png", PICTURE), ("dog.png", b"\0dog")],
+    );
+    fs::write(copy_on(&nodes, 0), [0; PICTURE.len()]).unwrap();
+    let names_it = |warnings: &Value| {
+        let text = warnings[0]["text"].as_str().unwrap_or_default();
+        assert!(text.contains("these files: kätzchen.png of zoo"), "{warnings}");
+    };
+
+    let request = json!({"passphrase": PASSPHRASE});
+    names_it(
+        &nodes
+            .request(0, "POST", "/api/v1/backup/downloads", &request)
+            .json()["warnings"],
+    );
+    let response = nodes.request(0, "POST", "/api/v1/backup", &request);
+    assert!(
+        response
+            .header("x-bramble-incomplete")
+            .contains("k%C3%A4tzchen.png")
+    );
+    nodes.wait("the event", |nodes| {
+        let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
+        activity.contains("It is incomplete").then_some(())
+    });
+    drop(nodes);
+
+    let mut nodes = fresh_bramble();
+    let (status, restored) = restore(&mut nodes, response.body, PASSPHRASE, false);
+    assert_eq!(status, 200, "{restored}");
+    names_it(&restored["warnings"]);
+    let dog = nodes.get(&nodes.admin(0), "/api/v1/functions/openfaas-fn/zoo/files/dog.png");
+    assert_eq!(dog.text(), "\0dog");
 }

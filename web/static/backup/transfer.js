@@ -19,13 +19,14 @@ export function chosenPassphrase({ passphrase, again }) {
  */
 export async function downloadBackup(request) {
   const response = await send("POST", "/api/v1/backup/downloads", request);
-  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [] } = await json(response);
+  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [], warnings = [] } = await json(response);
   // The browser streams the file to disk, because volumes can be larger than its memory.
   h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
   notify(t("backup.downloading", { name }));
   return [
     skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
     excluded.length && t("backup.excluded", { volumes: excluded.join(", ") }),
+    ...warnings.map((/** @type {{ text: string }} */ { text }) => text),
   ].filter(Boolean).join(" ");
 }
 

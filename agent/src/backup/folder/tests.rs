@@ -20,9 +20,15 @@ fn file(header: &Header) -> Vec<u8> {
 
 /// Saves a backup. `missing` lists the apps that the backup does not include.
 fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
-    let header = header(day, content);
-    let missing_apps = missing.iter().map(|app| (*app).to_owned()).collect();
-    let stream = [file(&header), Footer { missing_apps }.padded()].concat();
+    let footer = Footer {
+        missing_apps: missing.iter().map(|app| (*app).to_owned()).collect(),
+        lacks_files: false,
+    };
+    back_up_with(folder, header(day, content), &footer)
+}
+
+fn back_up_with(folder: &Path, header: Header, footer: &Footer) -> Latest {
+    let stream = [file(&header), footer.padded()].concat();
     let chunks = stream.chunks(1000).map(|chunk| Ok(Bytes::copy_from_slice(chunk)));
     save(folder, header, chunks, true).unwrap()
 }
@@ -52,6 +58,25 @@ fn first_backup_of_the_day_is_never_replaced() {
     );
     let unchanged = back_up(folder, 11, "11", &[]);
     assert!(!unchanged.is_new && unchanged.name == "class-4b-2026-11-10-11");
+}
+
+#[test]
+fn last_backup_with_all_files_outlives_any_number_without() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    back_up(folder, 10, "old", &[]);
+    let footer = Footer {
+        lacks_files: true,
+        ..Footer::default()
+    };
+    for day in 11..=20 {
+        assert!(back_up_with(folder, header(day, "same"), &footer).lacks_files);
+    }
+    assert_eq!(days(folder), "10 14 15 16 17 18 19 20");
+    assert!(
+        back_up(folder, 21, "same", &[]).is_new,
+        "the files are readable again"
+    );
 }
 
 #[test]
