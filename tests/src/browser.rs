@@ -504,6 +504,13 @@ impl Browser {
             .expect("the page reloads");
     }
 
+    /// Goes back one page. A script must not do that, because chromedriver repeats one that a navigation interrupts.
+    pub fn back(&self) {
+        self.runtime
+            .block_on(self.client.back())
+            .expect("the browser goes back");
+    }
+
     /// Fails if the browser has logged an error or a policy violation since the last check. Entries that contain one of
     /// the `allowed` strings are ignored.
     #[track_caller]

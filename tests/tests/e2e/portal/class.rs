@@ -96,7 +96,7 @@ fn results_are_hidden_until_the_teacher_asks(visit: &Visit) {
     show_results();
     browser.click("#grid .failing a");
     browser.wait_for_text(".cm-content", "nmae");
-    browser.value("history.back()");
+    browser.back();
     assert_hidden();
 }
 
