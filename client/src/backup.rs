@@ -232,7 +232,7 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What a saved backup lacks.
+/// The data that is missing from a saved backup.
 pub(crate) struct Omissions {
     /// The apps whose data is missing, in whole or in part.
     pub(crate) apps: Vec<String>,

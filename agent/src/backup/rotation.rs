@@ -71,7 +71,7 @@ impl Slot {
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) slot: Slot,
-    /// What is missing from the backup, or `None` if that record is unreadable.
+    /// The footer that lists the missing apps and files, or `None` if it cannot be read.
     pub(super) footer: Option<Footer>,
 }
 

@@ -38,7 +38,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 /// How long calls wait for a replica, unless the bramble's timeout is set.
 const DEFAULT_WAIT: Duration = Duration::from_secs(60);
 
-/// What the leader has seen of each update that has yet to prove itself.
+/// The leader's observations of each update that is still on probation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Probation(BTreeMap<FunctionName, Record>);
 
