@@ -31,6 +31,8 @@ pub struct Drive {
     device: String,
     /// The file that holds the file system.
     file: PathBuf,
+    /// The inodes to destroy at the next cut.
+    worn: Vec<u64>,
     _folder: TempDir,
 }
 
@@ -52,6 +54,7 @@ impl Drive {
             device: mount(&file, &root),
             root,
             file,
+            worn: Vec::new(),
             _folder: folder,
         }
     }
@@ -75,11 +78,22 @@ impl Drive {
         kill();
         output(Command::new("umount").arg("--lazy").arg(&self.root));
         fs::rename(copy, &self.file).expect("the folder is writable");
-        let check = Command::new("e2fsck").arg("-p").arg(&self.file).output();
+        let check = Command::new("e2fsck").arg("-y").arg(&self.file).output();
         let check = check.expect("e2fsck is installed");
         // Status 1 means that errors were corrected.
         assert!(matches!(check.status.code(), Some(0 | 1)), "{check:?}");
+        for inode in self.worn.drain(..) {
+            let erase = format!("clri <{inode}>");
+            output(Command::new("debugfs").args(["-w", "-R", &erase]).arg(&self.file));
+        }
         self.device = mount(&self.file, &self.root);
+    }
+
+    /// Destroys a file's inode at the next cut. It then stays in its folder, but cannot be read or deleted.
+    pub fn wear_out(&mut self, file: &Path) {
+        self.flush();
+        self.worn
+            .push(file.symlink_metadata().expect("the file exists").ino());
     }
 
     /// Syncs one file, as some program on a Pi usually has just before a cut. That commits the journal, so unsynced files

@@ -5,7 +5,7 @@ use std::{fs, io::Write as _, thread, time::Duration};
 use serde_json::{Value, json};
 use tests::{
     demo::Client,
-    hosts::{Drive, Lan, Pi},
+    hosts::{Drive, Rack},
 };
 use wait::Wait;
 
@@ -22,37 +22,23 @@ const PADDING: usize = 64 << 20;
 
 /// A bramble of one Pi.
 struct Alone {
-    lan: Lan,
-    pi: Pi,
+    rack: Rack,
     _lock: fs::File,
 }
 
 impl Alone {
     fn start() -> Option<Self> {
         let _lock = lock_docker()?;
-        let pi = Pi::with_new_card();
-        let mut lan = Lan::create()?;
-        lan.add(1, "");
-        pi.install(&mut lan.hosts[0]);
-        let mut alone = Self { lan, pi, _lock };
-        alone.power_on();
-        Some(alone)
-    }
-
-    fn power_on(&mut self) {
-        self.pi.power_on(&mut self.lan.hosts[0]);
-        self.lan.hosts[0].docker.as_ref().unwrap().wait();
-        self.lan.wait_for_one_bramble(TIMEOUT);
+        Rack::start(1).map(|rack| Self { rack, _lock })
     }
 
     fn cut_power(&mut self) {
-        self.pi.cut_power(&mut self.lan.hosts[0]);
-        self.power_on();
+        self.rack.power_cycle(0);
     }
 
     /// Starts `work`, and cuts the power as soon as Docker has added one of its `records`.
     fn cut_during(&mut self, records: &str, work: impl FnOnce(&Client) + Send) {
-        let (folder, client) = (self.pi.drive.root.join(records), self.client());
+        let (folder, client) = (self.rack.pis[0].drive.root.join(records), self.client());
         let count = || fs::read_dir(&folder).unwrap().count();
         let before = count();
         thread::scope(|scope| {
@@ -64,7 +50,7 @@ impl Alone {
     }
 
     fn client(&self) -> Client {
-        self.lan.hosts[0].client()
+        self.rack.lan.hosts[0].client()
     }
 
     fn push(&self, archive: &[u8]) {
@@ -96,12 +82,6 @@ impl Alone {
             },
         );
         assert_eq!(response.text(), expected);
-    }
-}
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        self.pi.kill(&mut self.lan.hosts[0]);
     }
 }
 
