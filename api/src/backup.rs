@@ -84,7 +84,7 @@ impl Unavailable {
 /// an app can fail at any point during the backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Footer {
-    /// The apps that cannot be restored from this backup.
+    /// The apps that this backup lacks, in whole or in part.
     pub missing_apps: Vec<String>,
     /// Whether data files or wheels are missing from the backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -168,7 +168,7 @@ pub struct StickReport {
     /// The reason why the backup could not be saved.
     #[serde(flatten, with = "i18n::problem")]
     pub problem: Option<Message>,
-    /// The apps that cannot be restored from the new backup.
+    /// The apps that the new backup lacks, in whole or in part.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_apps: Vec<String>,
     /// Whether data files or wheels are missing from the new backup.

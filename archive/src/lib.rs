@@ -1,15 +1,19 @@
 //! Copies files through a tar stream, by the rules of `docker cp` and in constant memory.
 //!
-//! Both ends of `bramble app cp` run this code: the command on the user's computer, and the file tool on the node.
+//! Both ends of `bramble app cp` run this code: the command on the user's computer, and the file tool on the node. That
+//! tool also reads whole copies of an app's volumes with it, for backups and moves.
 
 #[cfg_attr(unix, path = "os/unix.rs")]
 #[cfg_attr(windows, path = "os/windows.rs")]
 mod os;
 mod pack;
+mod packer;
 mod staging;
 #[cfg(test)]
 mod tests;
 mod unpack;
+#[cfg(target_os = "linux")]
+mod volumes;
 
 use std::{
     fs, io,
@@ -21,8 +25,11 @@ use api::{Message, message};
 pub use os::{is_mount, is_root};
 pub use pack::ExactReader;
 pub use pack::Source;
+pub use packer::{UNREADABLE, find_losses};
 pub use staging::{Attributes, Staging};
 pub use unpack::{Destination, Owners};
+#[cfg(target_os = "linux")]
+pub use volumes::pack_volumes;
 
 /// The size of the buffers for a file's content.
 const BUFFER_SIZE: usize = 256 << 10;

@@ -2,15 +2,17 @@
 
 use std::{
     fs::{self, File, Metadata},
-    io::{self, BufRead as _, BufReader, Read, Write},
-    mem::ManuallyDrop,
+    io::{self, BufRead as _, Read, Write},
     path::{Path, PathBuf},
 };
 
 use api::message;
-use tar::{Builder, Header};
+use tar::Header;
 
-use super::{BUFFER_SIZE, Boundary, FileError, at, interrupted, is_program, names_content, names_folder, os};
+use super::{
+    Boundary, FileError, at, is_program, names_content, names_folder, os,
+    packer::{Entry, Packer, read_ahead, walk},
+};
 
 /// A file, link or folder to copy.
 #[derive(Debug)]
@@ -51,61 +53,60 @@ impl Source {
     }
 
     /// Returns the approximate size of the archive.
-    ///
-    /// # Errors
-    /// A folder cannot be read.
-    pub fn measure(&self) -> Result<u64, FileError> {
+    pub fn measure(&self) -> u64 {
         let mut total = 1024;
-        walk(&self.path, &self.name, &mut |_, _, metadata| {
-            total += 512
-                + if metadata.is_file() {
-                    metadata.len().next_multiple_of(512)
-                } else {
-                    0
-                };
-            Ok(())
-        })?;
-        Ok(total)
+        _ = walk(&self.path, &self.name, &mut |_, _, metadata| {
+            let file = metadata.ok().filter(|metadata| metadata.is_file());
+            total += 512 + file.map_or(0, |file| file.len().next_multiple_of(512));
+            Ok(true)
+        });
+        total
     }
 
-    /// Writes the archive, without sockets, pipes and devices.
+    /// Writes the archive, without sockets, pipes, devices and entries that vanish meanwhile.
     ///
     /// # Errors
-    /// A file cannot be read, or `sink` fails. The archive then lacks its end marker, so that no reader accepts it.
-    pub fn pack(&self, sink: &mut dyn Write) -> Result<(), FileError> {
-        // Never drop the builder, because that would write the archive's end marker even after an error.
-        let mut archive = ManuallyDrop::new(Builder::new(sink));
-        walk(&self.path, &self.name, &mut |path, name, metadata| {
-            let mut header = Header::new_gnu();
-            header.set_metadata(metadata);
-            let appended = if metadata.is_dir() {
-                if cfg!(windows) {
-                    // Windows marks customised folders, such as Pictures, as read-only.
-                    header.set_mode(0o755);
-                }
-                archive.append_data(&mut header, name, io::empty())
-            } else if metadata.is_symlink() {
-                archive.append_link(&mut header, name, fs::read_link(path).map_err(at(path))?)
-            } else if metadata.is_file() {
-                let (file, metadata) = Self::open(path)?;
-                header.set_metadata(&metadata);
-                let capacity =
-                    usize::try_from(metadata.len()).map_or(BUFFER_SIZE, |size| size.min(BUFFER_SIZE));
-                let mut content = BufReader::with_capacity(capacity, file);
-                if cfg!(windows) && is_program(path, content.fill_buf().map_err(at(path))?) {
-                    header.set_mode(0o755);
-                }
-                archive.append_data(&mut header, name, ExactReader(content.take(metadata.len())))
-            } else {
-                Ok(())
-            };
-            appended.map_err(|error| interrupted(io::Error::other(format!("{}: {error}", path.display()))))
+    /// `sink` fails, or a file cannot be read and `skip_unreadable` is not set. The archive then lacks its end marker, so
+    /// that no reader accepts it.
+    pub fn pack(&self, sink: &mut dyn Write, skip_unreadable: bool) -> Result<(), FileError> {
+        let mut packer = Packer::new(sink, skip_unreadable);
+        walk(&self.path, &self.name, &mut |path, name, metadata| match metadata
+            .and_then(|metadata| describe(path, metadata))
+            .transpose()
+        {
+            Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Some(entry) => packer.add(path, name, entry),
+            None => Ok(false),
         })?;
-        archive
-            .finish()
-            .and_then(|()| archive.get_mut().flush())
-            .map_err(interrupted)
+        packer.finish()
     }
+}
+
+fn describe(path: &Path, metadata: &Metadata) -> io::Result<Option<Entry>> {
+    let mut entry = Entry::new(Header::new_gnu(), metadata);
+    if metadata.is_dir() {
+        if cfg!(windows) {
+            // Windows marks customised folders, such as Pictures, as read-only.
+            entry.header.set_mode(0o755);
+        }
+    } else if metadata.is_symlink() {
+        entry.link = Some(fs::read_link(path)?);
+    } else if metadata.is_file() {
+        let file = os::open(path)?;
+        let metadata = file.metadata()?;
+        if !metadata.is_file() {
+            return Ok(None);
+        }
+        entry.header.set_metadata(&metadata);
+        let mut content = read_ahead(file, metadata.len())?;
+        if cfg!(windows) && is_program(path, content.fill_buf()?) {
+            entry.header.set_mode(0o755);
+        }
+        entry.content = Box::new(content);
+    } else {
+        return Ok(None);
+    }
+    Ok(Some(entry))
 }
 
 fn not_a_file(path: &Path) -> FileError {
@@ -114,25 +115,6 @@ fn not_a_file(path: &Path) -> FileError {
         "{path} is not a regular file",
         path = path.display()
     ))
-}
-
-type Visit<'a> = dyn FnMut(&Path, &Path, &Metadata) -> Result<(), FileError> + 'a;
-
-/// Visits `path` and everything below it, without following links. Entries that vanish meanwhile are left out.
-fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError> {
-    let metadata = path.symlink_metadata().map_err(at(path))?;
-    visit(path, name, &metadata)?;
-    if !metadata.is_dir() {
-        return Ok(());
-    }
-    for entry in fs::read_dir(path).map_err(at(path))? {
-        let entry = entry.map_err(at(path))?;
-        match walk(&entry.path(), &name.join(entry.file_name()), visit) {
-            Ok(()) | Err(FileError::Missing(_)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
 }
 
 /// A reader that fails with `UnexpectedEof` if its source ends before the limit.

@@ -23,6 +23,9 @@ const BATCH: (usize, u64) = (if cfg!(target_os = "macos") { 100 } else { 500 }, 
 /// buffered in memory.
 const MAX_MOUNTED_MIB: u64 = 16;
 
+/// The start of a temporary file's name.
+pub(crate) const TEMPORARY_PREFIX: &str = ".bramble-part-";
+
 /// The owner, mode and time to give a file.
 #[derive(Clone, Copy, Debug)]
 pub struct Attributes {
@@ -47,7 +50,7 @@ impl Attributes {
 /// Returns the temporary path for `target`. The path is deterministic, so a retry reuses any file left by a power cut.
 pub(crate) fn temporary_path(target: &Path) -> PathBuf {
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
-    target.with_file_name(format!(".bramble-part-{}", hex(&Sha256::digest(name)[..8])))
+    target.with_file_name(format!("{TEMPORARY_PREFIX}{}", hex(&Sha256::digest(name)[..8])))
 }
 
 #[derive(Debug)]
@@ -87,6 +90,13 @@ impl Staging {
         self.bytes += copied.map_err(interrupted)?;
         attributes.apply(file).map_err(at(target))?;
         Ok(self.files.len() >= BATCH.0 || self.bytes >= BATCH.1)
+    }
+
+    /// Deletes the file that was staged last, if it is for `target`.
+    pub(crate) fn withdraw(&mut self, target: &Path) {
+        if self.files.pop_if(|staged| staged.target == target).is_some() {
+            _ = fs::remove_file(temporary_path(target));
+        }
     }
 
     /// Commits the batch if it includes `target`.

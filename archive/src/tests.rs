@@ -6,13 +6,17 @@ use std::{
 
 use tar::{Builder, EntryType, Header};
 
+mod losses;
+#[cfg(target_os = "linux")]
+mod volumes;
+
 use super::{Boundary, Destination, FileError, Owners, Source};
 
 fn pack(path: &Path) -> Vec<u8> {
     let mut archive = Vec::new();
     let source = Source::find(path, false, &Boundary::none()).unwrap();
-    source.pack(&mut archive).unwrap();
-    assert_eq!(source.measure().unwrap(), archive.len() as u64);
+    source.pack(&mut archive, false).unwrap();
+    assert_eq!(source.measure(), archive.len() as u64);
     archive
 }
 
@@ -23,7 +27,7 @@ fn unpack(mut archive: &[u8], path: &Path, as_copy: bool) -> Result<(), FileErro
         owners: Owners::Caller,
         boundary: &Boundary::none(),
     };
-    destination.unpack(&mut archive)
+    destination.unpack(&mut archive).map(drop)
 }
 
 fn create(root: &Path, files: &[&str]) {

@@ -7,11 +7,12 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use api::message;
+use api::{apps::losses::Losses, message};
 use tar::{Archive, Entry, EntryType, Header};
 
 use super::{
     Attributes, Boundary, ExactReader, FileError, Staging, at, interrupted, is_a_folder, os,
+    packer::{is_mark, note_loss},
     staging::temporary_path,
 };
 
@@ -54,11 +55,11 @@ struct Placement {
 }
 
 impl Destination<'_> {
-    /// Extracts `archive`, and reads it to its end.
+    /// Extracts `archive`, and reads it to its end. Returns the files that it marks as unreadable, which are left out.
     ///
     /// # Errors
     /// The archive is invalid or incomplete, or a file cannot be written. Some files may have been extracted.
-    pub fn unpack(&self, archive: &mut dyn Read) -> Result<(), FileError> {
+    pub fn unpack(&self, archive: &mut dyn Read) -> Result<Losses, FileError> {
         // Treat an early end of the stream as an error. Otherwise the tar reader would accept an archive that is cut
         // off between two entries.
         let mut entries = Archive::new(ExactReader(Read::take(&mut *archive, u64::MAX)));
@@ -67,7 +68,7 @@ impl Destination<'_> {
             staging: Staging::default(),
             folders: Vec::new(),
         };
-        let mut placement = None;
+        let (mut placement, mut losses, mut due) = (None, Losses::default(), None::<PathBuf>);
         for entry in entries.entries().map_err(interrupted)? {
             let mut entry = entry.map_err(interrupted)?;
             let kind = entry.header().entry_type();
@@ -79,10 +80,20 @@ impl Destination<'_> {
                 Some(placement) => placement,
                 unknown => unknown.insert(self.place(&name, kind.is_dir())?),
             };
-            extraction.extract(&mut entry, &name, placement)?;
+            if is_mark(&entry) {
+                let target = extraction.prepare_target(&name, placement)?;
+                extraction.staging.withdraw(&target);
+                note_loss(&mut losses, &name);
+                continue;
+            }
+            // Only now is it certain that the previous file is intact.
+            if let Some(previous) = due.take() {
+                extraction.commit(&previous)?;
+            }
+            due = extraction.extract(&mut entry, &name, placement)?;
         }
         io::copy(archive, &mut io::sink()).map_err(interrupted)?;
-        extraction.commit(Path::new(""))
+        extraction.commit(Path::new("")).map(|()| losses)
     }
 
     /// Decides where to extract the archive, by applying the rules of `docker cp` to its first entry.
@@ -148,18 +159,19 @@ struct Extraction {
 }
 
 impl Extraction {
+    /// Extracts one entry, and returns its path if a commit is due.
     fn extract<R: Read>(
         &mut self,
         entry: &mut Entry<'_, R>,
         name: &Path,
         placement: &Placement,
-    ) -> Result<(), FileError> {
+    ) -> Result<Option<PathBuf>, FileError> {
         let target = self.prepare_target(name, placement)?;
         let (kind, existing) = (entry.header().entry_type(), target.symlink_metadata().ok());
         let attributes = self.attributes(entry.header(), &target).map_err(interrupted)?;
         match (kind.is_dir(), existing.as_ref().map(Metadata::is_dir)) {
             // An existing folder keeps its owner and mode, because a database may require them.
-            (true, Some(true)) => return Ok(()),
+            (true, Some(true)) => return Ok(None),
             (true, Some(false)) => return Err(not_a_folder(&target)),
             (false, Some(true)) => return Err(is_a_folder(&target)),
             _ => {}
@@ -197,7 +209,7 @@ impl Extraction {
                 )));
             }
         };
-        if is_due { self.commit(&target) } else { Ok(()) }
+        Ok(is_due.then_some(target))
     }
 
     /// Returns the target path for an entry. Its parents are created if necessary, and must not be links.

@@ -11,8 +11,8 @@ use std::{
 use api::{
     backup::EXTENSION,
     v1::{
-        BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, INCOMPLETE_HEADER, LastBackup, NewBackup,
-        SKIPPED_APPS_HEADER,
+        BackupResult, BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, INCOMPLETE_HEADER, LastBackup,
+        NewBackup, RESULT_HEADER, SKIPPED_APPS_HEADER,
     },
 };
 use clap::{Args, ValueEnum};
@@ -28,7 +28,7 @@ use super::{
         gateway,
     },
     failure::Failure,
-    output::{human, out::Out},
+    output::{human, out::Out, table},
     passwords,
 };
 use crate::api_client::full_body;
@@ -226,7 +226,7 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         exclude_volumes: args.exclude,
         all_volumes: args.all_volumes,
     };
-    if download(&api, &request, path, out).await?.lacks_files {
+    if download(&api, &request, path, out).await?.is_incomplete {
         return Err(Failure::failed("the backup was saved, but it is incomplete"));
     }
     Ok(())
@@ -236,11 +236,11 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
 pub(crate) struct Omissions {
     /// The apps whose data is missing, in whole or in part.
     pub(crate) apps: Vec<String>,
-    /// Whether data files or wheels could not be read.
-    lacks_files: bool,
+    /// Whether anything could not be read, apart from the apps that the user chose to skip.
+    is_incomplete: bool,
 }
 
-/// Saves a backup to a file or into a folder. One that lacks files never replaces an existing file.
+/// Saves a backup to a file or into a folder. An incomplete one never replaces an existing file.
 pub(crate) async fn download(
     api: &Api,
     request: &NewBackup,
@@ -249,7 +249,8 @@ pub(crate) async fn download(
 ) -> Result<Omissions, Failure> {
     let body = serde_json::to_vec(request).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
-    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
+    let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
+    headers.insert(RESULT_HEADER, HeaderValue::from_static("true"));
     let response = api
         .open(Method::POST, "/api/v1/backup", headers, full_body(body))
         .await?;
@@ -268,14 +269,34 @@ pub(crate) async fn download(
     };
     let skipped = response.headers().get(SKIPPED_APPS_HEADER).cloned();
     let excluded = response.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
-    let incomplete = response.headers().get(INCOMPLETE_HEADER).cloned();
-    let (path, length) = save(response, &path, !is_folder && incomplete.is_none(), out).await?;
-    out.line(format!("Saved: {} ({}).", path.display(), human::bytes(length)))?;
-    if let Some(warning) = &incomplete {
-        out.note(format!(
-            "Warning: {}",
-            percent_decode(warning.as_bytes()).decode_utf8_lossy()
-        ));
+    let text = |name| {
+        Some(
+            percent_decode(response.headers().get(name)?.as_bytes())
+                .decode_utf8_lossy()
+                .into_owned(),
+        )
+    };
+    let (mut warnings, result) = (Vec::from_iter(text(INCOMPLETE_HEADER)), text(RESULT_HEADER));
+    let unwritable = |error| unwritable(&path, &error);
+    let (file, length) = receive(response, &path, out).await?;
+    let result = match result {
+        Some(path) => api.get(&path).await.unwrap_or_else(|failure: Failure| {
+            warnings.push(failure.message);
+            BackupResult::default()
+        }),
+        // Releases before 0.10 end an incomplete download with an error.
+        None => BackupResult::default(),
+    };
+    warnings.extend(result.warnings.iter().map(|warning| warning.text.to_string()));
+    let saved = if is_folder || !warnings.is_empty() {
+        persist_with_unique_name(file, &path).map_err(unwritable)?
+    } else {
+        file.persist(&path).map_err(|error| unwritable(error.error))?;
+        path.clone()
+    };
+    out.line(format!("Saved: {} ({}).", saved.display(), human::bytes(length)))?;
+    for warning in &warnings {
+        out.note(format!("Warning: {}", table::plain(warning)));
     }
     if let Some(apps) = skipped.as_ref().and_then(|apps| apps.to_str().ok()) {
         out.note(format!(
@@ -294,8 +315,8 @@ pub(crate) async fn download(
     let items = lists.flat_map(|list| list.split(','));
     let apps = items.filter_map(|item| item.trim().split('/').next());
     Ok(Omissions {
-        apps: apps.map(str::to_owned).collect(),
-        lacks_files: incomplete.is_some(),
+        apps: apps.map(str::to_owned).chain(result.incomplete_apps).collect(),
+        is_incomplete: !warnings.is_empty(),
     })
 }
 
@@ -325,14 +346,17 @@ fn persist_with_unique_name(mut file: NamedTempFile, path: &Path) -> io::Result<
     Ok(candidate)
 }
 
-/// Writes the file atomically, and returns its path and length.
-async fn save(
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::failed(format!("cannot write {}: {error}", path.display()))
+}
+
+/// Writes the backup to a temporary file beside `path`, and returns that file and its length.
+async fn receive(
     response: Response<Incoming>,
     path: &Path,
-    may_replace: bool,
     out: &Out,
-) -> Result<(PathBuf, u64), Failure> {
-    let unwritable = |error: io::Error| Failure::failed(format!("cannot write {}: {error}", path.display()));
+) -> Result<(NamedTempFile, u64), Failure> {
+    let unwritable = |error| unwritable(path, &error);
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritable)?;
     let (mut body, mut length) = (response.into_body(), 0);
@@ -350,11 +374,7 @@ async fn save(
     }
     out.clear_progress();
     file.as_file().sync_all().map_err(unwritable)?;
-    if !may_replace {
-        return Ok((persist_with_unique_name(file, path).map_err(unwritable)?, length));
-    }
-    file.persist(path).map_err(|error| unwritable(error.error))?;
-    Ok((path.to_owned(), length))
+    Ok((file, length))
 }
 
 /// Returns the notes to show after a backup.

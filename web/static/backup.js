@@ -26,13 +26,12 @@ sends($("back-up"), async (fields) => {
   const boxes = [...$("back-up").querySelectorAll("[name=exclude]")];
   request.all_volumes = boxes.some((box) => box.defaultChecked && !box.checked);
   request.exclude_volumes = boxes.filter((box) => box.checked && (request.all_volumes || !box.defaultChecked)).map((box) => box.value);
-  const omissions = await downloadBackup(request).catch((error) => {
+  await downloadBackup(request, $("skipped")).catch((error) => {
     if (error.id?.id === "backup.apps-unavailable") $("skip-apps").hidden = false;
     throw error;
   });
   $("back-up").reset();
   $("skip-apps").hidden = true;
-  say($("skipped"), omissions);
 });
 
 sends($("stick-backups"), async (fields) => {

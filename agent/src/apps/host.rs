@@ -25,6 +25,7 @@ use super::{
     file_ops::{Entries, Operation},
     layout::DiskOperation,
     reserve::Reserve,
+    selection::Selection,
     storage::Storage,
 };
 use crate::engine::{
@@ -44,6 +45,8 @@ pub(super) enum Kind {
     Folder,
     File,
     Link,
+    /// The entry exists, but the disk cannot tell what it is.
+    Unreadable,
 }
 
 /// A node's disks, together with its containers and its network.
@@ -79,11 +82,11 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
     /// Describes each of `paths` that exists in the volume copy.
     fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries>;
 
-    /// Writes the volumes and markers in `folder` to an archive. The `excluded` volumes are archived as empty folders.
+    /// Writes the volumes and markers in `folder` to an archive.
     fn pack<'a>(
         storage: &'a Storage<Self>,
         folder: &'a Path,
-        excluded: &'a [String],
+        selection: &'a Selection,
         chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a>;
 
@@ -116,7 +119,6 @@ pub(super) trait Containers: Debug + Send + Sync + 'static {
     fn stop_service<'a>(&'a self, id: &'a str, grace: Duration) -> Io<'a>;
     fn remove_service<'a>(&'a self, id: &'a str) -> Io<'a>;
     fn remove_app_resources(&self, copy: Option<Generation>) -> Io<'_>;
-    fn remove_tool<'a>(&'a self, copy: Generation, name: &'a str) -> Io<'a>;
     fn remove_tools(&self, copy: Option<Generation>) -> Io<'_>;
     fn prune_saved_logs(&self, orders: &Orders);
 }

@@ -11,7 +11,7 @@
 //! | `worker`, `plan` | carries out the leader's task for one copy of an app's volumes; `plan` makes the decisions |
 //! | `services`, `steps` | starts and restarts containers; `steps` makes the decisions |
 //! | `storage`, `layout` | creates and deletes the copy's folder; `layout` makes the decisions |
-//! | `transfer`, `usage` | sends, receives and measures the copy's files |
+//! | `transfer`, `selection`, `usage` | sends, receives and measures the copy's files |
 //! | `host`, `pi`, `tools` | the traits for all I/O on copies, and their implementation on a real node |
 //! | `simulation` | tests all of the above against the leader's decisions, on fake nodes that lose power |
 //! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
@@ -19,13 +19,12 @@
 //! | `rescue` | reads the volumes on a card that has become read-only |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
-//! | `access` | admins' commands in containers, and their access to files |
+//! | `access` | admins' commands in containers, and the tool that reads and writes an app's files |
 //! | `web` | HTTP requests that arrive at an app's name |
 //! | `node_port` | requests from other nodes |
 
 mod access;
 mod disks;
-mod exclusions;
 mod file_ops;
 mod host;
 mod host_paths;
@@ -38,6 +37,7 @@ mod ports;
 mod relay;
 mod rescue;
 mod reserve;
+mod selection;
 mod sent_files;
 mod services;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use api::{
         Protocol,
         exec::EXEC_PREFIX,
         files::FILES_PREFIX,
+        losses::LOSSES_PREFIX,
         sync::{
             COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, TUNNEL_PREFIX,
             Task, UNUSED_VOLUME_PREFIX,
@@ -26,10 +27,11 @@ use hyper_util::rt::TokioIo;
 use transport::read_value;
 
 use super::{
-    Apps, access, exclusions, forbidden,
+    Apps, access, forbidden,
     relay::{Connection, Party, TUNNEL, Target, join},
+    selection::Selection,
     storage::Storage,
-    transfer, udp, unused_volumes,
+    tools, transfer, udp, unused_volumes,
 };
 use crate::engine::LogSelection;
 
@@ -53,9 +55,8 @@ impl Apps {
                     .uri()
                     .query()
                     .and_then(|copy| Some((peer, copy.parse().ok()?)));
-                let excluded = exclusions::volumes(request.headers());
-                match excluded.filter(|_| reader.is_some() || is_controller) {
-                    Some(excluded) => self.export(copy, reader, excluded).await,
+                match Selection::of(request.headers()).filter(|_| reader.is_some() || is_controller) {
+                    Some(selection) => self.export(copy, reader, selection).await,
                     None => Err(forbidden()),
                 }
             }
@@ -65,6 +66,9 @@ impl Apps {
             (.., Some(disk)) => self.format(disk).await,
             _ if let Some(volume) = path.strip_prefix(UNUSED_VOLUME_PREFIX) => {
                 Box::pin(self.delete_volume(volume)).await
+            }
+            _ if let Some(copy) = path.strip_prefix(LOSSES_PREFIX) => {
+                Box::pin(self.accept_losses(copy)).await
             }
             _ if let Some(copy) = path.strip_prefix(EXEC_PREFIX) => {
                 Ok(Box::pin(access::exec(&self.0, copy, request)).await)
@@ -96,9 +100,9 @@ impl Apps {
         &self,
         copy: Generation,
         reader: Option<(NodeId, Generation)>,
-        excluded: Vec<String>,
+        selection: Selection,
     ) -> Result<Response<Body>, Message> {
-        let mut response = streamed(transfer::export(self.0.clone(), copy, reader, excluded).await?);
+        let mut response = streamed(transfer::export(self.0.clone(), copy, reader, selection).await?);
         if let Some(report) = self.0.report.borrow().copies.get(&copy) {
             let sizes = report.volumes.values().map(|volume| volume.bytes);
             let bytes = HeaderValue::from(sizes.fold(0, u64::saturating_add));
@@ -123,15 +127,27 @@ impl Apps {
             tokio::select! {
                 biased;
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
-                imported = transfer::import(&self.0, &storage, archive, bytes) => imported.map_err(|error| error.message())?,
+                imported = transfer::import(&self.0, &storage, archive, bytes, true) => imported.map_err(|error| error.message())?,
             }
         } else {
             // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before
             // flushing.
             storage.sync().await.map_err(|error| error.message())?;
         }
+        self.0.update(&storage, |report| {
+            (report.phase, report.losses) = (CopyPhase::Present, storage.losses())
+        });
+        Ok(Response::new(Body::empty()))
+    }
+
+    async fn accept_losses(&self, copy: &str) -> Result<Response<Body>, Message> {
+        let copy = copy.parse().map_err(|_| forbidden())?;
+        let (storage, _) = self.wait_for_order(copy, |order| order.version > 0).await?;
+        let _gate = storage.gate.lock().await;
+        let accepted = tools::accept_losses(&storage, &storage.folder()?).await;
+        accepted.map_err(|error| error.message())?;
         self.0
-            .update(&storage, |report| report.phase = CopyPhase::Present);
+            .update(&storage, |report| (report.losses, report.reason) = (None, None));
         Ok(Response::new(Body::empty()))
     }
 

@@ -10,6 +10,7 @@ use std::{
 
 use api::{
     Generation, NodeId, Reason, ToMessage,
+    apps::losses::ACCEPT_HEADER,
     apps::sync::{AppSyncResponse, COPY_PREFIX, Order, Orders, Report, SYNC_PATH},
     encoding::versioned::{decode, encode},
 };
@@ -17,17 +18,18 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, future::BoxFuture};
 use http::Request;
 use http_body_util::BodyExt as _;
+use rustix::io::Errno;
 use tokio::sync::mpsc;
 use transport::{Body, read_body};
 
 use super::{
-    Pi, Shared,
+    Pi, Shared, access,
     disks::Disks,
     file_ops::{Entries, Operation},
     host::{Archive, Containers, Host, Io, Kind, Network},
     layout::DiskOperation,
-    rescue,
     reserve::Reserve,
+    selection::Selection,
     sent_files::{write_file, write_files},
     storage::{Storage, io_failed},
     tools::{self, create_private_folder},
@@ -71,11 +73,17 @@ impl Host for Pi {
     }
 
     fn kind(&self, path: &Path) -> Option<Kind> {
-        Some(match path.symlink_metadata().ok()? {
-            metadata if metadata.is_symlink() => Kind::Link,
-            metadata if metadata.is_dir() => Kind::Folder,
-            _ => Kind::File,
-        })
+        match path.symlink_metadata() {
+            Ok(metadata) if metadata.is_symlink() => Some(Kind::Link),
+            Ok(metadata) if metadata.is_dir() => Some(Kind::Folder),
+            Ok(_) => Some(Kind::File),
+            Err(error) => {
+                let is_damage = |code| [Errno::IO, Errno::UCLEAN, Errno::BADMSG].contains(&code);
+                Errno::from_io_error(&error)
+                    .is_some_and(is_damage)
+                    .then_some(Kind::Unreadable)
+            }
+        }
     }
 
     fn list(&self, folder: &Path) -> Vec<OsString> {
@@ -102,10 +110,10 @@ impl Host for Pi {
     fn pack<'a>(
         storage: &'a Storage,
         folder: &'a Path,
-        excluded: &'a [String],
+        selection: &'a Selection,
         chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a> {
-        Box::pin(rescue::pack(storage, folder, excluded, chunks))
+        Box::pin(access::export(storage, folder, selection, chunks))
     }
 
     fn unpack<'a>(storage: &'a Storage, folder: &'a Path, chunks: mpsc::Receiver<Bytes>) -> Io<'a> {
@@ -190,10 +198,6 @@ impl Containers for DockerEngine {
         Box::pin(self.remove_app_resources(copy))
     }
 
-    fn remove_tool<'a>(&'a self, copy: Generation, name: &'a str) -> Io<'a> {
-        Box::pin(self.remove_tool(copy, name))
-    }
-
     fn remove_tools(&self, copy: Option<Generation>) -> Io<'_> {
         Box::pin(self.remove_tools(copy))
     }
@@ -240,6 +244,7 @@ async fn download(
     copy: Generation,
 ) -> Result<(Archive, u64), EngineError> {
     let request = Request::get(format!("{COPY_PREFIX}{source}?{copy}"))
+        .header(ACCEPT_HEADER, "true")
         .body(Body::empty())
         .map_err(|_| interrupted())?;
     let response = pi

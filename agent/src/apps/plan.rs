@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use api::{
     Generation, Message, NodeId,
+    apps::losses::Losses,
     apps::sync::{CopyPhase, Order, Orders, Report, Task},
     message,
 };
@@ -27,6 +28,8 @@ const MAX_ATTEMPTS: u32 = 5;
 pub(super) struct Facts {
     /// Explains why the volume copy is unusable. Set if the whole copy or one of its volumes is missing.
     pub(super) damage: Option<Message>,
+    /// The files that the copy lacks.
+    pub(super) losses: Option<Losses>,
     pub(super) has_lease: bool,
     pub(super) is_card_full: bool,
 }
@@ -113,6 +116,9 @@ pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
         (Task::Run { leased }, None) => leased,
         _ => return None,
     };
+    if let Some(losses) = facts.losses {
+        return Some(Obstacle::Blocked(losses.obstacle()));
+    }
     if leased && !facts.has_lease {
         return Some(Obstacle::Blocked(message!(
             "apps.lease-ended",
@@ -183,6 +189,7 @@ mod tests {
 
     const HEALTHY: Facts = Facts {
         damage: None,
+        losses: None,
         has_lease: true,
         is_card_full: false,
     };
@@ -210,6 +217,10 @@ mod tests {
             damage: Some("a volume is missing".into()),
             ..HEALTHY
         };
+        let incomplete = Facts {
+            losses: Some(Losses::parse(br#"{"files": ["data/a"]}"#)),
+            ..HEALTHY
+        };
         let cut_off = Facts {
             has_lease: false,
             ..HEALTHY
@@ -224,6 +235,7 @@ mod tests {
         );
         for (facts, expected, expected_text) in [
             (damaged, CopyPhase::Missing, "a volume is missing"),
+            (incomplete, CopyPhase::Present, "data/a"),
             (cut_off, CopyPhase::Present, "lost contact"),
             (full, CopyPhase::Present, "almost full"),
         ] {

@@ -1,13 +1,12 @@
 //! Keeps volumes readable after the card has become read-only.
 //!
 //! Docker then cannot start a tool, or copy files from a container that has exited. So while an app's volumes are on the
-//! card, one idle container waits for requests to pack them. Requests and archives pass through pipes in memory, and need
-//! no help from Docker. The container outlives the agent, which might be unable to start another.
+//! card, one idle container waits for requests to run the file tool. Requests and files pass through a pipe and sockets in
+//! memory, and need no help from Docker. The container outlives the agent, which might be unable to start another.
 
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 
@@ -15,16 +14,13 @@ use api::{
     ToMessage as _,
     apps::sync::{Order, Task},
 };
-use bytes::Bytes;
-use tokio::{io::AsyncWriteExt as _, net::unix::pipe, sync::mpsc, time::timeout};
-
-use super::{
-    Pi, Shared,
-    host::Host as _,
-    plan::Role,
-    storage::{Storage, io_failed},
-    tools::{self, PACK, Packing},
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::{UnixListener, UnixStream, unix::pipe},
+    time::timeout,
 };
+
+use super::{Pi, Shared, file_tool, host::Host as _, plan::Role, storage::io_failed, tools};
 use crate::engine::{
     EngineError,
     docker::{DockerEngine, apps::Bind},
@@ -33,20 +29,12 @@ use crate::engine::{
 /// The longest time between checks that the container is running.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Numbers the requests, so that an abandoned one never writes to the pipe of a later one.
-static NEXT_REQUEST: AtomicU32 = AtomicU32::new(0);
+/// The time limit for starting the file tool.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the container's script. Each line in `/io/pipe` names the folder of a request. The file `complete` is created
-/// before the request's own pipe is closed.
-fn script() -> String {
-    format!(
-        r#"trap exit TERM; umask 022; while read -r request; do (
-    cd "/io/$request"; exec >pipe 2>errors; read -r folder <folder
-    {PACK} --exclude-from=excluded --file=- --directory="/data/$folder" created volumes
-    : >complete
-) & done <>/io/pipe"#
-    )
-}
+/// The name of the pipe for requests. Each line names a socket beside it. The container of 0.9 has a pipe with another
+/// name, so it is replaced.
+const REQUESTS: &str = "requests";
 
 /// Returns the folder that the container sees as `/data`.
 fn data(pi: &Pi) -> PathBuf {
@@ -61,7 +49,7 @@ fn scratch(pi: &Pi) -> PathBuf {
 /// Opens the pipe for requests, if the container is running.
 fn connect(pi: &Pi) -> Option<pipe::Sender> {
     pipe::OpenOptions::new()
-        .open_sender(scratch(pi).join("pipe"))
+        .open_sender(scratch(pi).join(REQUESTS))
         .ok()
 }
 
@@ -95,46 +83,29 @@ pub(super) async fn run(shared: &Shared) {
 
 async fn start(pi: &Pi, engine: &DockerEngine) -> Result<(), EngineError> {
     let io = tools::create_scratch(scratch(pi))?;
-    tools::make_pipe(&io)?;
-    let binds = [Bind::new(data(pi), "/data", true), Bind::new(io, "/io", false)];
-    engine.start_rescue(&script(), &binds).await
+    tools::make_pipe(&io.join(REQUESTS))?;
+    let binds = [
+        Bind::new(std::env::current_exe().map_err(io_failed)?, "/bramble", true),
+        Bind::new(data(pi), "/data", true),
+        Bind::new(io, "/io", false),
+    ];
+    let script = format!(
+        r#"trap exit TERM; while read -r socket; do /bramble {} "/io/$socket" & done <>/io/{REQUESTS}"#,
+        file_tool::ARGUMENT
+    );
+    engine.start_rescue(&script, &binds).await
 }
 
-/// The folder of a request, which is removed on drop.
-struct Request(PathBuf);
-
-impl Drop for Request {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-/// Packs a volume copy with a tool or, if Docker cannot start one, with the rescue container.
-pub(super) async fn pack(
-    storage: &Storage,
-    folder: &Path,
-    excluded: &[String],
-    chunks: &mpsc::Sender<Bytes>,
-) -> Result<(), EngineError> {
-    let mut packing = Packing::new(&storage.scratch("read")?, excluded)?;
-    let error = match packing.run_tool(storage, folder, chunks).await {
-        Err(error @ EngineError::Failed { .. }) if !packing.has_started => error,
-        result => return result,
-    };
-    let pi = &storage.host;
-    let (Ok(folder), Some(mut requests)) = (folder.strip_prefix(data(pi)), connect(pi)) else {
-        return Err(error);
-    };
-    let name = NEXT_REQUEST.fetch_add(1, Ordering::Relaxed).to_string();
-    let request = Request(tools::create_scratch(scratch(pi).join(&name))?);
-    fs::write(request.0.join("folder"), format!("{}\n", folder.display())).map_err(io_failed)?;
-    let mut packing = Packing::new(&request.0, excluded)?;
-    let line = format!("{name}\n");
-    requests.write_all(line.as_bytes()).await.map_err(io_failed)?;
-    packing.forward(chunks).await?;
-    if request.0.join("complete").exists() {
-        Ok(())
-    } else {
-        Err(tools::failure(&request.0))
-    }
+/// Starts a file tool with the unique `name`. Returns its connection, and the path at which it sees `folder`. Returns `None`
+/// if the container is not running, or if the folder is not on the card.
+pub(super) async fn start_tool(pi: &Pi, name: &str, folder: &Path) -> Option<(UnixStream, PathBuf)> {
+    let root = Path::new("/data").join(folder.strip_prefix(data(pi)).ok()?);
+    let (mut requests, socket) = (connect(pi)?, scratch(pi).join(name));
+    // An earlier agent may have left a socket with this name.
+    _ = fs::remove_file(&socket);
+    let listener = UnixListener::bind(&socket).ok()?;
+    requests.write_all(format!("{name}\n").as_bytes()).await.ok()?;
+    let accepted = timeout(START_TIMEOUT, listener.accept()).await;
+    _ = fs::remove_file(&socket);
+    Some((accepted.ok()?.ok()?.0, root))
 }

@@ -1,19 +1,39 @@
-//! Excludes the content of selected volumes from a backup. Their empty folders and marker files are still archived, so
-//! that the restored volume copy is intact.
+//! The parts of a volume copy that a backup or a transfer may leave out.
 
-use api::backup::EXCLUDE_HEADER;
+use api::{apps::losses::ACCEPT_HEADER, backup::EXCLUDE_HEADER};
 use http::HeaderMap;
+use serde::{Deserialize, Serialize};
 
-/// Returns the volumes that a request excludes, or `None` if a name is invalid.
-pub(super) fn volumes(headers: &HeaderMap) -> Option<Vec<String>> {
-    let Some(names) = headers.get(EXCLUDE_HEADER) else {
-        return Some(Vec::new());
-    };
-    let checked = |name: &str| {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-        (!name.is_empty() && name.chars().all(is_plain)).then(|| name.to_owned())
-    };
-    names.to_str().ok()?.split(',').map(checked).collect()
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Selection {
+    /// The volumes whose content is left out. Their folders and markers are archived, so that the restored copy is intact.
+    pub(super) excluded: Vec<String>,
+    /// Whether unreadable files are left out and listed. Otherwise the first one ends the archive with an error.
+    pub(super) accepts_losses: bool,
+}
+
+impl Selection {
+    /// Returns the selection of a request, or `None` if a volume's name is invalid.
+    pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
+        let checked = |name: &str| {
+            let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+            (!name.is_empty() && name.chars().all(is_plain)).then(|| name.to_owned())
+        };
+        let excluded = match headers.get(EXCLUDE_HEADER) {
+            Some(names) => names
+                .to_str()
+                .ok()?
+                .split(',')
+                .map(checked)
+                .collect::<Option<_>>()?,
+            None => Vec::new(),
+        };
+        Some(Self {
+            excluded,
+            accepts_losses: headers.contains_key(ACCEPT_HEADER),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -25,9 +45,9 @@ mod tests {
         let excluded = |names: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(EXCLUDE_HEADER, names.parse().unwrap());
-            volumes(&headers)
+            Selection::of(&headers).map(|selection| selection.excluded)
         };
-        assert_eq!(volumes(&HeaderMap::new()), Some(Vec::new()));
+        assert!(Selection::of(&HeaderMap::new()).unwrap().excluded.is_empty());
         assert_eq!(excluded("media,a.b").unwrap(), ["media", "a.b"]);
         for names in ["", "a,", "*", "a/b", "it's", "a b"] {
             assert_eq!(excluded(names), None, "{names}");

@@ -13,7 +13,11 @@ use std::{
 
 use api::{
     Generation, Message,
-    apps::{Mount, MountSource, Volume, sync::Order},
+    apps::{
+        Mount, MountSource, Volume,
+        losses::{LIST, Losses},
+        sync::Order,
+    },
     message,
     text::hex,
 };
@@ -105,7 +109,8 @@ impl<H: Host> Storage<H> {
             let found = self.host.kind(&folder.join("volumes").join(name));
             matches!(found, None | Some(Kind::Link))
         };
-        match names("created").chain(names("volumes")).find(is_missing) {
+        let markers = names("created").filter(|name| !Path::new(LIST).ends_with(name));
+        match markers.chain(names("volumes")).find(is_missing) {
             Some(name) => Err(message!(
                 "apps.volume-missing",
                 "the volume {name} is missing, and an empty one would hide that; remove the app and restore a backup",
@@ -113,6 +118,20 @@ impl<H: Host> Storage<H> {
             )),
             None => Ok(folder),
         }
+    }
+
+    /// Returns the files that the copy lacks, unless it is complete or an admin has accepted their loss.
+    pub(super) fn losses(&self) -> Option<Losses> {
+        self.losses_in(&self.folder().ok()?)
+    }
+
+    pub(super) fn losses_in(&self, folder: &Path) -> Option<Losses> {
+        let list = folder.join(LIST);
+        let text = match self.host.kind(&list)? {
+            Kind::File => self.host.read(&list).unwrap_or_default(),
+            _ => String::new(),
+        };
+        Some(Losses::parse(text.as_bytes()))
     }
 
     /// Returns the free space of the copy's disk.

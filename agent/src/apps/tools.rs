@@ -11,20 +11,18 @@ use std::{
     time::Duration,
 };
 
-use api::{apps::MAX_PROJECT_BYTES, message};
-use bytes::{Bytes, BytesMut};
-use rustix::fs::{CWD, FileType, Mode};
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::unix::pipe,
-    sync::mpsc,
-    time::sleep,
+use api::{
+    apps::{MAX_PROJECT_BYTES, losses::LIST},
+    message,
 };
+use archive::UNREADABLE;
+use bytes::Bytes;
+use rustix::fs::{CWD, FileType, Mode};
+use tokio::{io::AsyncWriteExt as _, net::unix::pipe, sync::mpsc, time::sleep};
 
 use super::{
     file_ops::{Entries, Entry, Operation},
     storage::{Storage, io_failed},
-    transfer::send_chunk,
 };
 use crate::engine::{
     EngineError,
@@ -45,13 +43,11 @@ done; } </io/paths >/io/entries"#;
 
 const EMPTY: &str = "find . -mindepth 1 -delete";
 
-/// `PACK` and `UNPACK` preserve all file metadata. Callers of `PACK` append the paths.
-pub(super) const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 \
-    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude='volumes/*/.bramble-part-*'";
+/// Extracts a volume copy with all file metadata.
 const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
     --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
 
-/// The size of the pipe's buffer and of each chunk.
+/// The size of the pipe's buffer.
 const CHUNK_SIZE: usize = 256 << 10;
 
 pub(super) fn create_private_folder(path: &Path) -> io::Result<()> {
@@ -96,7 +92,7 @@ impl Storage {
 }
 
 /// Returns the error that a failed script has left in `scratch`.
-pub(super) fn failure(scratch: &Path) -> EngineError {
+fn failure(scratch: &Path) -> EngineError {
     let errors = fs::read(scratch.join("errors")).unwrap_or_default();
     let error = String::from_utf8_lossy(&errors)
         .lines()
@@ -187,64 +183,26 @@ pub(super) async fn inspect(
         .collect())
 }
 
-pub(super) fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
-    let path = scratch.join("pipe");
-    rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
-        .map_err(|error| io_failed(error.into()))?;
-    Ok(path)
+pub(super) fn make_pipe(path: &Path) -> Result<(), EngineError> {
+    rustix::fs::mknodat(CWD, path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
+        .map_err(|error| io_failed(error.into()))
 }
 
-/// The input and output of one run of [`PACK`].
-pub(super) struct Packing {
-    scratch: PathBuf,
-    pipe: pipe::Receiver,
-    /// Whether any part of the archive may have been sent.
-    pub(super) has_started: bool,
+/// Returns a script that deletes the links that stand for unreadable files, and the markers of volumes that are lost.
+fn remove_marks() -> String {
+    format!(
+        r#"find created volumes -type l -lname {UNREADABLE} -delete
+for marker in created/*; do [ -e "volumes/${{marker#created/}}" ] || rm -f "$marker"; done"#
+    )
 }
 
-impl Packing {
-    /// Creates the files `excluded` and `pipe` in `scratch`.
-    pub(super) fn new(scratch: &Path, excluded: &[String]) -> Result<Self, EngineError> {
-        let patterns: String = excluded
-            .iter()
-            .flat_map(|name| ["volumes/", name.as_str(), "/*\n"])
-            .collect();
-        fs::write(scratch.join("excluded"), patterns).map_err(io_failed)?;
-        let pipe = pipe::OpenOptions::new()
-            .open_receiver(make_pipe(scratch)?)
-            .map_err(io_failed)?;
-        _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
-        Ok(Self {
-            scratch: scratch.to_owned(),
-            pipe,
-            has_started: false,
-        })
-    }
-
-    /// Sends the archive until its writer closes the pipe.
-    pub(super) async fn forward(&mut self, chunks: &mpsc::Sender<Bytes>) -> Result<(), EngineError> {
-        loop {
-            let mut chunk = BytesMut::with_capacity(CHUNK_SIZE);
-            if self.pipe.read_buf(&mut chunk).await.map_err(io_failed)? == 0 {
-                return Ok(());
-            }
-            self.has_started = true;
-            send_chunk(chunks, chunk.freeze()).await?;
-        }
-    }
-
-    /// Packs `folder` in a tool, and sends the archive.
-    pub(super) async fn run_tool(
-        &mut self,
-        storage: &Storage,
-        folder: &Path,
-        chunks: &mpsc::Sender<Bytes>,
-    ) -> Result<(), EngineError> {
-        let script = format!("{PACK} --exclude-from=/io/excluded --file=/io/pipe created volumes");
-        let scratch = self.scratch.clone();
-        let tool = storage.run_tool("read", folder, &script, &scratch);
-        tokio::try_join!(tool, self.forward(chunks)).map(drop)
-    }
+/// Deletes the list of losses of the volume copy in `folder`, durably.
+pub(super) async fn accept_losses(storage: &Storage, folder: &Path) -> Result<(), EngineError> {
+    // The node that unpacked the copy may have run a release that leaves the marks.
+    let script = format!("{}; rm -f {LIST}; sync -f .", remove_marks());
+    storage
+        .run_tool("write", folder, &script, &storage.scratch("write")?)
+        .await
 }
 
 pub(super) async fn unpack(
@@ -253,7 +211,9 @@ pub(super) async fn unpack(
     mut chunks: mpsc::Receiver<Bytes>,
 ) -> Result<(), EngineError> {
     let scratch = storage.scratch("write")?;
-    let path = make_pipe(&scratch)?;
+    let path = scratch.join("pipe");
+    make_pipe(&path)?;
+    let script = format!("{UNPACK}; if [ -e {LIST} ]; then {}; fi", remove_marks());
     let forward = async {
         // Opening the pipe fails until the tool has opened the other end.
         let mut pipe = loop {
@@ -269,5 +229,5 @@ pub(super) async fn unpack(
         }
         Ok::<_, EngineError>(())
     };
-    tokio::try_join!(storage.run_tool("write", folder, UNPACK, &scratch), forward).map(drop)
+    tokio::try_join!(storage.run_tool("write", folder, &script, &scratch), forward).map(drop)
 }

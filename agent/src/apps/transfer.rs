@@ -4,7 +4,7 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
-    apps::sync::{Order, Task},
+    apps::sync::{CopyPhase, Order, Task},
     backup::SIZE_HEADER,
     message,
 };
@@ -19,6 +19,7 @@ use tokio::{
 use super::{
     Shared,
     host::{Archive, Containers as _, Host},
+    selection::Selection,
     services,
     storage::Storage,
 };
@@ -62,20 +63,20 @@ pub(super) async fn export<H: Host>(
     shared: Arc<Shared<H>>,
     copy: Generation,
     reader: Option<(NodeId, Generation)>,
-    excluded: Vec<String>,
+    selection: Selection,
 ) -> Result<Archive, Message> {
     let allows = |order: &Order| {
         matches!(order.task, Task::Keep | Task::Run { .. }) && (reader.is_none() || order.reader == reader)
     };
     let (storage, order) = shared.wait_for_order(copy, allows).await?;
-    start_export(shared, storage, Order { reader, ..order }, excluded)
+    start_export(shared, storage, Order { reader, ..order }, selection)
 }
 
 fn start_export<H: Host>(
     shared: Arc<Shared<H>>,
     storage: Arc<Storage<H>>,
     order: Order,
-    excluded: Vec<String>,
+    selection: Selection,
 ) -> Result<Archive, Message> {
     let folder = storage.intact_folder()?;
     let (chunks, receiver) = mpsc::channel(2);
@@ -93,11 +94,10 @@ fn start_export<H: Host>(
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = chunks.closed() => Err(interrupted()),
-            sent = Box::pin(send(&storage, &folder, order.task, &excluded, &chunks)) => sent,
+            sent = Box::pin(send(&shared, &storage, &folder, order.task, &selection, &chunks)) => sent,
         };
         if let Err(error) = &sent {
             tracing::warn!(app = order.app, error = %error.message(), "failed to send the volumes");
-            _ = storage.engine.remove_tool(storage.copy, "read").await;
             // The reader may have refused an outdated size.
             storage.measure.notify_one();
         }
@@ -120,14 +120,28 @@ fn start_export<H: Host>(
 }
 
 async fn send<H: Host>(
+    shared: &Shared<H>,
     storage: &Storage<H>,
     folder: &Path,
     task: Task,
-    excluded: &[String],
+    selection: &Selection,
     chunks: &mpsc::Sender<Bytes>,
 ) -> Result<(), EngineError> {
     let engine = &storage.engine;
-    let containers = engine.app_containers(Some(storage.copy)).await?;
+    let has_stopped = task == Task::Keep
+        && shared
+            .report
+            .borrow()
+            .copies
+            .get(&storage.copy)
+            .is_some_and(|report| {
+                report.phase == CopyPhase::Present && report.services.is_empty() && report.reason.is_none()
+            });
+    let containers = match engine.app_containers(Some(storage.copy)).await {
+        // Without Docker an app cannot be paused, so only a stopped one gives a consistent copy.
+        Err(_) if has_stopped => Vec::new(),
+        containers => containers?,
+    };
     if matches!(task, Task::Run { .. }) {
         for container in containers
             .iter()
@@ -138,7 +152,7 @@ async fn send<H: Host>(
     } else {
         services::stop(engine, &containers, None).await?;
     }
-    H::pack(storage, folder, excluded, chunks).await
+    H::pack(storage, folder, selection, chunks).await
 }
 
 /// Downloads the volume copy `source` from the node `from` into the local copy.
@@ -147,9 +161,10 @@ pub(super) async fn fetch<H: Host>(
     storage: &Storage<H>,
     from: NodeId,
     source: Generation,
+    allows_losses: bool,
 ) -> Result<(), EngineError> {
     let (archive, bytes) = shared.host.download(from, source, storage.copy).await?;
-    import(shared, storage, archive, bytes).await
+    import(shared, storage, archive, bytes, allows_losses).await
 }
 
 /// Unpacks an archive into the local volume copy. The copy is marked complete only if the stream ends without an error.
@@ -159,6 +174,7 @@ pub(super) async fn import<H: Host>(
     storage: &Storage<H>,
     mut archive: Archive,
     bytes: u64,
+    allows_losses: bool,
 ) -> Result<(), EngineError> {
     let partial = &storage.begin().await?;
     storage.check_room(partial, bytes, 0)?;
@@ -181,7 +197,12 @@ pub(super) async fn import<H: Host>(
         }
         Ok(())
     };
-    if let Err(error) = tokio::try_join!(H::unpack(storage, partial, receiver), forward) {
+    let unpacked = tokio::try_join!(H::unpack(storage, partial, receiver), forward);
+    let checked = unpacked.and_then(|_| match storage.losses_in(partial) {
+        Some(losses) if !allows_losses => Err(EngineError::Refused(losses.error())),
+        _ => Ok(()),
+    });
+    if let Err(error) = checked {
         // Empty the partial folder to free its space.
         _ = storage.begin().await;
         return Err(error);

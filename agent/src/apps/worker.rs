@@ -115,6 +115,7 @@ struct Worker<'a, H: Host> {
 fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) -> Option<Obstacle> {
     let facts = Facts {
         damage: storage.intact_folder().err(),
+        losses: storage.losses(),
         has_lease: *shared.has_lease.borrow(),
         // `is_card_full` remembers a full card, and then requires extra free space before a restart. Call it only for
         // apps that should run, so that this applies only to apps that a full card has stopped.
@@ -215,7 +216,9 @@ impl<H: Host> Worker<'_, H> {
                 Step::RemoveContainers => self.remove_containers().await?,
                 Step::Create => storage.create().await?,
                 Step::FetchImages => self.fetch_images(order).await?,
-                Step::Receive { from, source } => transfer::fetch(shared, storage, from, source).await?,
+                Step::Receive { from, source } => {
+                    transfer::fetch(shared, storage, from, source, order.allows_losses).await?
+                }
                 Step::Sync => storage.sync().await?,
                 Step::Delete => storage.delete().await?,
                 Step::Idle(phase, problem) => {
@@ -226,7 +229,8 @@ impl<H: Host> Worker<'_, H> {
                         storage.measure.notify_one();
                     }
                     shared.update(storage, |report| {
-                        (report.phase, report.reason) = (phase, problem.as_ref().map(reason))
+                        (report.phase, report.reason) = (phase, problem.as_ref().map(reason));
+                        report.losses = storage.losses();
                     });
                     return Ok(None);
                 }
@@ -237,7 +241,9 @@ impl<H: Host> Worker<'_, H> {
     /// Starts the services that are due, and returns the time until the next check.
     async fn serve(&mut self, order: &Order) -> Result<Duration, EngineError> {
         let (shared, storage) = (self.shared, self.storage);
-        shared.update(storage, |report| report.phase = CopyPhase::Present);
+        shared.update(storage, |report| {
+            (report.phase, report.losses) = (CopyPhase::Present, None)
+        });
         if self.defer_start(order).await? {
             return Ok(RETRY_DELAY);
         }

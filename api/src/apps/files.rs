@@ -58,6 +58,9 @@ pub enum FileAction {
     Pack {
         /// Whether to follow the path if it is a symbolic link.
         follow_link: bool,
+        /// Whether to mark unreadable files in the archive, instead of failing at the first one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        skip_unreadable: bool,
     },
     /// Creates or replaces a file.
     Write {

@@ -5,6 +5,7 @@
 
 pub mod exec;
 pub mod files;
+pub mod losses;
 mod model;
 pub mod names;
 pub mod sync;

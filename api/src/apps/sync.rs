@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Model, Port,
+    losses::Losses,
     names::{NameSettings, WebPort, web_target},
 };
 use crate::{
@@ -102,6 +103,9 @@ pub struct CopyReport {
     /// started, or if the node runs Bramble 0.7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unused_volumes: Option<BTreeSet<String>>,
+    /// The files that the copy lacks, until an admin accepts their loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub losses: Option<Losses>,
 }
 
 /// A node's progress on its task for a volume copy.
@@ -251,6 +255,9 @@ pub struct Order {
     /// The destination of a transfer: the node that may download this volume copy, and the id of that node's new copy.
     /// Controllers may always download the copy.
     pub reader: Option<(NodeId, Generation)>,
+    /// Whether [`Task::Receive`] may end with an incomplete copy. A leader before 0.10 would take it for a complete one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allows_losses: bool,
 }
 
 /// What a node must do with a copy of an app's volumes.

@@ -75,6 +75,10 @@ pub struct App {
     /// Set if a standby copy would make the app less available. Once it has one, this is also among the `warnings`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_warning: Option<Reason>,
+    /// The files that the app's data lacks, because they could not be read when it was moved, copied or backed up. The
+    /// app does not run until an admin starts it and confirms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub losses: Option<crate::apps::losses::Losses>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
 }

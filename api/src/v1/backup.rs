@@ -19,6 +19,10 @@ pub const EXCLUDED_VOLUMES_HEADER: &str = "x-bramble-excluded-volumes";
 /// The response header of a backup that lacks data files or wheels. It holds a percent-encoded sentence that names them.
 pub const INCOMPLETE_HEADER: &str = "x-bramble-incomplete";
 
+/// A request for a backup has this header, with any value, if its sender will check the [`BackupResult`]. The response then
+/// has it too, with the result's path. Without it, a download ends with an error if it turns out to lack any app's data.
+pub const RESULT_HEADER: &str = "x-bramble-result";
+
 /// Body of POST `/api/v1/backup` and `/api/v1/backup/downloads`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,6 +62,20 @@ pub struct BackupDownload {
     pub excluded_volumes: Vec<String>,
     /// Warnings about files that the backup lacks, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::Reason>,
+    /// The path of the backup's result, if the request had the header `X-Bramble-Result`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
+}
+
+/// Response to GET `/api/v1/backup/results/{id}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupResult {
+    /// Whether the backup has ended.
+    pub finished: bool,
+    /// The apps whose data could not be read, in whole or in part. Those that were skipped in advance are not repeated.
+    pub incomplete_apps: Vec<String>,
+    /// Sentences that say what is missing, or that the backup has failed.
     pub warnings: Vec<crate::Reason>,
 }
 

@@ -36,8 +36,9 @@ pub use apps::{
     AppVolume, AppWeb, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
 };
 pub use backup::{
-    BackupDownload, BackupSettings, BackupVolume, ChangeBackups, EXCLUDED_VOLUMES_HEADER, INCOMPLETE_HEADER,
-    LastBackup, NewBackup, PASSPHRASE_HEADER, Restored, SKIPPED_APPS_HEADER,
+    BackupDownload, BackupResult, BackupSettings, BackupVolume, ChangeBackups, EXCLUDED_VOLUMES_HEADER,
+    INCOMPLETE_HEADER, LastBackup, NewBackup, PASSPHRASE_HEADER, RESULT_HEADER, Restored,
+    SKIPPED_APPS_HEADER,
 };
 pub use classes::{
     ChangeLesson, ClassToJoin, FindClass, JoinRequest, JoinRequestIds, Leftover, MergePupil, Merged,

@@ -2,7 +2,7 @@
 //! between that thread and the HTTP connection.
 
 use std::{
-    io::{self, BufRead as _, BufWriter, IsTerminal as _, Read, Write},
+    io::{self, BufRead as _, BufReader, BufWriter, IsTerminal as _, Read, Write},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::apps::files::TOTAL_BYTES;
+use api::apps::{files::TOTAL_BYTES, losses::Losses};
 use archive::{Boundary, Destination, FileError, Owners, Source};
 use bytes::Bytes;
 use clap::Args;
@@ -144,7 +144,7 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
         )?),
     };
     if let Some(source) = &source {
-        progress.total.store(source.measure()?, Relaxed);
+        progress.total.store(source.measure(), Relaxed);
     }
     let url = format!("{url}&as_copy={}&keep_owners={}", source.is_some(), args.archive);
     let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
@@ -152,7 +152,7 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
     spawn_blocking(move || {
         let mut sink = BufWriter::with_capacity(CHUNK_BYTES, ChannelWriter(sender.clone()));
         let sent = match source {
-            Some(source) => source.pack(&mut sink).map_err(Failure::from),
+            Some(source) => source.pack(&mut sink, false).map_err(Failure::from),
             None => read_archive(&mut sink)
                 .and_then(|_| sink.flush())
                 .map_err(|error| Failure::failed(format!("cannot read standard input: {error}"))),
@@ -201,7 +201,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
             "- writes a tar archive; redirect it to a file or a program",
         ));
     }
-    let url = format!("{url}&follow_link={}", args.follow_link);
+    let url = format!("{url}&follow_link={}&skip_unreadable=true", args.follow_link);
     let response = api
         .open(Method::GET, &url, HeaderMap::new(), full_body(Bytes::new()))
         .await?;
@@ -224,7 +224,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     let extraction = spawn_blocking(move || {
         let mut archive = ChannelReader(receiver, Bytes::new());
         if is_stream {
-            return print(&mut archive);
+            return print(archive);
         }
         let destination = Destination {
             path: &path,
@@ -255,19 +255,39 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
         }
     }
     drop(sender);
-    extraction
+    let losses = extraction
         .await
-        .map_err(|error| Failure::failed(error.to_string()))?
+        .map_err(|error| Failure::failed(error.to_string()))??;
+    if losses.count == 0 {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "everything was copied except these files, which could not be read: {}",
+        table::plain(losses.names().as_str())
+    )))
 }
 
-fn print(archive: &mut ChannelReader) -> Result<(), Failure> {
-    let mut stdout = io::stdout().lock();
-    while let Some(chunk) = archive.0.blocking_recv() {
-        stdout.write_all(
-            &chunk.map_err(|error| Failure::failed(format!("the copy is incomplete: {error}")))?,
-        )?;
+/// Writes the archive to standard output, and returns the files that it marks as unreadable.
+fn print(archive: ChannelReader) -> Result<Losses, Failure> {
+    let mut printer = Printer(archive, Ok(()));
+    let losses = archive::find_losses(&mut BufReader::with_capacity(CHUNK_BYTES, &mut printer));
+    printer.1?;
+    io::stdout().flush()?;
+    losses.map_err(|error| Failure::failed(format!("the copy is incomplete: {error}")))
+}
+
+/// A reader that also writes its bytes to standard output. The second field is the result of writing.
+struct Printer(ChannelReader, io::Result<()>);
+
+impl Read for Printer {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        self.1 = io::stdout().write_all(&buffer[..count]);
+        self.1
+            .as_ref()
+            .map(|()| count)
+            .map_err(|error| error.kind().into())
     }
-    Ok(stdout.flush()?)
 }
 
 /// A writer that sends bytes to the HTTP connection through a channel.

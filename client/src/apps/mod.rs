@@ -95,7 +95,7 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
     Start {
         #[command(flatten)]
         app: Named,
-        /// Do not ask for confirmation if volumes were restored empty
+        /// Do not ask for confirmation if volumes were restored empty or lack unreadable files
         #[arg(short, long)]
         yes: bool,
     },

@@ -110,6 +110,11 @@ pub enum AppChange {
         /// The step that is complete.
         done: Step,
     },
+    /// Finish a move whose new copy lacks files, and keep the old copy.
+    FinishIncompleteMove {
+        /// The volume copy that the move has created.
+        to: Generation,
+    },
     /// Abandon the transfer.
     Cancel {
         /// The volume copy that the transfer is creating.
@@ -191,6 +196,7 @@ impl FeatureAction for AppAction {
                     ..
                 }) if !give_up.is_empty() || !long_running.is_empty() => Release::V0_9,
                 AppChange::Update(_) => Release::V0_8,
+                AppChange::FinishIncompleteMove { .. } => Release::V0_10,
             },
         }
     }

@@ -269,6 +269,9 @@ impl Change<'_> {
                 app.transfer = Some(self.new_transfer(standby.place.clone(), false));
             }
             AppChange::Advance { to, done } => self.advance(name, &mut app, to, done, &mut effects)?,
+            AppChange::FinishIncompleteMove { to } => {
+                self.finish_incomplete_move(name, &mut app, to, &mut effects)?
+            }
             AppChange::Cancel { to, failure } => self.cancel(name, &mut app, to, failure, &mut effects)?,
             AppChange::Standby { place, every_minutes } if place.node != app.home.node => {
                 let node = self.state.node(place.node);

@@ -10,6 +10,7 @@
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies, and how long they are kept |
 //! | [`lease`] | apps whose node cannot reach a leader |
+//! | [`losses`] | copies that lack unreadable files |
 //! | `crashes` | which apps keep crashing |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
@@ -28,6 +29,7 @@ pub mod backup;
 pub mod copies;
 mod crashes;
 pub mod lease;
+pub mod losses;
 pub mod names;
 pub mod orders;
 pub mod place;
@@ -126,6 +128,10 @@ impl Apps {
             Release::V0_8.when(has_updates || has_exclusions),
             Release::V0_9.when(self.has_name_settings()),
             Release::V0_9.when(self.labels_copies),
+            Release::V0_10.when(
+                self.unused()
+                    .any(|copy| copy.origin() == Some(copies::Origin::IncompleteMove)),
+            ),
         ])
     }
 

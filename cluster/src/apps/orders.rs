@@ -8,7 +8,10 @@ use api::{
 use sha2::{Digest as _, Sha256};
 
 use super::{App, Content, Fate, Location, Step, ports};
-use crate::state::State;
+use crate::state::{
+    State,
+    versions::{Release, controllers_before},
+};
 
 /// Returns the app orders for `node`, without the apps' Compose models. The controller adds the models, because only
 /// the controller can decrypt them.
@@ -66,7 +69,17 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                     source: app.home.generation,
                 },
             };
-            add(to, order(task));
+            // An update needs a complete copy.
+            let allows_losses = step == Step::Copying
+                && of_transfer.is_some()
+                && controllers_before(state, Release::V0_10).is_empty();
+            add(
+                to,
+                Order {
+                    allows_losses,
+                    ..order(task)
+                },
+            );
         }
         if let Some((copy, _)) = app.standby.as_ref().and_then(|standby| standby.copy.as_ref()) {
             add(copy, order(Task::Keep));

@@ -9,8 +9,8 @@ use api::{
 };
 
 use super::{
-    App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, copies::thinning, orders::orders,
-    place::Nodes, standby, update,
+    App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, copies::thinning, losses,
+    orders::orders, place::Nodes, standby, update,
 };
 use crate::{
     nodes::NodePhase,
@@ -71,6 +71,7 @@ fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Optio
     if let Some(transfer) = &app.transfer {
         let to = transfer.to.generation;
         return match progress(nodes, app, transfer) {
+            Ok(true) if transfer.step == Step::Copying => Some(losses::finish(nodes, app, transfer)),
             Ok(is_done) => is_done.then_some(AppChange::Advance {
                 to,
                 done: transfer.step,

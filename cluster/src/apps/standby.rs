@@ -7,7 +7,7 @@ use std::time::Duration;
 use api::{Message, NodeId, Timestamp, ToMessage, apps::sync::CopyPhase, memory::EngineHealth, message};
 
 use super::{
-    App, Standby, Step,
+    App, Standby, Step, losses,
     place::Nodes,
     plan::{is_available, is_up},
     update::plan::holds_standby,
@@ -33,7 +33,7 @@ pub(super) fn should_copy(nodes: Nodes<'_>, app: &App, now: Timestamp) -> bool {
     })
 }
 
-/// Returns a sentence that explains why the app's standby copy is failing or overdue. A failure lasts until a copy
+/// Returns a sentence that explains why the app's standby copy is failing, incomplete or overdue. A failure lasts until a copy
 /// succeeds. No copy is expected while the app's own node is offline.
 pub fn trouble(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<Message> {
     let standby = app
@@ -52,6 +52,17 @@ pub fn trouble(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<Message> {
     }
     if let Some(failure) = app.failure.as_ref().filter(|failure| !failure.is_move) {
         return Some(failure.reason.message());
+    }
+    if let Some(losses) = standby
+        .copy
+        .as_ref()
+        .and_then(|(copy, _)| losses::of(nodes, copy))
+    {
+        return Some(message!(
+            "apps.standby-incomplete",
+            "The standby copy is incomplete, because {reason}.",
+            reason = losses.error()
+        ));
     }
     let node = nodes.state.node_name(standby.place.node);
     match app.transfer.as_ref().filter(|transfer| !transfer.is_move) {
@@ -117,7 +128,10 @@ fn check_can_copy(nodes: Nodes<'_>, app: &App, standby: &Standby) -> Result<(), 
 }
 
 /// Checks that Docker responds on the app's node and on `target`, because containers read and write the volumes.
-pub(super) fn check_engines(nodes: Nodes<'_>, app: &App, target: NodeId) -> Result<(), Message> {
+///
+/// # Errors
+/// Names the node on which it does not.
+pub fn check_engines(nodes: Nodes<'_>, app: &App, target: NodeId) -> Result<(), Message> {
     let is_down = |id: &NodeId| nodes.reports.engine(*id) == EngineHealth::Down;
     match [target, app.home.node].into_iter().find(is_down) {
         Some(id) => Err(message!(

@@ -10,8 +10,8 @@ use api::{
 };
 
 use super::{
-    App, Content, Place, Step, Transfer, copies, orders::home_task, place::Nodes, plan, ports, update,
-    volumes::unused,
+    App, Content, Place, Step, Transfer, copies, losses, orders::home_task, place::Nodes, plan, ports,
+    update, volumes::unused,
 };
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 
@@ -120,6 +120,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         standby,
         standby_warning,
         targets: targets(nodes, app),
+        losses: losses::of(nodes, &app.home).cloned(),
     }
 }
 
@@ -299,6 +300,8 @@ fn status(
 
 fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) -> Vec<Reason> {
     let mut warnings = Vec::from_iter(app.exclusions.warning(name));
+    let losses = losses::of(nodes, &app.home);
+    warnings.extend(losses.map(|losses| losses::question(name, losses)));
     let crashes = nodes.apps.crashes(name).filter(|crashes| crashes.is_recurring());
     warnings.extend(crashes.map(|crashes| crashes.sentence.clone()));
     let writes = volumes

@@ -105,6 +105,7 @@ const NEW: &[&str] = &[
     "command-app-copies-thin",
     "command-app-copies-use",
     "command-app-copy",
+    "command-app-incomplete-move",
     "command-app-delete-volumes",
     "command-app-forget-copies",
     "command-app-move",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message,
-    apps::{Definition, names::NameSettings, sync::COPY_PREFIX},
+    apps::{Definition, losses::ACCEPT_HEADER, names::NameSettings, sync::COPY_PREFIX},
     backup::{EXCLUDE_HEADER, SIZE_HEADER},
     ids::DEFAULT_NAMESPACE,
     message, v1,
@@ -17,6 +17,7 @@ use cluster::{
         backup::{check_exclusion, is_lost, stranded_advice},
         plan::check_source,
         ports,
+        standby::check_engines,
     },
     backup::Exclusions,
     functions::images::can_be_restored,
@@ -114,6 +115,13 @@ impl Apps {
         check_source(self.bramble.memory().nodes(&state), find(&state, name)?).map_err(ApiError::conflict)
     }
 
+    /// Returns the likely cause of a failed export, if Docker is not responding on the app's node.
+    pub(crate) fn docker_failure(&self, name: &str) -> Option<Message> {
+        let state = self.bramble.state();
+        let app = state.apps().get(name)?;
+        check_engines(self.bramble.memory().nodes(&state), app, app.home.node).err()
+    }
+
     /// Checks that the app is still at `version`, because a newer version may have migrated the data in its volumes.
     pub(crate) fn check_version(&self, name: &str, version: u64) -> Result<(), ApiError> {
         if find(&self.bramble.state(), name)?.version == version {
@@ -125,11 +133,19 @@ impl Apps {
         )))
     }
 
-    /// Streams the app's volumes as a tar archive. The app is paused during the export. If the export is incomplete,
-    /// the stream ends with an error.
-    pub(crate) async fn export(&self, name: &str, excluded: &[&str]) -> Result<Body, ApiError> {
+    /// Streams the app's volumes as a tar archive. The app is paused during the export. If it is interrupted, or
+    /// lacks a file unless the caller `accepts_losses`, the stream ends with an error.
+    pub(crate) async fn export(
+        &self,
+        name: &str,
+        excluded: &[&str],
+        accepts_losses: bool,
+    ) -> Result<Body, ApiError> {
         let home = find(&self.bramble.state(), name)?.home.clone();
         let mut request = Request::get(format!("{COPY_PREFIX}{}", home.generation));
+        if accepts_losses {
+            request = request.header(ACCEPT_HEADER, "true");
+        }
         if !excluded.is_empty() {
             request = request.header(EXCLUDE_HEADER, excluded.join(","));
         }

@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use api::{
-    apps::{Project, sync::FORMAT_PREFIX},
+    Message,
+    apps::{Project, losses::LOSSES_PREFIX, sync::FORMAT_PREFIX},
     message, v1,
 };
 use axum::{
@@ -12,9 +13,9 @@ use axum::{
     extract::{Path, Query, State},
 };
 use cluster::{
-    AppAction,
+    AppAction, BackupAction,
     access::permissions::Permission::ChangeNodes,
-    apps::{App, AppChange, Content, orders::orders, place::Nodes, plan, view},
+    apps::{App, AppChange, Content, losses, orders::orders, place::Nodes, plan, view},
 };
 use http::{Request, StatusCode};
 use schemars::JsonSchema;
@@ -160,7 +161,8 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
 /// The query for starting an app.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Starting {
-    /// Confirms starting an app whose volumes were restored empty. Without this confirmation, the response is 428.
+    /// Confirms starting an app whose volumes were restored empty or lack unreadable files. Without this
+    /// confirmation, the response is 428.
     #[serde(default)]
     confirmed: bool,
 }
@@ -171,12 +173,29 @@ async fn start(
     Path(name): Path<String>,
     Query(Starting { confirmed }): Query<Starting>,
 ) -> StatusResult {
-    let action = apps.inspect(&name, |nodes, app| {
-        if let Some(question) = app.exclusions.warning(&name).filter(|_| !confirmed) {
+    let (action, incomplete) = apps.inspect(&name, |nodes, app| {
+        let losses = losses::of(nodes, &app.home);
+        let emptied = app.exclusions.warning(&name).into_iter();
+        let questions = Vec::from_iter(emptied.chain(losses.map(|losses| losses::question(&name, losses))));
+        if !questions.is_empty() && !confirmed {
+            let question = Message::join(" ", questions);
             return Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question));
         }
-        plan::start(nodes, &name, app).map_err(ApiError::conflict)
+        let action = plan::start(nodes, &name, app).map_err(ApiError::conflict)?;
+        Ok((action, losses.map(|_| app.home.clone())))
     })?;
+    if let Some(home) = incomplete {
+        let request = Request::delete(format!("{LOSSES_PREFIX}{}", home.generation));
+        drop(apps.call_node(home.node, request, Body::empty()).await?);
+        let event = message!(
+            "apps.losses-accepted",
+            "The loss of the unreadable files of app {name} was accepted.",
+            name
+        );
+        apps.bramble
+            .change(&user, BackupAction::note(event, None, false))
+            .await?;
+    }
     apps.bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }

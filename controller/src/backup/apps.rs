@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, pin::pin, time::Duration};
 
 use api::{
     Message, Timestamp,
+    apps::losses::{Losses, TAIL_BYTES},
     backup::Footer,
     encoding::versioned::{Versioned, decode, encode},
     message,
@@ -18,6 +19,7 @@ use super::{
     archive::{self, Parts, Reader},
     file::BadBackup,
     make::Output,
+    results::{Download, Gap},
     wheels::Files,
 };
 use crate::{apps::SavedApp, http::ApiError};
@@ -73,6 +75,10 @@ fn app_path(app: &str) -> String {
     format!("apps/{app}/app.json")
 }
 
+pub(super) fn losses_path(app: &str) -> String {
+    format!("apps/{app}/unreadable-files.json")
+}
+
 pub(super) fn volumes_path(app: &str) -> String {
     format!("apps/{app}/volumes.tar")
 }
@@ -87,13 +93,14 @@ pub(super) struct Selection {
     pub(super) excluded: Vec<String>,
     /// The stored files that the user has been told are missing.
     pub(super) missing_files: Files,
-    /// The footer that lists missing apps, if the client expects one. Without a footer, one failed app aborts the whole
-    /// backup.
+    /// The footer that lists missing apps, if the node with the USB stick expects one.
     pub(super) footer: Option<Footer>,
     /// How long to wait before pausing any app, so that the client can cancel the download first.
     pub(super) grace: Duration,
-    /// Whether the backup counts only once a node reports that it is on a USB stick.
-    pub(super) is_for_stick: bool,
+    /// `None` if the backup is for a USB stick. It then counts only once a node reports that it is saved.
+    pub(super) download: Option<Download>,
+    /// The apps that could not be read completely.
+    pub(super) gaps: Vec<Gap>,
 }
 
 impl Selection {
@@ -108,6 +115,11 @@ impl Selection {
             !self.skipped.contains(&app.name) && app.exclusions.emptied.is_subset(&app.exclusions.always)
         });
         complete.map(|app| app.name.clone()).collect()
+    }
+
+    /// Whether the backup goes on if an app cannot be read. A node before 0.8 could not be told.
+    fn accepts_gaps(&self) -> bool {
+        self.footer.is_some() || self.download.is_some()
     }
 
     /// Returns the tar entry for `manifest.json`, the archive's first file.
@@ -204,7 +216,8 @@ impl Backups {
                 missing_files: Files::default(),
                 footer: None,
                 grace: Duration::ZERO,
-                is_for_stick: false,
+                download: None,
+                gaps: Vec::new(),
             });
         }
         Err(ApiError::conflict(message!(
@@ -242,14 +255,27 @@ impl Backups {
             }
             let mut parts = Parts::new(volumes_path(&name), at);
             let error = match self
-                .write_volumes(&name, version, &selection.excluded, &mut parts, out)
+                .write_volumes(&name, version, selection, &mut parts, out)
                 .await
             {
-                Ok(()) => continue,
-                Err(Failure::App(error)) if selection.footer.is_some() => {
+                Ok(None) => continue,
+                Ok(Some(losses)) => {
+                    // Releases before 0.10 stop at the first of these files, and do not restore the app.
+                    out.write(&parts.abandon(losses.error().as_str())).await?;
+                    out.write(&archive::file(
+                        &losses_path(&name),
+                        losses.padded().trim_ascii_end(),
+                        0o600,
+                        at,
+                    ))
+                    .await?;
+                    selection.gaps.push(partial(name, &losses));
+                    continue;
+                }
+                Err(Failure::App(error)) if selection.accepts_gaps() => {
+                    let error = self.apps.docker_failure(&name).unwrap_or(error);
                     out.write(&parts.abandon(error.as_str())).await?;
-                    selection.problems.push(problem(&name, ApiError::conflict(error)));
-                    selection.skipped.push(name);
+                    selection.gaps.push(unsaved(name, error));
                     continue;
                 }
                 Err(Failure::App(error)) => error,
@@ -266,18 +292,22 @@ impl Backups {
             self.record_event(text).await;
             return None;
         }
-        if let Some(footer) = selection
-            .footer
-            .as_mut()
-            .filter(|_| !selection.skipped.is_empty())
-        {
+        if let Some(footer) = &mut selection.footer {
             footer.missing_apps.extend_from_slice(&selection.skipped);
-            let text = message!(
-                "backup.stick-skipped-apps",
-                "The USB backup left out these apps: {apps}.",
-                apps = Message::join(", ", std::mem::take(&mut selection.problems))
-            );
-            self.record_event(text).await;
+            footer
+                .missing_apps
+                .extend(selection.gaps.iter().map(|gap| gap.app.clone()));
+            if !selection.skipped.is_empty() {
+                let text = message!(
+                    "backup.stick-skipped-apps",
+                    "The USB backup left out these apps: {apps}.",
+                    apps = Message::join(", ", std::mem::take(&mut selection.problems))
+                );
+                self.record_event(text).await;
+            }
+            for gap in &selection.gaps {
+                self.record_event(gap.event.clone()).await;
+            }
         }
         out.write(&archive::END).await
     }
@@ -287,29 +317,36 @@ impl Backups {
         self.bramble.propose_and_log(note).await;
     }
 
+    /// Writes an app's volumes, and returns the files that could not be read.
     async fn write_volumes(
         &self,
         app: &str,
         version: u64,
-        excluded: &[String],
+        selection: &Selection,
         parts: &mut Parts,
         out: &mut Output,
-    ) -> Result<(), Failure> {
-        let excluded = excluded
+    ) -> Result<Option<Losses>, Failure> {
+        let excluded = selection
+            .excluded
             .iter()
             .filter_map(|path| path.strip_prefix(app)?.strip_prefix('/'));
         let excluded: Vec<&str> = excluded.collect();
         let volumes = self
-            .while_available(app, self.apps.export(app, &excluded))
+            .while_available(app, self.apps.export(app, &excluded, selection.accepts_gaps()))
             .await?;
         let mut volumes = volumes.map_err(app_failed)?.into_data_stream();
         let mut next = self.while_available(app, volumes.next()).await?;
         // Check the app's version now, because no other version can modify the volumes once the node has started
         // sending them.
         self.apps.check_version(app, version).map_err(app_failed)?;
+        let mut tail = Vec::new();
         loop {
             let (bytes, is_last) = match next {
-                Some(Ok(chunk)) => (parts.add(&chunk), false),
+                Some(Ok(chunk)) => {
+                    tail.extend_from_slice(&chunk[chunk.len().saturating_sub(TAIL_BYTES)..]);
+                    tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+                    (parts.add(&chunk), false)
+                }
                 Some(Err(_)) => return Err(interrupted()),
                 None => (parts.flush(), true),
             };
@@ -317,7 +354,7 @@ impl Backups {
                 return Err(Failure::Receiver);
             }
             if is_last {
-                return Ok(());
+                return Ok(Losses::in_archive(&tail));
             }
             next = self.while_available(app, volumes.next()).await?;
         }
@@ -334,6 +371,37 @@ impl Backups {
             self.apps.can_export(app).map_err(app_failed)?;
         }
         Err(interrupted())
+    }
+}
+
+fn partial(app: String, losses: &Losses) -> Gap {
+    Gap {
+        warning: message!(
+            "backup.app-lacks-files",
+            "The backup is incomplete, because these files of app {app} could not be read: {files}.",
+            app = app.as_str(),
+            files = losses.names()
+        ),
+        event: message!(
+            "backup.app-lacks-some-files",
+            "The backup is incomplete, because some files of app {app} could not be read. It holds the others.",
+            app = app.as_str()
+        ),
+        app,
+    }
+}
+
+fn unsaved(app: String, error: Message) -> Gap {
+    let warning = message!(
+        "backup.app-unsaved",
+        "The backup is incomplete, because it lacks the volumes of app {app} ({error}).",
+        app = app.as_str(),
+        error
+    );
+    Gap {
+        app,
+        event: warning.clone(),
+        warning,
     }
 }
 

@@ -176,6 +176,19 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
+    /// After [`BadBackup::Abandoned`], returns the content of the next file if that is `path`.
+    pub(super) async fn file_after_marker(
+        &mut self,
+        path: &str,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, BadBackup> {
+        self.next_file().await?;
+        if self.path.as_deref() == Some(path) {
+            self.file(path).await.map(Some)
+        } else {
+            Ok(None)
+        }
+    }
+
     /// Verifies the rest of the archive.
     pub(super) async fn finish(&mut self) -> Result<(), BadBackup> {
         self.skip_to(None).await

@@ -7,7 +7,7 @@ use api::text::hex;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::{apps::Selection, make::Key};
+use super::{apps::Selection, make::Key, results::Results};
 use crate::leader::VaultError;
 
 /// How long a ticket is valid.
@@ -15,7 +15,6 @@ const LIFETIME: Duration = Duration::from_secs(60);
 
 /// A backup that a user has asked for.
 pub(super) struct BackupRequest {
-    pub(super) user: String,
     pub(super) key: Key,
     pub(super) apps: Selection,
     /// The file name, without the extension.
@@ -34,7 +33,7 @@ impl fmt::Debug for Tickets {
 
 impl Tickets {
     /// Returns a new ticket for `request`.
-    pub(super) fn issue(&self, request: BackupRequest) -> Result<String, VaultError> {
+    pub(super) fn issue(&self, request: BackupRequest, results: Results) -> Result<String, VaultError> {
         let mut ticket = [0; 16];
         getrandom::fill(&mut ticket).map_err(|_| VaultError::Random)?;
         let ticket = hex(&ticket);
@@ -42,7 +41,9 @@ impl Tickets {
         let (tickets, expired) = (self.clone(), ticket.clone());
         tokio::spawn(async move {
             sleep(LIFETIME).await;
-            tickets.redeem(&expired);
+            if let Some(unused) = tickets.redeem(&expired) {
+                results.finish(&unused.apps, true);
+            }
         });
         Ok(ticket)
     }

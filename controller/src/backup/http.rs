@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, io::BufReader};
 
 use api::{
-    Message, ToMessage,
+    ToMessage,
     backup::{AGE_MAGIC, EXTENSION, MAGIC, MAX_HEAD_BYTES},
     message,
     text::hex,
@@ -16,7 +16,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    BackupAction, SettingsAction,
+    SettingsAction,
     access::permissions::Permission::ChangeNodes,
     backup::{self, Changes},
     settings::sticks::{SavedBackup, StickBackups},
@@ -35,9 +35,10 @@ use super::{
     file::{BadBackup, Head, PassphraseKey},
     make::Key,
     one_app::{Destination, not_in_backup},
+    results::Download,
     stick,
     upload::Upload,
-    wheels::{Files, incomplete},
+    wheels::Files,
 };
 use crate::{
     access::auth::Auth,
@@ -70,6 +71,12 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
         get("/api/v1/backup/downloads/{ticket}", Allow::Public, download)
             .doc(Tag::Backups, "Create the backup that a ticket stands for")
             .describe(|op| op.returns_file("application/octet-stream")),
+        get("/api/v1/backup/results/{id}", ChangeNodes, result)
+            .works_without_leader()
+            .doc(
+                Tag::Backups,
+                "Get what a backup lacks. The request for that backup needs the X-Bramble-Result header",
+            ),
         post("/api/v1/restore", ChangeNodes, restore)
             .doc(
                 Tag::Backups,
@@ -161,12 +168,14 @@ async fn prepare_backup(
     let files = Files::of(&backup::items(&backups.bramble.state()));
     apps.missing_files = backups.unreadable(files).await;
     let name = backups.name();
-    Ok(BackupRequest {
+    let result = headers
+        .contains_key(v1::RESULT_HEADER)
+        .then(|| backups.results.open());
+    apps.download = Some(Download {
         user,
-        key,
-        apps,
-        name,
-    })
+        result: result.transpose()?,
+    });
+    Ok(BackupRequest { key, apps, name })
 }
 
 async fn create(
@@ -192,7 +201,8 @@ async fn issue_ticket(
         excluded_volumes: request.apps.excluded.clone(),
         skipped_apps: request.apps.skipped.clone(),
         warnings: Vec::from_iter(request.apps.missing_files.warning().map(Into::into)),
-        ticket: backups.tickets.issue(request)?,
+        result: request.apps.download.as_ref().and_then(Download::result_path),
+        ticket: backups.tickets.issue(request, backups.results.clone())?,
     }))
 }
 
@@ -208,40 +218,13 @@ async fn download(State(backups): State<Backups>, Path(ticket): Path<String>) ->
 
 async fn deliver(
     backups: Backups,
-    BackupRequest {
-        user,
-        key,
-        apps,
-        name,
-    }: BackupRequest,
+    BackupRequest { key, apps, name }: BackupRequest,
 ) -> Result<Response, ApiError> {
     let skipped = (!apps.skipped.is_empty()).then(|| apps.skipped.join(", "));
     let excluded = (!apps.excluded.is_empty()).then(|| apps.excluded.join(", "));
     let warning = apps.missing_files.warning();
+    let result = apps.download.as_ref().and_then(Download::result_path);
     let (_, file) = backups.back_up(&key, apps).await?;
-    let mut text = match &skipped {
-        None => message!("backup.created", "A backup was created."),
-        Some(apps) => message!(
-            "backup.created-without",
-            "A backup was created without the volumes of these apps: {apps}.",
-            apps
-        ),
-    };
-    if let Some(volumes) = &excluded {
-        let without = message!(
-            "backup.created-excluding",
-            "It excludes these volumes: {volumes}.",
-            volumes
-        );
-        text = Message::join(" ", [text, without]);
-    }
-    if warning.is_some() {
-        text = Message::join(" ", [text, incomplete()]);
-    }
-    let note = BackupAction::note(text, None, false);
-    // Record the event in the background and ignore failures. Recording needs a leader, but a backup is needed most
-    // when there is none.
-    tokio::spawn(async move { _ = backups.bramble.change(&user, note).await });
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (
@@ -258,7 +241,21 @@ async fn deliver(
             utf8_percent_encode(text.as_str(), HEADER_TEXT).to_string(),
         )]
     });
-    Ok((headers, skipped, excluded, warning, file).into_response())
+    let result = result.map(|path| [(v1::RESULT_HEADER, path)]);
+    Ok((headers, skipped, excluded, warning, result, file).into_response())
+}
+
+async fn result(
+    State(backups): State<Backups>,
+    Path(id): Path<String>,
+) -> Result<Json<v1::BackupResult>, V1Error> {
+    let result = backups.results.get(&id).ok_or_else(|| {
+        ApiError::not_found(message!(
+            "backup.result-unknown",
+            "it is not known whether this backup is complete, because a Pi has restarted or the leader has changed; see the activity list"
+        ))
+    })?;
+    Ok(Json(result))
 }
 
 /// The query of `/api/v1/restore`.

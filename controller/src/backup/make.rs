@@ -36,6 +36,9 @@ use crate::{
 /// The number of chunks buffered for the receiver.
 pub(super) const BUFFERED_CHUNKS: usize = 4;
 
+/// The time that a client has to receive the last chunks before an error.
+const FLUSH_TIME: Duration = Duration::from_secs(2);
+
 /// The key for a new backup. Its variant determines the encryption format.
 pub(super) enum Key {
     /// A key for [Bramble's native format](super::file).
@@ -80,7 +83,8 @@ impl Output {
         self.write(&bytes).await
     }
 
-    async fn finish(self, footer: Option<Footer>) -> Option<()> {
+    /// Ends the backup. Unless it `is_success`, the whole file is followed by an error.
+    async fn finish(self, footer: Option<&Footer>, is_success: bool) -> Option<()> {
         let sealed = match self.sealer {
             AnySealer::Native(sealer) => sealer.finish(),
             AnySealer::Age(sealer) => sealer.finish(),
@@ -88,6 +92,11 @@ impl Output {
         send(&self.sender, sealed).await?;
         if let Some(footer) = footer {
             send(&self.sender, footer.padded()).await?;
+        }
+        if !is_success {
+            // The error closes the connection, and discards whatever has not been sent by then.
+            _ = timeout(FLUSH_TIME, self.sender.closed()).await;
+            return Some(());
         }
         // An empty chunk marks the end of the backup.
         self.sender.send(Bytes::new()).await.ok()
@@ -151,8 +160,8 @@ impl Backups {
             records: records_in_parts,
         };
         let backups = self.clone();
-        let complete_apps = apps.complete_apps();
-        let write = async move {
+        let mut complete_apps = apps.complete_apps();
+        let write = async move |backups: &Self, apps: &mut Selection| {
             send(&out.sender, head).await?;
             if has_apps {
                 out.write(&apps.manifest(at)).await?;
@@ -169,7 +178,7 @@ impl Backups {
                 match &mut apps.footer {
                     Some(footer) => footer.lacks_files = true,
                     // Nodes before 0.8 cannot be told, and would ask again for ever.
-                    None if apps.is_for_stick => {}
+                    None if apps.download.is_none() => {}
                     // The user has been told that this file is included.
                     None => return None,
                 }
@@ -183,16 +192,27 @@ impl Backups {
             }
             if let Some(mut parts) = out.records.take() {
                 out.write(&parts.flush()).await?;
-                backups.write_apps(&mut apps, &mut out, at).await?;
+                backups.write_apps(apps, &mut out, at).await?;
             }
-            out.finish(apps.footer).await?;
-            if !apps.is_for_stick {
+            backups.results.finish(apps, false);
+            let is_told = apps
+                .download
+                .as_ref()
+                .is_none_or(|download| download.result.is_some());
+            out.finish(apps.footer.as_ref(), is_told || apps.gaps.is_empty())
+                .await
+        };
+        tokio::spawn(async move {
+            // Stops early if the receiver disconnects.
+            if write(&backups, &mut apps).await.is_none() {
+                return backups.results.finish(&apps, true);
+            }
+            if let Some(download) = &apps.download {
+                complete_apps.retain(|app| apps.gaps.iter().all(|gap| gap.app != *app));
+                backups.record_download(&download.user, &apps).await;
                 record_app_backup(&backups.bramble, complete_apps, at).await;
             }
-            Some(())
-        };
-        // Stops early if the receiver disconnects.
-        tokio::spawn(write);
+        });
         Ok((name, Body::from_stream(chunk_stream(receiver))))
     }
 

@@ -21,6 +21,7 @@ mod make;
 mod one_app;
 mod restore;
 mod restore_apps;
+mod results;
 mod stick;
 mod upload;
 mod wheels;
@@ -53,6 +54,7 @@ pub(crate) struct Backups {
     storage: Storage,
     apps: Apps,
     tickets: download::Tickets,
+    results: results::Results,
     unconfirmed: stick::Unconfirmed,
     /// The directory for the temporary copy of a backup that is being restored.
     dir: Arc<Path>,
@@ -82,6 +84,7 @@ impl Backups {
             storage: storage.clone(),
             apps: apps.clone(),
             tickets: download::Tickets::default(),
+            results: results::Results::default(),
             unconfirmed: Arc::default(),
             dir: dir.into(),
         }

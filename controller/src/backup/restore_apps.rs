@@ -1,6 +1,6 @@
 //! Restores apps and their volumes while the backup is uploaded.
 
-use api::{Message, Timestamp, message, v1};
+use api::{Message, Timestamp, apps::losses::Losses, message, v1};
 use axum::body::Body;
 use bytes::Bytes;
 use cluster::{
@@ -8,6 +8,7 @@ use cluster::{
     apps::{
         AppChange,
         backup::{is_lost, replacement_warnings},
+        losses,
     },
     backup::Changes,
     state::versions::Release,
@@ -16,7 +17,7 @@ use tokio::sync::mpsc;
 
 use super::{
     Backups,
-    apps::{problem, read_app, read_manifest, volumes_path},
+    apps::{losses_path, problem, read_app, read_manifest, volumes_path},
     archive::Reader,
     file::BadBackup,
     make::{BUFFERED_CHUNKS, chunk_stream},
@@ -155,15 +156,22 @@ impl Backups {
         let (name, exclusions) = (app.name.clone(), app.exclusions.clone());
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let feed = async move {
-            while let Some(bytes) = reader.next(&stream).await? {
-                if sender.send(bytes).await.is_err() {
-                    return Ok(());
+            let losses = loop {
+                match reader.next(&stream).await {
+                    Ok(Some(bytes)) if sender.send(bytes.clone()).await.is_ok() => {}
+                    Ok(Some(_)) => return Ok(None),
+                    Ok(None) => break None,
+                    Err(BadBackup::Abandoned) => {
+                        let list = reader.file_after_marker(&losses_path(source)).await?;
+                        break Some(Losses::parse(&list.ok_or(BadBackup::Abandoned)?));
+                    }
+                    Err(error) => return Err(error),
                 }
-            }
+            };
             // An empty chunk marks the end of the volumes. Without it, the upload to the node fails and the app does
             // not start.
             _ = sender.send(Bytes::new()).await;
-            Ok::<_, BadBackup>(())
+            Ok(losses)
         };
         let restore = self
             .apps
@@ -186,9 +194,11 @@ impl Backups {
             let remove = AppAction::change(&name, AppChange::Remove { volumes: false });
             self.bramble.change(user, remove).await.map_err(Failure::App)?;
         }
-        feed_result?;
+        let losses = feed_result?;
         outcome.map_err(Failure::App)?;
-        if let Some(made) = Timestamp::from_rfc3339(&restored.made).filter(|_| name == source) {
+        if let Some(made) =
+            Timestamp::from_rfc3339(&restored.made).filter(|_| name == source && losses.is_none())
+        {
             record_app_backup(&self.bramble, vec![name.clone()], made).await;
         }
         if let Some(warning) = exclusions.warning(&name) {
@@ -198,6 +208,18 @@ impl Backups {
                 .change(user, BackupAction::note(warning.clone(), None, false))
                 .await;
             warnings.push(warning);
+        }
+        if let Some(losses) = losses {
+            let event = message!(
+                "backup.restored-incomplete",
+                "App {name} was restored from an incomplete backup, and stays stopped until an admin starts it.",
+                name = name.as_str()
+            );
+            _ = self
+                .bramble
+                .change(user, BackupAction::note(event.clone(), None, false))
+                .await;
+            warnings.extend([event, losses::question(&name, &losses)]);
         }
         warnings.extend(displaced);
         let emptied = exclusions.emptied.iter().map(|volume| format!("{name}/{volume}"));

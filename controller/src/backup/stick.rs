@@ -116,7 +116,6 @@ async fn current_backup(backups: &Backups, from: NodeId, headers: HeaderMap) -> 
         lacks_files: false,
     });
     apps.grace = GRACE_PERIOD;
-    apps.is_for_stick = true;
     let contents = (apps.complete_apps(), backups.bramble.clock.wall());
     backups.unconfirmed.lock().insert(from, contents);
     let has_apps = !apps.is_empty();
@@ -155,7 +154,7 @@ fn describe_report(node: &str, report: &StickReport) -> Message {
         ),
         (None, true) if !report.missing_apps.is_empty() => message!(
             "backup.stick-saved-without",
-            "The USB stick in {node} can be removed: {file} was saved to it, but without these apps: {apps}. Any earlier backup that they need stays on the stick.",
+            "The USB stick in {node} can be removed: {file} was saved to it, but without a complete copy of these apps: {apps}. Any earlier backup that they need stays on the stick.",
             node,
             file,
             apps = report.missing_apps.join(", ")
@@ -194,7 +193,7 @@ mod tests {
             "The USB stick in pi-4b-7f2a can be removed: class-4b-2026-11-21.bramble was saved to it."
         );
         report.missing_apps = vec!["shop".to_owned()];
-        assert!(describe_report("pi-4b-7f2a", &report).contains("without these apps: shop."));
+        assert!(describe_report("pi-4b-7f2a", &report).contains("copy of these apps: shop."));
         report.saved = false;
         assert!(describe_report("pi-4b-7f2a", &report).contains("can be removed"));
         report.problem = Some("it is full".into());

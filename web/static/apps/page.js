@@ -53,7 +53,7 @@ function volumeRow({ name, bytes: size, daily_write_bytes: writes, unused }) {
   return h("tr", null, h("td", null, name), cell(size), unused ? h("td", { class: "number" }, deleteButton(name)) : cell(writes));
 }
 
-const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status);
+const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status) || Boolean(app.losses);
 
 /**
  * @param {import("./model.js").App} app

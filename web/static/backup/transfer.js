@@ -1,7 +1,7 @@
 // Downloads and restores backup files.
 
 import { Refusal, json, send } from "../api.js";
-import { h, notify } from "../dom.js";
+import { h, notify, say } from "../dom.js";
 import { LANGUAGE, t } from "../texts.js";
 
 /**
@@ -13,21 +13,42 @@ export function chosenPassphrase({ passphrase, again }) {
   return passphrase.value;
 }
 
+/** The time between requests for a backup's result, in milliseconds. */
+const RESULT_INTERVAL = 1000;
+
+/** @typedef {{ text: string }} Warning */
+
 /**
- * Starts downloading a backup, and returns a description of anything that it omits.
- * @param {object} request
+ * Waits until a backup has ended, and returns the warnings about data that could not be read.
+ * @param {string} path
+ * @returns {Promise<Warning[]>}
  */
-export async function downloadBackup(request) {
-  const response = await send("POST", "/api/v1/backup/downloads", request);
-  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [], warnings = [] } = await json(response);
+async function lateWarnings(path) {
+  for (;;) {
+    await new Promise((resolve) => setTimeout(resolve, RESULT_INTERVAL));
+    const result = await send("GET", path).then(json).catch((error) => ({ finished: error.status > 0, warnings: [{ text: error.message }] }));
+    if (result.finished) return result.warnings;
+  }
+}
+
+/**
+ * Starts downloading a backup. Shows a description of anything that it omits, and adds to that when it has ended.
+ * @param {object} request
+ * @param {HTMLElement} omissions
+ */
+export async function downloadBackup(request, omissions) {
+  const response = await send("POST", "/api/v1/backup/downloads", request, "application/json", { "x-bramble-result": "true" });
+  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [], warnings = [], result } = await json(response);
   // The browser streams the file to disk, because volumes can be larger than its memory.
   h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
   notify(t("backup.downloading", { name }));
-  return [
+  const show = (/** @type {Warning[]} */ late) => say(omissions, [
     skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
     excluded.length && t("backup.excluded", { volumes: excluded.join(", ") }),
-    ...warnings.map((/** @type {{ text: string }} */ { text }) => text),
-  ].filter(Boolean).join(" ");
+    ...[...warnings, ...late].map(({ text }) => text),
+  ].filter(Boolean).join(" "));
+  show([]);
+  if (result) lateWarnings(result).then(show);
 }
 
 /**

@@ -101,7 +101,7 @@ export function guide(name) {
 
   const form = byId("back-up");
   submits(form, async () => {
-    say(byId("omitted"), await downloadBackup({ passphrase: chosenPassphrase(form.elements), skip_unavailable_apps: true }));
+    await downloadBackup({ passphrase: chosenPassphrase(form.elements), skip_unavailable_apps: true }, byId("omitted"));
     form.reset();
   });
 }

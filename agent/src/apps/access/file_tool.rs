@@ -5,7 +5,7 @@
 //! - The first `Input` is the job. For a write, the content follows, and then `InputEnd`.
 //! - The tool echoes each `Heartbeat` once all earlier input is processed, and then changes no files until more input
 //!   arrives.
-//! - For a read, the first `Output` is a summary, and the content follows.
+//! - For a read, the first `Output` is a summary, and the content follows. An export has no summary.
 //! - The code in `Exit` is an HTTP status.
 
 use std::{
@@ -23,15 +23,14 @@ use api::{
 };
 use archive::{
     Attributes, Boundary, Destination, ExactReader, FileError, Owners, Source, Staging, at, interrupted,
-    is_a_folder, is_mount, names_folder,
+    is_a_folder, is_mount, names_folder, pack_volumes,
 };
 use serde::{Deserialize, Serialize};
 
+use crate::apps::selection::Selection;
+
 /// The argument that makes the `bramble` program call [`main`].
 pub const ARGUMENT: &str = "file-tool";
-
-/// The path of the node's socket inside the tool's container.
-pub(super) const SOCKET: &str = "/io/socket";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
@@ -39,8 +38,20 @@ pub(super) struct Job {
     pub(super) root: PathBuf,
     /// The mount points of the volumes. Symbolic links must not lead out of a volume.
     pub(super) volumes: Vec<PathBuf>,
-    pub(super) path: PathBuf,
-    pub(super) action: FileAction,
+    pub(super) work: Work,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Work {
+    Files(PathBuf, FileAction),
+    /// Packs the volume copy that is the tool's root.
+    Export(Selection),
+}
+
+impl Work {
+    pub(super) fn writes(&self) -> bool {
+        matches!(self, Self::Files(_, action) if action.writes())
+    }
 }
 
 /// The first output of a read job, which describes the content in the following frames.
@@ -51,9 +62,9 @@ pub(super) struct Summary {
     pub(super) tag: Option<String>,
 }
 
-/// Runs one job.
+/// Runs one job. The program's second argument is the path of the node's socket.
 pub fn main() -> ExitCode {
-    let Ok(socket) = UnixStream::connect(SOCKET) else {
+    let Ok(socket) = UnixStream::connect(std::env::args_os().nth(2).unwrap_or_default()) else {
         return ExitCode::FAILURE;
     };
     let exit = match serve(&socket) {
@@ -77,10 +88,19 @@ fn serve(socket: &UnixStream) -> Result<(), FileError> {
     let job = input.job().map_err(interrupted)?;
     let entered = std::os::unix::fs::chroot(&job.root).and_then(|()| std::env::set_current_dir("/"));
     entered.map_err(at(&job.root))?;
-    let (path, boundary) = (job.path.as_path(), &Boundary::of(&job.path, &job.volumes));
     let mut output = BufWriter::with_capacity(MAX_PAYLOAD, Output(socket));
+    let (path, action) = match &job.work {
+        Work::Files(path, action) => (path.as_path(), action),
+        Work::Export(Selection {
+            excluded,
+            accepts_losses,
+        }) => {
+            return pack_volumes(Path::new("/"), excluded, *accepts_losses, &mut output);
+        }
+    };
+    let boundary = &Boundary::of(path, &job.volumes);
     let announce = |bytes, tag| send_json(socket, Kind::Output, &Summary { bytes, tag }).map_err(interrupted);
-    match &job.action {
+    match action {
         FileAction::List => {
             let listing = list(path, boundary)?;
             announce(0, None)?;
@@ -91,10 +111,13 @@ fn serve(socket: &UnixStream) -> Result<(), FileError> {
             announce(metadata.len(), Some(entity_tag(&metadata)))?;
             io::copy(&mut ExactReader(file.take(metadata.len())), &mut output).map_err(interrupted)?;
         }
-        FileAction::Pack { follow_link } => {
+        FileAction::Pack {
+            follow_link,
+            skip_unreadable,
+        } => {
             let source = Source::find(path, *follow_link, boundary)?;
-            announce(source.measure()?, None)?;
-            source.pack(&mut output)?;
+            announce(source.measure(), None)?;
+            source.pack(&mut output, *skip_unreadable)?;
         }
         FileAction::Write { if_match } => write(path, boundary, if_match.as_deref(), &mut input)?,
         FileAction::Unpack { as_copy, keep_owners } => {
@@ -115,7 +138,7 @@ fn serve(socket: &UnixStream) -> Result<(), FileError> {
             delete(path, boundary, *recursive)?;
         }
     }
-    if job.action.writes() {
+    if action.writes() {
         sync(path)?;
     }
     output.flush().map_err(interrupted)

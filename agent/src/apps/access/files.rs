@@ -4,62 +4,42 @@
 //! standby copy therefore pauses the upload as well as the app, and a long upload does not block the copy's worker
 //! task.
 
-use std::{
-    fs::{self, DirBuilder},
-    io,
-    os::unix::fs::DirBuilderExt as _,
-    path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use api::{
-    Message, ToMessage,
+    Message,
     apps::{
         files::{FileAction, FileRequest, Listing, TOTAL_BYTES},
         sync::{CARD_RESERVE, Order, Task},
     },
     message,
-    streams::{Exit, Kind},
+    streams::Kind,
 };
 use archive::Boundary;
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
+use futures_util::stream;
 use gateway::Body;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Incoming;
 use tokio::{
-    io::AsyncWriteExt as _,
-    net::{
-        UnixListener,
-        unix::{OwnedReadHalf, OwnedWriteHalf},
-    },
     sync::Semaphore,
     time::{Instant, timeout, timeout_at},
 };
-use transport::frames::{self, Frames};
 
 use super::{
     Refusal, container,
-    file_tool::{self, Job, Summary},
+    file_tool::{self, Summary, Work},
     find,
+    session::{Session, interrupted},
     view::{self, View},
 };
-use crate::{
-    apps::{Shared, forbidden, storage::Storage},
-    engine::docker::apps::{Bind, Tool},
-    files::in_memory,
-};
+use crate::apps::{Shared, forbidden, storage::Storage};
 
 /// Maximum number of concurrent file tools on this node.
 const MAX_TOOLS: usize = 8;
 static TOOLS: Semaphore = Semaphore::const_new(MAX_TOOLS);
-static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
 
 /// How long a request waits for its turn when [`MAX_TOOLS`] file tools are already running.
 const TOOL_WAIT: Duration = Duration::from_secs(10);
@@ -67,29 +47,11 @@ const TOOL_WAIT: Duration = Duration::from_secs(10);
 /// The longest time that a write keeps the volume copy locked without a break.
 const MAX_LOCK_HOLD: Duration = Duration::from_secs(1);
 
-/// The time that an interrupted tool has to delete its temporary files.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Uploads below this size are accepted even on a full card, so that a configuration file can be fixed.
 const SMALL_UPLOAD: usize = 1 << 20;
 
 /// The free bytes that an upload must leave, so that the upload fails before a full disk forces the app to stop.
 const MARGIN: u64 = 32 << 20;
-
-fn interrupted() -> Refusal {
-    Refusal::from(message!(
-        "files.interrupted",
-        "the operation was interrupted, for example because the app was stopped, updated or moved; try again"
-    ))
-}
-
-fn failed(error: io::Error) -> Refusal {
-    Refusal::from(message!(
-        "files.tool-failed",
-        "failed to start the file tool: {error}",
-        error
-    ))
-}
 
 /// Responds to a request for files.
 pub(in crate::apps) async fn files(
@@ -125,7 +87,10 @@ async fn serve(
         card.is_some_and(|room| room < CARD_RESERVE + MARGIN)
             || storage.free_bytes().is_some_and(|free| free < MARGIN)
     };
-    let mut session = Box::pin(Session::start(&shared, &storage, view, &file_request)).await?;
+    let permit = timeout(TOOL_WAIT, TOOLS.acquire()).await;
+    let permit = permit.map_err(|_| Refusal::busy(MAX_TOOLS))?;
+    let work = Work::Files(file_request.path.clone().into(), file_request.action.clone());
+    let mut session = Box::pin(Session::start(&storage, view, work, permit.ok())).await?;
     if !file_request.action.writes() {
         return session.read().await;
     }
@@ -189,115 +154,7 @@ async fn choose_view(storage: &Storage, volumes: &Path, request: &FileRequest) -
     Ok(view::of_container(path, volumes, &binds, running)?)
 }
 
-/// The connection to a running file tool. Dropping the session makes the tool exit.
-struct Session {
-    name: String,
-    frames: Frames<OwnedReadHalf>,
-    writer: OwnedWriteHalf,
-}
-
 impl Session {
-    async fn start(
-        shared: &Shared,
-        storage: &Storage,
-        view: View,
-        request: &FileRequest,
-    ) -> Result<Self, Refusal> {
-        let permit = timeout(TOOL_WAIT, TOOLS.acquire()).await;
-        let permit = permit.map_err(|_| Refusal::busy(MAX_TOOLS))?;
-        let name = format!("files-{}", NEXT_TOOL.fetch_add(1, Ordering::Relaxed));
-        let scratch = in_memory(shared.config.node).join("apps").join(&name);
-        _ = fs::remove_dir_all(&scratch);
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&scratch);
-        let listener = created.and_then(|()| UnixListener::bind(scratch.join("socket")));
-        let listener = listener.map_err(failed)?;
-        let program = std::env::current_exe().map_err(failed)?;
-        let mut binds = vec![
-            Bind::new(program, "/bramble", true),
-            Bind::new(&scratch, "/io", false),
-        ];
-        let (root, volumes, capabilities, pid_mode) = match view {
-            // A container's root is reachable only through one of its processes.
-            View::Container { id, volumes } => {
-                let capabilities = vec!["SYS_CHROOT", "SYS_PTRACE"];
-                (
-                    "/proc/1/root",
-                    volumes,
-                    capabilities,
-                    Some(format!("container:{id}")),
-                )
-            }
-            View::Volume(bind) => {
-                let read_only = bind.read_only || !request.action.writes();
-                binds.push(Bind::new(
-                    bind.source,
-                    &format!("/view{}", bind.target),
-                    read_only,
-                ));
-                ("/view", vec![bind.target], vec!["SYS_CHROOT"], None)
-            }
-        };
-        let job = Job {
-            root: root.into(),
-            volumes: volumes.into_iter().map(Into::into).collect(),
-            path: request.path.clone().into(),
-            action: request.action.clone(),
-        };
-        let (engine, copy, tool_name) = (storage.engine.clone(), storage.copy, name.clone());
-        let tool = tokio::spawn(async move {
-            let script = format!("exec /bramble {}", file_tool::ARGUMENT);
-            let tool = Tool {
-                copy,
-                name: &tool_name,
-                script: &script,
-                binds,
-            };
-            let result = engine.run_tool_with(tool, &capabilities, pid_mode).await;
-            if result.is_err() {
-                _ = engine.remove_tool(copy, &tool_name).await;
-            }
-            _ = fs::remove_dir_all(scratch);
-            drop(permit);
-            result
-        });
-        let socket = tokio::select! {
-            accepted = listener.accept() => accepted.map_err(failed)?.0,
-            result = tool => return Err(match result {
-                Ok(Err(error)) => error.into(),
-                _ => failed(io::ErrorKind::NotConnected.into()),
-            }),
-        };
-        let (reader, writer) = socket.into_split();
-        let mut session = Self {
-            name,
-            frames: frames::read(reader),
-            writer,
-        };
-        let json = serde_json::to_vec(&job).expect("the paths came from strings");
-        session.send(Kind::Input, &json).await?;
-        Ok(session)
-    }
-
-    /// Returns the tool's next payload, or `None` if it has finished its job.
-    async fn receive(&mut self) -> Result<Option<Bytes>, Refusal> {
-        let frame = self.frames.next().await.and_then(Result::ok);
-        let (kind, payload) = frame.ok_or_else(interrupted)?;
-        if kind != Kind::Exit {
-            return Ok(Some(payload));
-        }
-        let Exit { code, error } = serde_json::from_slice(&payload).map_err(|_| interrupted())?;
-        let status = StatusCode::from_u16(code).unwrap_or(StatusCode::CONFLICT);
-        error.map_or(Ok(None), |error| Err(Refusal(status, error.message())))
-    }
-
-    /// Sends a frame. If the tool has already failed, returns its error.
-    async fn send(&mut self, kind: Kind, payload: &[u8]) -> Result<(), Refusal> {
-        match frames::write(&mut self.writer, kind, payload).await {
-            Ok(()) => Ok(()),
-            Err(_) => Err(self.receive().await.err().unwrap_or_else(interrupted)),
-        }
-    }
-
     /// Streams the tool's output as a response. If the output is incomplete, the body ends with an error.
     async fn read(mut self) -> Result<Response<Body>, Refusal> {
         let summary = self.receive().await?.ok_or_else(interrupted)?;
@@ -367,15 +224,6 @@ impl Session {
             }
             self.send(Kind::Heartbeat, &[]).await?;
             self.receive().await?;
-        }
-    }
-
-    /// Ends an unfinished write. The tool keeps the old files, and deletes its temporary ones.
-    async fn abort(mut self, storage: &Storage) {
-        _ = self.writer.shutdown().await;
-        let exited = async { while let Some(Ok(_)) = self.frames.next().await {} };
-        if timeout(CLEANUP_TIMEOUT, exited).await.is_err() {
-            _ = storage.engine.remove_tool(storage.copy, &self.name).await;
         }
     }
 }

@@ -5,12 +5,14 @@
 //! | --- | --- |
 //! | `exec` | connects a stream to a command |
 //! | `view` | decides which files the file tool may see |
-//! | `files` | starts the file tool, and prevents its writes from overlapping with moves and backups |
+//! | `files` | serves requests for files, and prevents writes from overlapping with moves and backups |
+//! | `session` | starts the file tool for such a request, a move or a backup |
 //! | `file_tool` | implements the tool, which is this program running in a container |
 
 mod exec;
 pub mod file_tool;
 mod files;
+mod session;
 mod view;
 
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use super::{Shared, storage::Storage};
 use crate::engine::{EngineError, docker::apps::AppContainer};
 pub(super) use exec::exec;
 pub(super) use files::files;
+pub(super) use session::export;
 
 /// The reason why a request failed, with the status that its client receives.
 #[derive(Debug)]

@@ -1,13 +1,13 @@
 //! Decides which files the file tool may see for a request. Performs no I/O.
 
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use api::{Message, message};
 
 use crate::engine::docker::apps::Bind;
 
 /// The files that are visible to the tool. The tool chroots into them, so no link can lead to the node's own files.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum View {
     /// The whole file system of a running container.
     Container {
@@ -17,6 +17,8 @@ pub(super) enum View {
     },
     /// One volume, at its mount point in an otherwise empty root.
     Volume(Bind),
+    /// The folder of a volume copy, read-only.
+    Copy(PathBuf),
 }
 
 /// Rejects paths that contain `..` or NUL, because their target cannot be determined from the text alone.

@@ -36,6 +36,7 @@ use crate::{
         host::{Archive, Containers, Host, Io, Kind, Network},
         layout::{DiskOperation, FOLDERS},
         reserve::Reserve,
+        selection::Selection,
         storage::{Storage, io_failed},
         transfer::{self, interrupted, send_chunk},
     },
@@ -262,7 +263,7 @@ impl Host for Fake {
     fn pack<'a>(
         storage: &'a Storage<Self>,
         folder: &'a Path,
-        _: &'a [String],
+        _: &'a Selection,
         chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a> {
         Box::pin(async move {
@@ -379,10 +380,6 @@ impl Containers for Fake {
         self.after_delay(QUICK, |_| Ok(()))
     }
 
-    fn remove_tool<'a>(&'a self, _: Generation, _: &'a str) -> Io<'a> {
-        self.after_delay(QUICK, |_| Ok(()))
-    }
-
     fn remove_tools(&self, _: Option<Generation>) -> Io<'_> {
         self.after_delay(QUICK, |_| Ok(()))
     }
@@ -436,7 +433,7 @@ async fn download(
     let sender = sender.filter(|sender| sender.host.is_reachable() && host.is_reachable());
     let (id, sender) = id.zip(sender).ok_or_else(interrupted)?;
     let ends = [host, Fake::clone(&sender.host)];
-    let archive = transfer::export(sender, source, Some((id, copy)), Vec::new()).await;
+    let archive = transfer::export(sender, source, Some((id, copy)), Selection::default()).await;
     let chunks = archive.map_err(EngineError::Refused)?.then(move |chunk| {
         let ends = ends.clone();
         async move {

@@ -54,6 +54,8 @@ pub enum Origin {
     Recovery,
     /// It was the app's standby copy.
     Standby,
+    /// The app has moved away from it, but some files could not be read.
+    IncompleteMove,
 }
 
 impl UnusedCopy {
@@ -71,7 +73,7 @@ impl UnusedCopy {
         self.label.as_ref()?.age_seconds
     }
 
-    fn origin(&self) -> Option<Origin> {
+    pub(super) fn origin(&self) -> Option<Origin> {
         self.label.as_ref().map(|label| label.origin)
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api::{Message, Timestamp, message, v1};
 
 use super::{Origin, use_copy};
-use crate::apps::{Fate, UnusedCopy, place::Nodes, update::describe};
+use crate::apps::{Fate, UnusedCopy, losses, place::Nodes, update::describe};
 
 pub(in crate::apps) fn list(nodes: Nodes<'_>, copies: &[&UnusedCopy]) -> Vec<v1::KeptVolumes> {
     copies.iter().map(|copy| entry(nodes, copy)).collect()
@@ -27,6 +27,15 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
         let services = edition.outline.services.iter();
         services.map(|(name, service)| (name.clone(), describe(&service.image, &edition.images)))
     });
+    let mut reason = reason(origin);
+    if let Some(losses) = losses::of(nodes, &copy.location) {
+        reason = message!(
+            "apps.origin-incomplete",
+            "{reason}; lacks {files}",
+            reason,
+            files = losses.summary()
+        );
+    }
     v1::KeptVolumes {
         id: generation.to_string(),
         app: copy.app.clone(),
@@ -39,7 +48,7 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
             .or(rollback.map(|earlier| earlier.replaced_at))
             .map(Timestamp::to_rfc3339),
         images: images.collect(),
-        reason: Some(reason(origin).into()),
+        reason: Some(reason.into()),
         automatic: copy.is_automatic() || rollback.is_some(),
         cannot_use: use_copy(nodes, generation).err().map(Into::into),
     }
@@ -57,6 +66,9 @@ fn reason(origin: Option<Origin>) -> Message {
         Some(Origin::Removed) => message!("apps.origin-removed", "Kept when the app was removed"),
         Some(Origin::Recovery) => message!("apps.origin-recovery", "Replaced by the standby copy"),
         Some(Origin::Standby) => message!("apps.origin-standby", "Former standby copy"),
+        Some(Origin::IncompleteMove) => {
+            message!("apps.origin-incomplete-move", "Source of an incomplete move")
+        }
         None => message!(
             "apps.origin-unknown",
             "Kept before all controllers had Bramble 0.9"

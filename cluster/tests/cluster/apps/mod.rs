@@ -5,6 +5,7 @@ mod availability;
 mod decisions;
 mod harness;
 mod lease;
+mod losses;
 mod model;
 mod names;
 mod problems;

@@ -115,6 +115,11 @@ fn apps_match_their_golden_files() {
         state.apply(command).into_result().unwrap();
     };
     actions.into_iter().for_each(|action| run(&mut state, action));
+    let incomplete = shop(AppChange::FinishIncompleteMove { to: copy(14) });
+    matches_golden(
+        "command-app-incomplete-move",
+        &Command::by_bramble(AT, incomplete),
+    );
     let others = [
         shop(AppChange::Copy),
         put("new", 3307, false),

@@ -85,6 +85,9 @@ struct Packing {
     /// If the path is a link, copies its target instead.
     #[serde(default)]
     follow_link: bool,
+    /// Replaces each unreadable file with a link to `.bramble-unreadable`, instead of ending the response with an error.
+    #[serde(default)]
+    skip_unreadable: bool,
 }
 
 /// The options for extracting an archive.
@@ -309,10 +312,22 @@ async fn pack(
     user: User,
     Path(name): Path<String>,
     Query(place): Query<Place>,
-    Query(Packing { follow_link }): Query<Packing>,
+    Query(Packing {
+        follow_link,
+        skip_unreadable,
+    }): Query<Packing>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    let job = Job::new(&apps, user, &name, place, FileAction::Pack { follow_link })?;
+    let job = Job::new(
+        &apps,
+        user,
+        &name,
+        place,
+        FileAction::Pack {
+            follow_link,
+            skip_unreadable,
+        },
+    )?;
     job.read(apps, headers).await
 }
 

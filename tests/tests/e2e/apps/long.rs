@@ -5,6 +5,7 @@ mod lifecycle;
 mod ports;
 mod recovery;
 mod redeploying;
+mod worn_card;
 
 use std::{fs, process::Command};
 

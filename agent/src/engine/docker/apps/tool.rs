@@ -200,7 +200,7 @@ impl DockerEngine {
         let body = ContainerCreateBody {
             image: Some(self.ensure_host_image(&connection).await?),
             labels: Some([(labels::APP_NODE.to_owned(), self.config.node.to_string())].into()),
-            ..restricted(script, binds, &["DAC_OVERRIDE"], None)
+            ..restricted(script, binds, &["DAC_OVERRIDE", "SYS_CHROOT"], None)
         };
         let created = self.create_named(&connection, &self.rescue_name(), body).await;
         let id = created.map_err(|error| self.app_error(error))?;

@@ -157,9 +157,9 @@ fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator)
     operator.succeeds("app stop notes");
     let file = bramble.wait("the stick to have a backup", || poll_stick(&root, "sdb"));
     bramble.wait("the report", || {
-        activity(bramble).contains("but without these apps: notes.")
+        activity(bramble).contains("but without a complete copy of these apps: notes.")
     });
-    assert!(activity(bramble).contains("left out these apps: notes (its Pi stopped sending"));
+    assert!(activity(bramble).contains("lacks the volumes of app notes (its Pi stopped sending"));
     expect_backup_advice(bramble, &["notes"]);
     let settings = bramble
         .send("GET", "/api/v1/backup/settings", &Value::Null)

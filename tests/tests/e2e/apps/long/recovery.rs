@@ -55,7 +55,7 @@ fn query(bramble: &Bramble, statement: &str) -> String {
     })
 }
 
-fn sign_in(browser: &Browser, host: &Host) {
+pub(super) fn sign_in(browser: &Browser, host: &Host) {
     browser.open(&format!("{}/ui/", host.url()));
     browser.enter("Password", PASSWORD);
     browser.select("Sign in");
