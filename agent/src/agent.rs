@@ -380,6 +380,7 @@ impl Agent {
                 self.apps.use_engine(engine.clone());
                 tokio::join!(
                     stop.run_until_cancelled(Box::pin(engine.prepare_card())),
+                    stop.run_until_cancelled(Box::pin(engine.heal())),
                     Box::pin(self.run_shared(engine.clone(), stop.clone())),
                 );
             }
@@ -499,6 +500,7 @@ impl Agent {
             controller_warning: self.controller_warning,
             name: self.name_status,
             settings_problems: self.settings_problems,
+            image_store: self.image_store.clone(),
             update,
             update_on_stick: self.update_on_stick.subscribe(),
             triggered: trigger.subscribe(),

@@ -34,6 +34,7 @@ kinds! {
     NoLeader "no-leader",
     NoSpareController "no-spare-controller",
     DockerDown "docker-down",
+    ImageDamaged "image-damaged",
     GatewayBlocked "gateway-blocked",
     Power "power",
     Heat "heat",

@@ -81,6 +81,15 @@ impl DockerEngine {
         _ = self.child.wait();
     }
 
+    /// Starts dockerd again after [`stop`](Self::stop), waits for it to fail, and returns its output.
+    pub fn fail_to_start(&mut self) -> String {
+        let log = self.folder.join("dockerd.log");
+        let earlier = fs::read(&log).expect("dockerd has a log").len();
+        self.child = self.command.spawn().expect("dockerd restarts");
+        wait_for("dockerd to fail", || self.child.try_wait().ok()?);
+        String::from_utf8_lossy(&fs::read(log).expect("read above")[earlier..]).into_owned()
+    }
+
     /// Overrides one of the SD card image's Docker options, with effect from the next start of dockerd.
     pub fn set_option(&self, name: &str, value: Value) {
         let mut options = default_options();

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use api::{
     Message, NodeId, Platform, ToMessage,
     encoding::versioned::{Versioned, encode},
+    functions::images::repairs::REMOVE_DAMAGED_PATH,
     functions::{
         builds::BUILD_PATH,
         images::{EXPORT_PATH, HELD_PATH, Holdings, LOAD_PATH, REMOVE_PATH},
@@ -85,7 +86,16 @@ impl ImagePort {
         B::Error: Into<BoxError>,
     {
         let path = request.uri().path();
-        if ![EXPORT_PATH, HELD_PATH, LOAD_PATH, REMOVE_PATH, BUILD_PATH].contains(&path) {
+        if ![
+            EXPORT_PATH,
+            HELD_PATH,
+            LOAD_PATH,
+            REMOVE_PATH,
+            REMOVE_DAMAGED_PATH,
+            BUILD_PATH,
+        ]
+        .contains(&path)
+        {
             return Err(request);
         }
         if path != EXPORT_PATH && !self.sources.is_controller(from) {
@@ -108,9 +118,12 @@ impl ImagePort {
         if path == EXPORT_PATH {
             return Ok(self.export(image_store, query).await);
         }
-        if path == REMOVE_PATH {
-            let id = value(query, "id").unwrap_or_default();
-            return Ok(match image_store.remove(id).await {
+        if [REMOVE_PATH, REMOVE_DAMAGED_PATH].contains(&path) {
+            let removed = match path {
+                REMOVE_PATH => image_store.remove(value(query, "id").unwrap_or_default()).await,
+                _ => image_store.remove_damaged().await,
+            };
+            return Ok(match removed {
                 Ok(()) => text_response(StatusCode::OK, ""),
                 Err(error) => self.error_response(StatusCode::CONFLICT, error),
             });

@@ -10,8 +10,9 @@ use api::{
     FunctionName, Message, MessageId, NodeId,
     encoding::versioned::{Versioned, encode},
     functions::images::{
-        CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, EXPORT_PATH, RegistryCredentials,
-        USED_PATH, UsedImages,
+        CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, EXPORT_PATH, HeldImage,
+        RegistryCredentials, USED_PATH, UsedImages,
+        repairs::{COPIES_PATH, OtherCopies, REPAIRED_PATH, Repair},
     },
     message,
 };
@@ -111,6 +112,19 @@ impl Sources {
     pub(crate) async fn report_cleaned(&self, cleaned: &Cleaned) {
         let body = Body::from(Bytes::from(encode(cleaned)));
         _ = self.send_to_leader(Request::post(CLEANED_PATH), body).await;
+    }
+
+    /// Asks the leader about one of this node's images. Returns `None` if no leader of 0.10 or later responds.
+    pub(crate) async fn describe(&self, image: &HeldImage) -> Option<OtherCopies> {
+        let body = Body::from(Bytes::from(encode(image)));
+        self.query_leader(Request::post(COPIES_PATH), body).await
+    }
+
+    /// Has a repair recorded in the activity list, and returns whether the leader has received it.
+    pub(crate) async fn report_repair(&self, event: &Message) -> bool {
+        let body = Body::from(Bytes::from(encode(&Repair(event.clone().into()))));
+        let response = self.send_to_leader(Request::post(REPAIRED_PATH), body).await;
+        response.is_some_and(|response| response.status().is_success())
     }
 
     async fn query_leader<T: Versioned>(&self, request: http::request::Builder, body: Body) -> Option<T> {

@@ -29,6 +29,9 @@ pub trait ImageStore: Debug + Send + Sync {
     /// Removes an image with all its names. Refuses to remove images that Bramble did not add.
     fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), Message>>;
 
+    /// Removes Bramble's images that are known to be damaged, even if they have no other copy.
+    fn remove_damaged(&self) -> BoxFuture<'_, Result<(), Message>>;
+
     /// Lists all images, and the ones that containers use.
     fn inventory(&self) -> BoxFuture<'_, Result<Inventory, Message>>;
 

@@ -41,6 +41,8 @@ pub(crate) struct Inputs {
     pub(crate) name: watch::Receiver<NameStatus>,
     /// The errors in this node's settings.
     pub(crate) settings_problems: Vec<String>,
+    /// The source of the warning about damaged images.
+    pub(crate) image_store: Option<crate::engine::docker::DockerImageStore>,
     /// Written by the update task.
     pub(crate) update: watch::Receiver<UpdateStatus>,
     /// The newest update on this node's USB sticks. Written by the task that watches them.

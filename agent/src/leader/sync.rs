@@ -467,6 +467,8 @@ impl SyncLoop {
         vitals
             .problems
             .extend(is_gateway_blocked.then(hardware::doctor::gateway_blocked));
+        let images = self.inputs.image_store.as_ref();
+        vitals.problems.extend(images.and_then(|store| store.warning()));
         vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);

@@ -19,7 +19,7 @@ use api::{
         builds::{BuildEvent, BuildOrder},
         images::{
             Cleaned, CredentialsResponse, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource,
-            ImageVariant, Loaded, RegistryCredentials, UsedImages,
+            ImageVariant, Loaded, RegistryCredentials, UsedImages, repairs,
         },
         logs::LogsRequest,
         openfaas::FunctionDeployment,
@@ -619,6 +619,16 @@ fn messages_about_functions_match_their_golden_files() {
         freed_bytes: 20_000_000,
     };
     matches_golden("cleaned-images", &cleaned);
+    matches_golden("damaged-image", &held());
+    let copies = repairs::OtherCopies {
+        name: Some("team/old:1".to_owned()),
+        is_last_copy: true,
+    };
+    matches_golden("other-copies", &copies);
+    matches_golden(
+        "repair",
+        &repairs::Repair(api::Message::from("It was repaired.").into()),
+    );
     let credentials = CredentialsResponse {
         credentials: Some(RegistryCredentials {
             username: "ada".to_owned(),

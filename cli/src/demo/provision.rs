@@ -157,6 +157,9 @@ fn create_node(layout: &Layout, index: usize) -> Result<String> {
     let name = node_name(index, key.id());
     key.save(&layout.node(&name).file("identity"))
         .context("failed to save a node's key")?;
+    // The demo shares this computer's Docker, whose images no power cut on a Pi has touched.
+    agent::engine::docker::skip_first_check(&layout.node(&name).file(""))
+        .context("failed to prepare a node's folder")?;
     Ok(name)
 }
 

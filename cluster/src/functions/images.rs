@@ -11,6 +11,7 @@
 pub(crate) mod apply;
 mod building;
 mod list;
+pub mod repairs;
 #[cfg(test)]
 mod tests;
 

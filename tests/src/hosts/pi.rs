@@ -133,6 +133,16 @@ impl Pi {
         self.system.kill(host, &self.drive.root);
     }
 
+    /// Empties the files with this `name` in all of Docker's layers, as a power cut under 0.9 did. Returns their number.
+    pub fn empty_in_images(&self, name: &str) -> usize {
+        let layers = self.drive.root.join("docker/overlay2");
+        let mut find = Command::new("find");
+        find.arg(layers)
+            .args(["-name", "merged", "-prune", "-o", "-type", "f", "-name", name]);
+        let emptied = output(find.args(["-print", "-exec", "truncate", "--size=0", "{}", "+"]));
+        emptied.lines().count()
+    }
+
     /// Returns the name of the control group that holds the containers.
     pub fn group(&self) -> &str {
         &self.system.group

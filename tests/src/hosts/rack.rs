@@ -64,6 +64,17 @@ impl Rack {
         pi.cut_power(host);
     }
 
+    /// Pulls the plugs of several Pis at the same moment.
+    pub fn cut_power_to(&mut self, indexes: &[usize]) {
+        indexes
+            .iter()
+            .for_each(|index| self.lan.hosts[*index].pause(true));
+        indexes
+            .iter()
+            .for_each(|index| self.lan.hosts[*index].machine.stop_all());
+        indexes.iter().for_each(|index| self.cut_power(*index));
+    }
+
     /// Pulls a Pi's plug, starts it again and waits for it.
     pub fn power_cycle(&mut self, index: usize) {
         self.cut_power(index);

@@ -17,6 +17,7 @@ mod journeys;
 mod main_job;
 mod memory;
 mod portal;
+mod power_cuts;
 mod relay;
 mod secrets;
 mod servers;

@@ -5,6 +5,7 @@ import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, accepted, get, send, upload } from "../api.js";
 import { buildForm } from "../build.js";
+import { showDamagedImages } from "../damaged-images.js";
 import { bytes } from "../format.js";
 import { search } from "../search.js";
 import { sure } from "../sure.js";
@@ -104,6 +105,7 @@ $("push").addEventListener("submit", async (event) => {
 });
 
 buildForm($("build"), { state: $("built"), problem: $("build-problem"), log: $("log") }, load);
+showDamagedImages();
 
 // Nodes take images up as replicas start: looked again whenever functions change.
 let known = null;

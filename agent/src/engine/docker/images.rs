@@ -3,6 +3,8 @@
 pub(super) mod arrivals;
 pub(super) mod build;
 pub(super) mod card;
+pub(super) mod damage;
+mod healing;
 mod image_disk;
 pub(super) mod image_index;
 pub(super) mod image_store;

@@ -9,7 +9,7 @@
 //! | `start`, `containers`, `listing` | starting, listing, stopping and removing containers |
 //! | `sandboxes`, `turns` | pre-started containers, and the order of starts |
 //! | `create`, `program`, `labels`, `devices` | container configuration |
-//! | `images` | finding, pulling, copying and building images |
+//! | `images` | finding, pulling, copying, building and repairing images |
 //! | `network`, `rules`, `firewall`, `netlink` | open and closed networks |
 //! | `host_firewall` | other programs' rules that block the gateway |
 //! | `sleep`, `freezer` | idle containers |
@@ -98,7 +98,7 @@ pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use host_firewall::HostFirewall;
 use images::Images;
 pub(crate) use images::build::DockerImageBuilder;
-pub use images::image_store::DockerImageStore;
+pub use images::{damage::skip_first_check, image_store::DockerImageStore};
 use listing::Listing;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
@@ -452,10 +452,12 @@ impl Engine for DockerEngine {
 
     async fn images(&self) -> Result<Vec<HeldImage>, EngineError> {
         let docker = self.connection()?.docker;
-        let images = self.config.image_store.image_index.list(&docker).await;
-        images.map_err(|error| {
+        let store = &self.config.image_store;
+        let mut images = store.image_index.list(&docker).await.map_err(|error| {
             self.convert_error(message!("engine.list-images", "failed to list the images"), error)
-        })
+        })?;
+        images.retain(|image| !store.damage.is_known(&image.id));
+        Ok(images)
     }
 
     async fn images_changed(&self) {

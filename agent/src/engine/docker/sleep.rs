@@ -133,6 +133,12 @@ impl DockerEngine {
         container: &ContainerSummary,
         egress: &Egress,
     ) -> Result<(), EngineError> {
+        let image = container.image_id.as_deref().unwrap_or_default();
+        self.config
+            .image_store
+            .damage
+            .admit(&connection.docker, image)
+            .await?;
         let _permit = self.start_queue.acquire(Some(replica)).await;
         if !egress.is_all() {
             self.ensure_network(&connection.docker, egress).await?;

@@ -159,8 +159,14 @@ impl DockerEngine {
         let found = images::inspect(&connection.docker, &name)
             .await?
             .unwrap_or_default();
+        let id = found.id.unwrap_or_default();
+        self.config
+            .image_store
+            .damage
+            .admit(&connection.docker, &id)
+            .await?;
         Ok(LocalImage {
-            id: found.id.unwrap_or_default(),
+            id,
             name,
             config: found.config.unwrap_or_default(),
             mounts: self.images.mounts_for(image).await.unwrap_or_default(),
@@ -205,7 +211,10 @@ impl DockerEngine {
                 name
             )),
             _ if is_unreachable(&error) => self.convert_error(Message::default(), error),
-            _ => start_failed(display_name, &connection.platform, error),
+            _ => {
+                self.config.image_store.damage.suspect(&image);
+                start_failed(display_name, &connection.platform, error)
+            }
         };
         let id = connection
             .create_container(name, body.clone())

@@ -7,6 +7,7 @@
 //! The `controller` crate parses manifests and queries registries, and `agent` manages the engine.
 
 mod reference;
+pub mod repairs;
 
 use std::collections::{BTreeMap, BTreeSet};
 

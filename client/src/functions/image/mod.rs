@@ -58,7 +58,7 @@ platforms, only those that the nodes need are sent. Docker is found through DOCK
 current Docker context.")]
     Push(PushArgs),
     /// Remove an image from all nodes
-    #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble image remove hello:1")]
+    #[command(aliases = ["rm", "delete"], after_help = "Examples:\n  bramble image remove hello:1\n  bramble image remove --damaged")]
     Remove(RemoveArgs),
 }
 
@@ -92,7 +92,12 @@ pub(crate) struct PushArgs {
 #[derive(Args, Debug)]
 pub(crate) struct RemoveArgs {
     /// Name of the image, as shown by `bramble image list`
-    name: String,
+    #[arg(required_unless_present = "damaged")]
+    name: Option<String>,
+
+    /// Remove the damaged images that `bramble problems` names, so that they can be pushed again
+    #[arg(long, conflicts_with = "name")]
+    damaged: bool,
 
     #[command(flatten)]
     target: Target,
@@ -140,8 +145,13 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
 
 async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
+    let Some(name) = args.name else {
+        api.send_json(Method::DELETE, &format!("{PATH}/damaged"), &())
+            .await?;
+        return out.line("Removed the damaged images. Push or build them again.");
+    };
     let mut query = form_urlencoded::Serializer::new(String::new());
-    query.append_pair("name", &args.name);
+    query.append_pair("name", &name);
     let path = format!("{PATH}?{}", query.finish());
     let response = api
         .open(
@@ -154,7 +164,7 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     if !response.status().is_success() {
         return Err(api.refusal(response).await);
     }
-    out.line(format!("Removed: {}.", args.name))
+    out.line(format!("Removed: {name}."))
 }
 
 async fn push(args: PushArgs, out: &Out) -> Result<(), Failure> {

@@ -174,7 +174,7 @@ fn short_name(name: &FunctionName) -> String {
 }
 
 /// Returns an image's name as users write it. An invalid reference is returned unchanged.
-fn familiar_name(image: &str) -> String {
+pub(super) fn familiar_name(image: &str) -> String {
     image
         .parse::<Reference>()
         .map_or_else(|_| image.to_owned(), |reference| reference.to_string())

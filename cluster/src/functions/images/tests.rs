@@ -482,3 +482,23 @@ fn latest_push_wins_even_if_the_clock_is_behind() {
     let resolved = found(resolve_name(&world.state, &memory.reports, "hello:1", at()));
     assert_eq!(resolved.digest, "sha256:5");
 }
+
+#[test]
+fn damaged_image_is_the_last_copy_unless_another_pi_has_it_or_nobody_wants_it() {
+    let (world, copy) = (bramble().nodes(2), held(5, 1, &[]));
+    let facts = pushed(&world.state, "hello:1", &held(5, 1, &["hello:1"]), pi(2), at());
+    let world = world.does(FunctionAction::PutImage {
+        name: "hello:1".to_owned(),
+        facts: Arc::new(facts),
+    });
+    let describe = |image: &HeldImage, on_other_pi| {
+        let memory = memory_after_reports(&world, &[(1, vec![image.clone()]), (2, on_other_pi)]);
+        let copies = repairs::other_copies(&world.state, &memory.reports, pi(1), image);
+        (copies.name.unwrap_or_default(), copies.is_last_copy)
+    };
+    assert_eq!(describe(&copy, vec![]), ("hello:1".to_owned(), true));
+    assert!(!describe(&copy, vec![copy.clone()]).1);
+    assert!(!describe(&held(6, 1, &[]), vec![]).1);
+    assert!(describe(&held(6, 1, &["mine:1"]), vec![]).1);
+    assert!(!describe(&fetched(held(6, 1, &["nginx:1"]), "nginx@sha256:6"), vec![]).1);
+}

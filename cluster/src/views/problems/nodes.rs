@@ -197,6 +197,9 @@ fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) ->
             "The card of {node} has become read-only",
             node
         ),
+        Some(ProblemKind::ImageDamaged) => {
+            message!("problems.image-damaged", "{node} has a damaged image", node)
+        }
         Some(ProblemKind::ChangesLost) => {
             message!("problems.changes-lost", "{node} has lost recent changes", node)
         }
@@ -223,6 +226,8 @@ fn from_warning(state: &State, id: NodeId, affected: &Node, warning: Warning) ->
         };
         let text = Message::join(" ", [warning.sentence].into_iter().chain(apps));
         (cards::page(node), text, fix)
+    } else if kind == Some(ProblemKind::ImageDamaged) {
+        ("/ui/images".to_owned(), warning.sentence, warning.cure)
     } else {
         (format!("/ui/#pi-{node}"), warning.sentence, warning.cure)
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::{
     NodeId, ToMessage,
     encoding::versioned::decode,
-    functions::images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference},
+    functions::images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference, repairs::REMOVE_DAMAGED_PATH},
     message, v1,
 };
 use axum::{
@@ -14,10 +14,10 @@ use axum::{
     extract::{Query, State},
 };
 use cluster::{
-    FunctionAction,
+    BackupAction, FunctionAction,
     access::permissions::{
         self,
-        Permission::{ChangeFunctions, ViewFunctions},
+        Permission::{ChangeFunctions, ChangeNodes, ViewFunctions},
     },
     access::visibility::may_view_listed,
     functions::images,
@@ -42,6 +42,10 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
             .doc(Tag::Images, "Upload an image archive created by `docker save`")
             .describe(|op| op.file_body("application/x-tar")),
         delete("/api/v1/images", ChangeFunctions, remove).doc(Tag::Images, "Remove an image from all nodes"),
+        delete("/api/v1/images/damaged", ChangeNodes, remove_damaged).doc(
+            Tag::Images,
+            "Remove the damaged images that have no other copy, so that they can be uploaded again",
+        ),
     ]
 }
 
@@ -97,6 +101,39 @@ async fn push(
         images: loaded.images.into_keys().collect(),
         node: bramble.state().node_name(node),
     }))
+}
+
+async fn remove_damaged(
+    State(bramble): State<Bramble>,
+    State(bulk): State<Client>,
+    Extension(signed_in): Extension<SignedIn>,
+) -> Result<StatusCode, V1Error> {
+    let state = bramble.state();
+    let nodes = images::repairs::nodes_with_damage(&state, &bramble.memory().reports);
+    if nodes.is_empty() {
+        let reason = message!(
+            "images.none-damaged",
+            "no Pi has a damaged image that waits to be removed"
+        );
+        return Err(ApiError::not_found(reason).into());
+    }
+    let mut result = Ok(StatusCode::NO_CONTENT);
+    for node in nodes {
+        let request = Request::post(REMOVE_DAMAGED_PATH).body(transport::Body::empty());
+        if let Err(error) = send_to_node(&bramble, &bulk, node, request.expect("the path is valid")).await {
+            result = Err(error.into());
+            continue;
+        }
+        let event = message!(
+            "images.damaged-removed",
+            "Bramble's damaged images on {node} were removed.",
+            node = state.node_name(node)
+        );
+        bramble
+            .change(&signed_in.user, BackupAction::note(event, None, false))
+            .await?;
+    }
+    result
 }
 
 /// The image that a request refers to.

@@ -1,12 +1,15 @@
 //! Handles agents' requests about images on the node-to-node port.
 
 use api::{
-    FunctionName,
+    FunctionName, Message, ToMessage as _,
     encoding::versioned::{decode, encode},
-    functions::images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, Reference, USED_PATH},
+    functions::images::{
+        CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, Reference, USED_PATH,
+        repairs::{COPIES_PATH, REPAIRED_PATH, Repair},
+    },
 };
 use axum::response::{IntoResponse, Response};
-use cluster::{Action, FunctionAction, apps::orders::orders, functions::images};
+use cluster::{Action, BackupAction, FunctionAction, apps::orders::orders, functions::images};
 use http::StatusCode;
 
 use super::credentials;
@@ -23,6 +26,8 @@ pub(crate) fn node_routes(bramble: &Bramble, vault: &Vault) -> Vec<NodeRoute> {
         NodeRoute::exact(USED_PATH, bramble, used),
         NodeRoute::exact(CREDENTIALS_PATH, &(bramble.clone(), vault.clone()), credentials),
         NodeRoute::exact(CLEANED_PATH, bramble, cleaned),
+        NodeRoute::exact(COPIES_PATH, bramble, other_copies),
+        NodeRoute::exact(REPAIRED_PATH, bramble, repaired),
     ]
 }
 
@@ -91,4 +96,32 @@ async fn cleaned(bramble: Bramble, request: NodeRequest) -> Response {
         .propose_and_log(Action::Function(FunctionAction::CleanImages { node, cleaned }))
         .await;
     StatusCode::NO_CONTENT.into_response()
+}
+
+async fn other_copies(bramble: Bramble, request: NodeRequest) -> Response {
+    let node = request.from;
+    let Ok(image) = request.decode().await else {
+        return StatusCode::BAD_REQUEST.into_response();
+    };
+    let state = bramble.state();
+    encode(&images::repairs::other_copies(
+        &state,
+        &bramble.memory().reports,
+        node,
+        &image,
+    ))
+    .into_response()
+}
+
+/// Records a node's repair in the activity list.
+async fn repaired(bramble: Bramble, request: NodeRequest) -> StatusCode {
+    let node = request.from;
+    let Ok(Repair(event)) = request.decode().await else {
+        return StatusCode::BAD_REQUEST;
+    };
+    let text = Message::join(": ", [bramble.state().node_name(node).into(), event.message()]);
+    bramble
+        .propose_and_log(Action::Backup(BackupAction::note(text, Some(node), false)))
+        .await;
+    StatusCode::NO_CONTENT
 }

@@ -3,7 +3,7 @@
 mod guestbook;
 mod lifecycle;
 mod ports;
-mod recovery;
+pub(super) mod recovery;
 mod redeploying;
 mod worn_card;
 

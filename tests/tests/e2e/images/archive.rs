@@ -171,3 +171,22 @@ fn pack(
     );
     archive.into_inner().unwrap()
 }
+
+/// Returns a build archive like the one that `faas-cli publish` creates.
+pub(crate) fn build_archive(image: &str, args: &serde_json::Value, files: &[(&str, &str)]) -> Vec<u8> {
+    let mut archive = Builder::new(Vec::new());
+    let mut add = |name: &str, mode, bytes: &[u8]| {
+        let mut header = Header::new_ustar();
+        header.set_mode(mode);
+        header.set_uid(1000);
+        header.set_size(bytes.len() as u64);
+        archive.append_data(&mut header, name, bytes).unwrap();
+    };
+    for (name, text) in files {
+        add(&format!("context/{name}"), 0o600, text.as_bytes());
+    }
+    let config =
+        serde_json::json!({"image": image, "buildArgs": args, "platforms": ["linux/amd64"]}).to_string();
+    add("com.openfaas.docker.config", 0o664, config.as_bytes());
+    archive.into_inner().unwrap()
+}

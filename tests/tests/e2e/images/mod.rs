@@ -1,7 +1,7 @@
 //! Tests container images with real nodes and a standard registry. Each node has its own Docker Engine and image store.
 //! The tests connect to nothing outside this machine.
 
-mod archive;
+pub(crate) mod archive;
 mod registry;
 mod world;
 
@@ -19,7 +19,7 @@ use world::World;
 
 /// Takes a lock so that this module's tests run one at a time, because each starts several Docker Engines. Returns
 /// `None` if Docker tests are disabled.
-fn lock_docker() -> Option<File> {
+pub(crate) fn lock_docker() -> Option<File> {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         _ = std::io::stderr()
             .write_all(b"\nnot run: images between real Docker Engines (BRAMBLE_TEST_WITHOUT_DOCKER=1)\n");
@@ -200,7 +200,6 @@ mod smoke {
 mod long {
     mod building;
     mod health_check;
-    mod power_cuts;
     mod restarting;
     mod updating;
 

@@ -212,7 +212,13 @@ impl DockerEngine {
             .await?
             .unwrap_or_default();
         let volumes = found.config.and_then(|config| config.volumes);
-        Ok((found.id.unwrap_or(name), volumes.into_iter().flatten().collect()))
+        let id = found.id.unwrap_or(name);
+        self.config
+            .image_store
+            .damage
+            .admit(&connection.docker, &id)
+            .await?;
+        Ok((id, volumes.into_iter().flatten().collect()))
     }
 
     /// Creates a service's container, and its app's network if necessary.
@@ -235,7 +241,9 @@ impl DockerEngine {
         }
         let name = format!("{prefix}-{}", new.name);
         self.save_logs(&name).await;
+        let image = body.image.clone().unwrap_or_default();
         let created = self.create_named(&connection, &name, body).await;
+        let created = created.inspect_err(|_| self.config.image_store.damage.suspect(&image));
         created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))
     }
 
@@ -274,6 +282,8 @@ impl DockerEngine {
         let connection = self.connection()?;
         let found = connection.docker.inspect_container(id, None).await;
         let found = found.map_err(|error| self.app_error(error))?;
+        let (damage, image_id) = (&self.config.image_store.damage, found.image.unwrap_or_default());
+        damage.admit(&connection.docker, &image_id).await?;
         let added = found.host_config.and_then(|host| host.cap_add);
         // Some versions of Docker add the prefix `CAP_`.
         if added.iter().flatten().any(|name| name.ends_with(NET_RAW)) {
@@ -286,6 +296,7 @@ impl DockerEngine {
             .docker
             .start_container(id, None)
             .await
+            .inspect_err(|_| damage.suspect(&image_id))
             .map_err(|error| start_failed(image, &connection.platform, error))
     }
 

@@ -4,7 +4,7 @@
 //! While images are arriving, a file lists the ones that are known to be durable. If a node finds that file although no
 //! transfer is running, it checks all other images before it uses any.
 
-mod cleanup;
+pub(super) mod cleanup;
 
 use std::{
     collections::BTreeMap,
@@ -46,7 +46,7 @@ pub(in super::super) struct Arrivals {
     /// The path of the list. Without one, images are synced, but nothing is checked after a power cut.
     list: Option<PathBuf>,
     /// Whether only Bramble uses this Docker.
-    owns_docker: bool,
+    pub(super) owns_docker: bool,
     /// The number of running transfers. The lock also protects the list.
     running: Arc<Mutex<usize>>,
 }
@@ -80,6 +80,32 @@ impl Arrivals {
         _ = finished.send(());
         let ended = ending.await.unwrap_or_else(|error| Err(error.into()));
         ended.map(|()| result).map_err(failed)
+    }
+
+    /// Runs `removal`, and then removes the unused layers. No transfer runs meanwhile, because it could reuse them.
+    pub(super) async fn remove<T>(
+        &self,
+        docker: &Docker,
+        removal: impl Future<Output = T>,
+    ) -> Result<T, EngineError> {
+        let running = self.running.lock().await;
+        if *running > 0 {
+            return Err(EngineError::Refused(message!(
+                "images.transfer-running",
+                "an image is being transferred or built; try again when that has finished"
+            )));
+        }
+        let steps = async {
+            self.clean_up(docker).await?;
+            // With the list in place, the next start removes the layers if the power fails first.
+            self.store(Some(tags(docker).await?)).await?;
+            let result = removal.await;
+            cleanup::remove_unused_layers(docker).await?;
+            sync(docker).await?;
+            self.store(None).await?;
+            Ok(result)
+        };
+        Box::pin(steps).await.map_err(failed)
     }
 
     /// Removes whatever an interrupted transfer has left damaged. Does nothing after an ordinary start.

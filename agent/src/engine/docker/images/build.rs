@@ -161,6 +161,10 @@ impl Images {
             .protect(docker, &before, [order.name.clone()].into())
             .await;
         let stored = stored.map_err(failed)?.remove(&order.name);
+        if let Some(image) = &stored {
+            let admitted = self.image_store.damage.admit(docker, &image.id).await;
+            admitted.map_err(|error| error.message())?;
+        }
         stored.ok_or_else(|| {
             message!(
                 "builds.image-removed",

@@ -82,7 +82,7 @@ impl DockerEngine {
     }
 
     /// Waits until Docker is connected and no container is starting.
-    async fn idle_connection(&self) -> Connection {
+    pub(super) async fn idle_connection(&self) -> Connection {
         loop {
             if let Ok(connection) = self.connection()
                 && self.start_queue.is_idle()

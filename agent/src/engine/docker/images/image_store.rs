@@ -11,6 +11,7 @@ use api::{
     Message, ToMessage,
     functions::images::{HeldImage, ImageOrigin, Loaded, Reference, built_in},
     message,
+    nodes::sensors::Warning,
 };
 use bollard::{
     Docker,
@@ -26,6 +27,7 @@ use super::{
     super::client::{connect, docker_message, status},
     arrivals::Arrivals,
     card,
+    damage::Damage,
     image_disk::ImageDisk,
     image_index::ImageIndex,
     layers,
@@ -51,6 +53,7 @@ pub struct DockerImageStore {
     address: Option<String>,
     pub(in super::super) image_index: Arc<ImageIndex>,
     pub(in super::super) arrivals: Arrivals,
+    pub(in super::super) damage: Damage,
 }
 
 impl DockerImageStore {
@@ -60,6 +63,7 @@ impl DockerImageStore {
             address,
             image_index: Arc::default(),
             arrivals: Arrivals::default(),
+            damage: Damage::default(),
         }
     }
 
@@ -68,7 +72,13 @@ impl DockerImageStore {
     #[must_use]
     pub fn with_state_in(mut self, state_dir: &Path, root: &Path) -> Self {
         self.arrivals = Arrivals::new(state_dir, card::is_card(root));
+        self.damage = Damage::open(state_dir);
         self
+    }
+
+    /// Returns the warning about damaged images that cannot be replaced automatically.
+    pub(crate) fn warning(&self) -> Option<Warning> {
+        self.damage.warning()
     }
 
     /// Opens a connection for one transfer.
@@ -170,6 +180,11 @@ impl DockerImageStore {
             )));
         }
         let images = self.protect(docker, &before, names).await.map_err(engine)?;
+        for image in images.values() {
+            // Docker has skipped the layers that it already had, even damaged ones.
+            let admitted = self.damage.admit(docker, &image.id).await;
+            admitted.map_err(|error| LoadError::Engine(error.message()))?;
+        }
         Ok(Loaded { images })
     }
 
@@ -277,7 +292,7 @@ impl ImageStore for DockerImageStore {
             let docker = self.docker().await.map_err(|error| error.message())?;
             let all = self.image_index.list_all(&docker).await;
             let mut copies = all.map_err(|error| error.to_string())?;
-            copies.retain(|image| need.matches(image));
+            copies.retain(|image| need.matches(image) && !self.damage.is_known(&image.id));
             let Some(held) = layers::exportable(&docker, copies).await? else {
                 return Ok(None);
             };
@@ -293,6 +308,10 @@ impl ImageStore for DockerImageStore {
 
     fn remove<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), Message>> {
         self.remove_image(id).boxed()
+    }
+
+    fn remove_damaged(&self) -> BoxFuture<'_, Result<(), Message>> {
+        self.give_up_damaged().boxed()
     }
 
     fn inventory(&self) -> BoxFuture<'_, Result<Inventory, Message>> {

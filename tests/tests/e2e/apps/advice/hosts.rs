@@ -2,11 +2,13 @@
 
 use std::fs;
 
+use api::problems::ProblemKind;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tests::{
     advice::{Cleared, Owner, Pis as _, Row, subject},
     apps::Bramble,
+    browser::Browser,
     hosts::{Host, Lan, Software},
     preload,
     table::KEY,
@@ -14,8 +16,9 @@ use tests::{
 
 use super::leave_free;
 use crate::apps::{
-    long::{Mounted, small_card},
-    start,
+    FILES,
+    long::{Mounted, recovery::sign_in, small_card},
+    post, start,
 };
 
 /// Starts hosts without Docker, after calling `prepare` on the last one.
@@ -50,6 +53,31 @@ pub(super) fn dead_docker(row: Row) -> Option<Cleared> {
     });
     owner.pis.lan.hosts[0].unplug();
     owner.pis.lan.hosts[0].restore_power();
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn damaged_image(row: Row) -> Option<Cleared> {
+    let mut owner = Owner::new(row, start(1)?);
+    owner.pis.push("tools");
+    owner.pis.lan.hosts[0].run(&format!(
+        "truncate --size=0 {}/docker/data/overlay2/*/diff/usr/bin/sleep",
+        owner.pis.lan.hosts[0].folder().display()
+    ));
+    owner
+        .unrelated
+        .extend([ProblemKind::AppStopped, ProblemKind::AppCrashing]);
+    owner.request("PUT", "/api/v1/apps/files", &json!({"compose": FILES}));
+    let link = owner.sees_problem()["link"].as_str().unwrap().to_owned();
+    let (browser, host) = (Browser::start(), &owner.pis.lan.hosts[0]);
+    sign_in(&browser, host);
+    browser.open(&format!("{}{link}", host.url()));
+    browser.read("no other Pi has them: debian-tools:test");
+    browser.select("Remove the damaged images");
+    browser.select("Remove them for good?");
+    browser.read("The damaged images were removed");
+    owner.pis.push("tools");
+    post(&owner.pis, "/api/v1/apps/files/start");
+    owner.pis.wait_for_status("files", "running");
     Some(owner.sees_it_clear())
 }
 

@@ -21,6 +21,7 @@ mod long {
         apps::no_backup_yet,            AppNotBackedUp,  0, "Download a backup";
         apps::app_name_in_use,          AppNameConflict, 1, "Rename that device or this bramble";
         hosts::dead_docker,             DockerDown,      1, "select Manage, then Restart";
+        hosts::damaged_image,           ImageDamaged,    1, "Remove the damaged images under Images";
         hosts::full_card,               CardFull,        1, "use a larger card";
         hosts::stalled_card,            CardStalls,      1, "Replace this Pi";
         hosts::bramble_name_in_use,     NameConflict,    1, "choose another name in Settings";

@@ -55,7 +55,7 @@ fn query(bramble: &Bramble, statement: &str) -> String {
     })
 }
 
-pub(super) fn sign_in(browser: &Browser, host: &Host) {
+pub(in crate::apps) fn sign_in(browser: &Browser, host: &Host) {
     browser.open(&format!("{}/ui/", host.url()));
     browser.enter("Password", PASSWORD);
     browser.select("Sign in");

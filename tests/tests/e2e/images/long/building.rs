@@ -2,6 +2,7 @@
 
 use std::{fs, time::Duration};
 
+use crate::images::archive::build_archive;
 use api::text::hex;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
@@ -17,24 +18,6 @@ use crate::images::{
 
 /// The secret for signing build requests. `faas-cli` reads it from a file and trims any whitespace.
 const SECRET: &str = "a long and random text";
-
-/// Returns a build archive like the one that `faas-cli publish` creates.
-fn build_archive(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
-    let mut archive = Builder::new(Vec::new());
-    let mut add = |name: &str, mode, bytes: &[u8]| {
-        let mut header = Header::new_ustar();
-        header.set_mode(mode);
-        header.set_uid(1000);
-        header.set_size(bytes.len() as u64);
-        archive.append_data(&mut header, name, bytes).unwrap();
-    };
-    for (name, text) in files {
-        add(&format!("context/{name}"), 0o600, text.as_bytes());
-    }
-    let config = json!({"image": image, "buildArgs": args, "platforms": ["linux/amd64"]}).to_string();
-    add("com.openfaas.docker.config", 0o664, config.as_bytes());
-    archive.into_inner().unwrap()
-}
 
 /// Sends a build archive as `faas-cli` does, signed with `secret`.
 fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> TestResponse {

@@ -31,11 +31,22 @@ use crate::engine::docker::{
     labels::{APP_NODE, NODE},
 };
 
-/// The time limit for checking one image. No function starts in the meantime.
+/// The time limit for checking one image.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Parts of Docker's errors that prove damage, unlike those about a full card, for example.
-const SIGNS_OF_DAMAGE: [&str; 4] = ["checksum", "no such file", "unexpected EOF", "invalid argument"];
+const SIGNS_OF_DAMAGE: [&str; 10] = [
+    "checksum",
+    "no such file",
+    "EOF",
+    "invalid argument",
+    "could not verify layer data",
+    "gzip: invalid",
+    "flate: corrupt",
+    "input/output error",
+    "bad message",
+    "structure needs cleaning",
+];
 
 /// Removes the damaged images among those that are not `durable`, and then all unused layers. Fails only if Docker stops
 /// responding, so that one bad image cannot block all later transfers.
@@ -43,7 +54,6 @@ pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> R
     if ImageDisk::try_of(docker).await?.uses_containerd {
         return Ok(());
     }
-    let docker = &docker.clone().with_timeout(EXPORT_TIMEOUT);
     let mut suspects = all_images(docker).await?;
     suspects.retain(|image| !durable.contains_key(&image.id));
     let mut intact = BTreeSet::new();
@@ -53,24 +63,17 @@ pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> R
         .position(|image| suspects.iter().all(|other| other.parent_id != image.id))
     {
         let image = suspects.swap_remove(index);
-        let export = async {
-            // Docker compares every file with its checksum before it sends the first byte.
-            pin!(docker.export_image(&image.id)).next().await.transpose()
-        };
         let checked = if intact.contains(&image.id) {
-            Ok(None)
+            Ok(true)
         } else {
-            export.await
+            is_intact(docker, &image.id).await
         };
         let result = match checked {
-            Ok(_) => {
+            Ok(true) => {
                 intact.insert(image.parent_id.clone());
                 Ok(())
             }
-            Err(error) if is_damage(&error) => {
-                warn!(image.id, ?image.repo_tags, %error, "an image did not arrive intact");
-                discard(docker, &image, durable, owns_docker).await
-            }
+            Ok(false) => withdraw(docker, &image, durable, owns_docker).await,
             Err(error) => Err(error),
         };
         match result {
@@ -82,45 +85,76 @@ pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> R
     remove_unused_layers(docker).await
 }
 
-fn is_damage(error: &Error) -> bool {
-    docker_message(error).is_some_and(|text| SIGNS_OF_DAMAGE.iter().any(|sign| text.contains(sign)))
+/// Returns whether an image's files match their checksums.
+pub(in super::super) async fn is_intact(docker: &Docker, id: &str) -> Result<bool, Error> {
+    let docker = docker.clone().with_timeout(EXPORT_TIMEOUT);
+    // Docker compares every file with its checksum before it sends the first byte.
+    let Some(Err(error)) = pin!(docker.export_image(id)).next().await else {
+        return Ok(true);
+    };
+    let text = docker_message(&error).unwrap_or_default();
+    // An image that is being removed lacks files too.
+    if SIGNS_OF_DAMAGE.iter().any(|sign| text.contains(sign)) && docker.inspect_image(id).await.is_ok() {
+        warn!(id, %error, "an image is damaged");
+        Ok(false)
+    } else {
+        Err(error)
+    }
 }
 
-/// Removes an image and its containers, which would keep its layers. Their volumes stay.
-async fn discard(
+/// Lists the containers of an image, and of the images that were built on it.
+pub(in super::super) async fn containers_of(
+    docker: &Docker,
+    id: &str,
+) -> Result<Vec<ContainerSummary>, Error> {
+    let filters = HashMap::from([("ancestor", vec![id])]);
+    let options = ListContainersOptionsBuilder::default()
+        .all(true)
+        .filters(&filters);
+    docker.list_containers(Some(options.build())).await
+}
+
+pub(in super::super) fn is_ours(container: &ContainerSummary) -> bool {
+    let mut labels = container.labels.iter().flatten();
+    labels.any(|(name, _)| name == NODE || name == APP_NODE)
+}
+
+/// Removes an image that did not arrive intact, and returns its tags to the images that had them.
+async fn withdraw(
     docker: &Docker,
     image: &ImageSummary,
     durable: &Tags,
     owns_docker: bool,
 ) -> Result<(), Error> {
-    let filters = HashMap::from([("ancestor", vec![image.id.as_str()])]);
-    let options = ListContainersOptionsBuilder::default()
-        .all(true)
-        .filters(&filters);
-    let containers = docker.list_containers(Some(options.build())).await?;
-    let is_ours = |container: &ContainerSummary| {
-        let mut labels = container.labels.iter().flatten();
-        owns_docker || labels.any(|(name, _)| name == NODE || name == APP_NODE)
-    };
-    if !containers.iter().all(is_ours) {
-        warn!(
-            image.id,
-            "another program's container uses the damaged image; remove both with `docker`"
-        );
-        return Ok(());
-    }
     // The tags go back first, so that a second power cut cannot lose them.
     for (id, tags) in durable {
         if tags.iter().any(|tag| image.repo_tags.contains(tag)) {
             restore(docker, id, tags).await?;
         }
     }
+    discard(docker, &image.id, owns_docker, false).await
+}
+
+/// Removes an image and its containers, which would keep its layers. Their volumes stay. If it `prunes`, the unnamed
+/// images that it was built on go too.
+pub(in super::super) async fn discard(
+    docker: &Docker,
+    id: &str,
+    owns_docker: bool,
+    prunes: bool,
+) -> Result<(), Error> {
+    let containers = containers_of(docker, id).await?;
+    if !owns_docker && !containers.iter().all(is_ours) {
+        return Err(Error::DockerStreamError {
+            error: "another program's container uses the damaged image; remove both with `docker`".to_owned(),
+        });
+    }
     for container in containers.into_iter().filter_map(|container| container.id) {
         let options = RemoveContainerOptionsBuilder::default().force(true).build();
         ignore_statuses(docker.remove_container(&container, Some(options)).await, &[404])?;
     }
-    let options = RemoveImageOptionsBuilder::default().force(true).noprune(true);
-    let removed = docker.remove_image(&image.id, Some(options.build()), None).await;
+    let options = RemoveImageOptionsBuilder::default().force(true).noprune(!prunes);
+    let removed = docker.remove_image(id, Some(options.build()), None).await;
     ignore_statuses(removed.map(drop), &[404])
 }
 
@@ -139,7 +173,7 @@ async fn restore(docker: &Docker, id: &str, tags: &[String]) -> Result<(), Error
 
 /// Removes the layers that no image uses. Docker would reuse them instead of fetching them again, and has no request that
 /// lists or removes them. But a load that fails releases the layers that it has found, which deletes the unused ones.
-async fn remove_unused_layers(docker: &Docker) -> Result<(), Error> {
+pub(super) async fn remove_unused_layers(docker: &Docker) -> Result<(), Error> {
     let info = docker.info().await?;
     let (root, driver) = (
         info.docker_root_dir.unwrap_or_default(),

@@ -1,0 +1,106 @@
+//! Damages Docker's databases, and runs the card's repair script as its unit would.
+
+use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::site::Site;
+use crate::images::archive::two_layers;
+
+const SCRIPT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../appliance/files/usr/lib/bramble/repair-docker"
+);
+
+const APP: &str = "services:
+  keeper:
+    image: debian-tools:test
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+    restart: unless-stopped
+volumes:
+  data:
+";
+
+fn data(site: &Site) -> PathBuf {
+    site.rack.pis[0].drive.root.join("docker")
+}
+
+/// Runs the script after a failure with this `log`, and returns whether it has set anything aside.
+fn repair(site: &Site, log: &str) -> bool {
+    let (host, data) = (&site.rack.lan.hosts[0], data(site));
+    let folder = host.root().join("run/bramble-docker");
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join("failure.log"), log).unwrap();
+    let mut script = std::process::Command::new("sh");
+    script.arg(SCRIPT).arg(data).current_dir(folder);
+    let output = host.inside(|| script.output()).unwrap();
+    assert!(output.status.success(), "{output:?}");
+    output.stdout.starts_with(b"moved")
+}
+
+#[test]
+fn docker_starts_again_after_its_records_were_damaged_but_not_for_ever() {
+    let Some(mut site) = Site::new(1) else { return };
+    fs::create_dir_all(site.rack.lan.hosts[0].root()).unwrap();
+    site.rack.start_all();
+    site.rack.push("tools");
+    site.push(&two_layers("page:1", "whole", 1));
+    site.deploy_image("page", "page:1");
+    site.rack
+        .change("PUT", "/api/v1/apps/files", &json!({"compose": APP}));
+    site.rack.wait_for_status("files", "running");
+    site.rack.exec("files", "echo kept >/data/note");
+    for log in [
+        "failed to start daemon: write metadata.db: no space left on device; invalid database",
+        "failed to start daemon: error while opening volume store metadata database: timeout",
+        "unable to configure the Docker daemon with file daemon.json: invalid character 'x'",
+        "failed to start daemon: Couldn't create reference store repository: invalid character 'x'",
+    ] {
+        assert!(!repair(&site, log), "{log}");
+    }
+
+    // The first two pages of such a database say where its data is.
+    for (database, start) in [
+        ("volumes/metadata.db", 8192),
+        ("network/files/local-kv.db", 8192),
+        ("volumes/metadata.db", 0),
+    ] {
+        site.responds("page", "whole");
+        let old = site.rack.containers("files").remove(0).1;
+        let pid = site
+            .rack
+            .engine(0)
+            .docker(&["inspect", "-f", "{{.State.Pid}}", &old])
+            .unwrap();
+        let file = fs::File::options()
+            .write(true)
+            .open(data(&site).join(database))
+            .unwrap();
+        let docker = site.rack.bramble.lan.hosts[0].docker.as_mut().unwrap();
+        docker.stop(Signal::KILL);
+        let zeros = vec![0; usize::try_from(file.metadata().unwrap().len() - start).unwrap()];
+        file.write_all_at(&zeros, start).unwrap();
+        let log = docker.fail_to_start();
+        assert!(repair(&site, &log), "{log}");
+        site.rack.wait("the old container to end", || {
+            !fs::exists(format!("/proc/{pid}/cwd")).unwrap()
+        });
+
+        site.rack.bramble.lan.hosts[0]
+            .docker
+            .as_mut()
+            .unwrap()
+            .start_again();
+        site.rack
+            .wait("a new container", || !site.rack.containers("files").is_empty());
+        assert_eq!(site.rack.exec("files", "cat /data/note"), "kept");
+    }
+    site.responds("page", "whole");
+    site.rack.wait("the report", || {
+        site.activity().contains("its records were damaged")
+    });
+    assert!(!repair(&site, "failed to start daemon: invalid database"));
+}

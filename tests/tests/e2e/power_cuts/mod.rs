@@ -1,0 +1,8 @@
+//! Power cuts that lose all unsynced writes, and cards that damage what they hold.
+
+mod long {
+    mod arrivals;
+    mod docker_records;
+    mod healing;
+    mod site;
+}
