@@ -4,5 +4,7 @@ mod long {
     mod arrivals;
     mod docker_records;
     mod healing;
+    mod registry;
     mod site;
+    mod sweep;
 }

@@ -7,7 +7,6 @@ use api::text::hex;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
 use sha2::Sha256;
-use tar::{Builder, Header};
 use tests::demo::{Client, TestResponse};
 
 use crate::images::{

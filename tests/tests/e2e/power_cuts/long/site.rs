@@ -58,8 +58,10 @@ impl Site {
         let response = Wait::up_to(TIMEOUT).until_or_explain(
             &format!("a response from {name}"),
             || {
-                let response = client.try_send("GET", &format!("/function/{name}"), "");
-                response.filter(|response| response.status == 200)
+                match client.try_send("GET", &format!("/function/{name}"), "") {
+                    Some(response) if response.status == 200 => Ok(response),
+                    response => Err(format!("{:.300}", response.map(|response| response.text()).unwrap_or_default())),
+                }
             },
             || {
                 client
