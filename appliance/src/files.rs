@@ -63,6 +63,7 @@ pub const FILES: &[File] = &files![
     "usr/lib/systemd/zram-generator.conf",
     "usr/lib/tmpfiles.d/50-bramble.conf",
     "usr/lib/tmpfiles.d/bramble-disks.conf",
+    "usr/lib/udev/rules.d/80-bramble-card.rules",
     "usr/lib/udev/rules.d/80-bramble-devices.rules",
     "usr/lib/udev/rules.d/80-bramble-disks.rules",
     "usr/lib/udev/rules.d/80-bramble-wifi.rules",

@@ -111,6 +111,18 @@ impl Drive {
             let result = fs::write(Path::new(BLKIO).join(file), rule);
             assert!(result.is_ok() || !is_slow, "the kernel cannot throttle devices");
         }
+        // The card's udev rule sets the same limit. Kernels before 6.2 have none.
+        let waiting = if is_slow {
+            [("strict_limit", 1), ("max_bytes", 16 << 20)]
+        } else {
+            [("strict_limit", 0), ("max_ratio", 100)]
+        };
+        for (file, value) in waiting {
+            _ = fs::write(
+                format!("/sys/class/bdi/{}/{file}", self.device),
+                value.to_string(),
+            );
+        }
     }
 
     /// Writes everything that is pending.

@@ -6,5 +6,6 @@ mod long {
     mod healing;
     mod registry;
     mod site;
+    mod slow_card;
     mod sweep;
 }
