@@ -26,6 +26,11 @@ const CONTAINERD_OPTIONS: &str = concat!(
     "/../appliance/files/usr/lib/bramble/containerd.toml"
 );
 
+/// Whether Docker keeps images in containerd's store, as it may with the Debian package. That needs `scripts/newer-docker`.
+fn uses_containerd_store() -> bool {
+    std::env::var_os("BRAMBLE_CUT_STORE").is_some_and(|store| store == "containerd")
+}
+
 /// The card and daemons of one host.
 #[derive(Debug)]
 pub struct Pi {
@@ -77,7 +82,8 @@ impl Pi {
         let socket = self.system.run.path().join("containerd.sock");
         let config = PathBuf::from(CONTAINERD_OPTIONS);
         // Each Pi needs its own root, on the kind of storage that the image chooses.
-        let is_in_memory = fs::read_to_string(&config).is_ok_and(|text| text.contains("\nroot = \"/run/"));
+        let is_in_memory = !uses_containerd_store()
+            && fs::read_to_string(&config).is_ok_and(|text| text.contains("\nroot = \"/run/"));
         let root = if is_in_memory {
             self.system.run.path()
         } else {
@@ -94,11 +100,14 @@ impl Pi {
         }
         self.system.containerd = Some(host.inside(|| Background::start(containerd.stderr(Stdio::null()))));
         wait_for("containerd to listen", || socket.exists());
-        host.start_docker(&[
+        let options = [
             "--storage-driver=overlay2",
             &format!("--containerd={}", socket.display()),
             &format!("--cgroup-parent=/{}", self.system.group),
-        ]);
+        ];
+        host.start_docker(&options[usize::from(uses_containerd_store())..]);
+        host.environment
+            .push(("CONTAINERD_ADDRESS", socket.display().to_string()));
         let docker = host.docker.as_ref().expect("started above").address();
         host.set_card(&format!(
             "engine = \"docker\"\ndocker = \"{docker}\"\njoin_key = \"otter paper violet engine\"\n"
@@ -135,7 +144,11 @@ impl Pi {
 
     /// Empties the files with this `name` in all of Docker's layers, as a power cut under 0.9 did. Returns their number.
     pub fn empty_in_images(&self, name: &str) -> usize {
-        let layers = self.drive.root.join("docker/overlay2");
+        let layers = self.drive.root.join(if uses_containerd_store() {
+            "containerd-root/io.containerd.snapshotter.v1.overlayfs"
+        } else {
+            "docker/overlay2"
+        });
         let mut find = Command::new("find");
         find.arg(layers)
             .args(["-name", "merged", "-prune", "-o", "-type", "f", "-name", name]);
@@ -165,7 +178,12 @@ impl System {
             .rev()
             .filter_map(|line| line.split(' ').nth(1))
             .map(Path::new);
-        let folders = [self.run.path(), &card.join("docker")].map(Path::to_owned);
+        let folders = [
+            self.run.path(),
+            &card.join("docker"),
+            &card.join("containerd-root"),
+        ]
+        .map(Path::to_owned);
         let stale = points.filter(|point| folders.iter().any(|folder| point.starts_with(folder)));
         _ = Command::new("umount").arg("--lazy").args(stale).output();
         _ = fs::remove_dir_all(&self.run);

@@ -13,6 +13,7 @@ mod marks;
 pub(super) mod pages;
 pub(super) mod pinned;
 mod repair;
+mod snapshots;
 
 use std::{
     collections::{BTreeSet, HashMap},

@@ -6,7 +6,7 @@ mod create;
 mod exec;
 mod owners;
 mod saved_logs;
-mod tool;
+pub(super) mod tool;
 
 use std::{
     collections::{BTreeMap, HashMap},

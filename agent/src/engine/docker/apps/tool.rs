@@ -105,7 +105,7 @@ pub(super) fn require(path: &str) -> Result<(), EngineError> {
 
 /// Kills and removes a container, if it exists. If Docker is already removing it (status 409), waits until it is gone,
 /// because until then it may still write, and its name is taken.
-pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
+pub(in super::super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
     let mut checks = 0;
     loop {
         let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();

@@ -58,6 +58,13 @@ pub(super) enum Obstacle {
     Repeated,
 }
 
+/// Why an image is checked. A precaution does not use up the one check after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Occasion {
+    Precaution,
+    Failure,
+}
+
 /// This node's knowledge of damaged images. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Damage(Arc<Inner>);
@@ -69,8 +76,11 @@ struct Inner {
     record: Mutex<Record>,
     /// The ids or names of the images that have failed to start.
     suspects: Mutex<BTreeSet<String>>,
-    /// The ids of the images that this program has checked. The lock is held during a check.
-    checked: tokio::sync::Mutex<BTreeSet<String>>,
+    /// The lowest layers of the images that were damaged while this program ran. An image that could not be checked may
+    /// keep such a layer, and a replacement would then reuse it.
+    bases: Mutex<BTreeSet<String>>,
+    /// The latest check of each image by this program. The lock is held during a check.
+    checked: tokio::sync::Mutex<BTreeMap<String, Occasion>>,
     /// Held while the file is written.
     writing: tokio::sync::Mutex<()>,
     changed: Notify,
@@ -113,9 +123,11 @@ impl Damage {
     pub(super) fn open(state_dir: &Path) -> Self {
         let file = state_dir.join(FILE);
         let record = serde_json::from_slice(&fs::read(&file).unwrap_or_default());
+        let record: Record = record.unwrap_or_default();
         Self(Arc::new(Inner {
             file: Some(file),
-            record: Mutex::new(record.unwrap_or_default()),
+            bases: Mutex::new(record.damaged.values().map(|image| image.base.clone()).collect()),
+            record: Mutex::new(record),
             ..Inner::default()
         }))
     }
@@ -168,7 +180,7 @@ impl Damage {
 
     /// Fails if the image `id` is damaged. It is checked only if it may share files with a damaged one.
     pub(in super::super) async fn admit(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
-        if self.0.record.lock().damaged.is_empty() {
+        if self.0.bases.lock().is_empty() {
             return Ok(());
         }
         if !self.is_known(id) {
@@ -186,48 +198,58 @@ impl Damage {
 
     /// Compares an image with its digests, unless this program has done so before. If it is damaged, also checks the
     /// images that may share its files.
-    pub(super) async fn check(&self, docker: &Docker, image: &str) -> Result<(), Error> {
+    pub(super) async fn check(&self, docker: &Docker, image: &str, occasion: Occasion) -> Result<(), Error> {
+        let mut result = Ok(());
         if let Some(image) = find(docker, image).await?
-            && self.finds_damage(docker, image).await?
+            && self.finds_damage(docker, image, occasion).await?
         {
+            // The damage may be newer than their last check.
+            self.0.checked.lock().await.clear();
             for other in docker.list_images(None::<ListImagesOptions>).await? {
-                self.check_if_related(docker, &other.id).await?;
+                result = result.and(self.check_if_related(docker, &other.id).await);
             }
         }
-        Ok(())
+        result
     }
 
     async fn check_if_related(&self, docker: &Docker, id: &str) -> Result<(), Error> {
         if let Some(image) = find(docker, id).await?
-            && self
-                .record()
-                .damaged
-                .values()
-                .any(|damaged| damaged.base == base(&image))
+            && self.is_related(&image)
         {
-            self.finds_damage(docker, image).await?;
+            self.finds_damage(docker, image, Occasion::Precaution).await?;
         }
         Ok(())
     }
 
-    async fn finds_damage(&self, docker: &Docker, image: ImageInspect) -> Result<bool, Error> {
+    fn is_related(&self, image: &ImageInspect) -> bool {
+        self.0.bases.lock().contains(&base(image))
+    }
+
+    async fn finds_damage(
+        &self,
+        docker: &Docker,
+        image: ImageInspect,
+        occasion: Occasion,
+    ) -> Result<bool, Error> {
         let (id, mut checked) = (image.id.clone().unwrap_or_default(), self.0.checked.lock().await);
-        if checked.contains(&id) || self.is_known(&id) {
+        if checked.get(&id) >= Some(&occasion) || self.is_known(&id) {
             return Ok(false);
         }
         let (disk, bytes) = (
             ImageDisk::try_of(docker).await?,
             image.size.unwrap_or(0).unsigned_abs(),
         );
-        if disk.uses_containerd {
-            checked.insert(id);
-            return Ok(false);
-        }
         // A check needs as much room as an export. A full card is no sign of damage.
         disk.check_export(bytes)
             .map_err(|_| io::Error::from(io::ErrorKind::StorageFull))?;
-        let is_damaged = !is_intact(docker, &id).await?;
+        let outcome = is_intact(docker, &id).await;
+        // An image that cannot be checked is not tried again at each crash.
+        if outcome.is_ok() || docker.ping().await.is_ok() {
+            checked.insert(id.clone(), occasion);
+        }
+        let is_damaged = !outcome?;
         if is_damaged {
+            self.0.bases.lock().insert(base(&image));
             let damaged = Damaged {
                 name: name(&image),
                 base: base(&image),
@@ -236,7 +258,6 @@ impl Damage {
             self.update(|record| _ = record.damaged.insert(id.clone(), damaged))
                 .await;
         }
-        checked.insert(id);
         Ok(is_damaged)
     }
 
@@ -253,7 +274,10 @@ impl Record {
                 .damaged
                 .values()
                 .filter(|image| image.obstacle == Some(obstacle));
-            let names = Vec::from_iter(images.take(MAX_NAMED).map(|image| image.name.as_str()));
+            let mut names = Vec::from_iter(images.map(|image| image.name.as_str()));
+            if names.len() > MAX_NAMED {
+                names.splice(MAX_NAMED.., ["…"]);
+            }
             (!names.is_empty()).then(|| names.join(", "))
         };
         // The first two also make repairs of the images that share their layers fail.

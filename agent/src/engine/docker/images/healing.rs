@@ -25,7 +25,7 @@ use tracing::warn;
 
 use super::{
     arrivals::cleanup::{containers_of, discard, is_ours},
-    damage::{Obstacle, Record},
+    damage::{Obstacle, Occasion, Record},
     image_store::DockerImageStore,
 };
 use crate::{
@@ -130,7 +130,13 @@ impl DockerImageStore {
             obstacle != Some(Obstacle::Foreign)
                 && held.iter().any(|image| image.id == id && self.is_ours(image))
         };
-        self.discard_damaged(&docker, is_ours).await.map(drop)
+        if self.discard_damaged(&docker, is_ours).await?.is_empty() {
+            return Err(message!(
+                "images.damaged-not-ours",
+                "its damaged images belong to another program; remove them with `docker image rm`"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -167,7 +173,7 @@ impl DockerEngine {
                 let mut result = Ok::<_, Error>(());
                 for image in images {
                     let docker = self.idle_connection().await.docker;
-                    result = result.and(store.damage.check(&docker, &image.id).await);
+                    result = result.and(store.damage.check(&docker, &image.id, Occasion::Precaution).await);
                 }
                 result
             };
@@ -208,7 +214,7 @@ impl DockerEngine {
         loop {
             if let Ok(connection) = self.connection() {
                 while let Some(image) = damage.next_suspect() {
-                    if let Err(error) = damage.check(&connection.docker, &image).await {
+                    if let Err(error) = damage.check(&connection.docker, &image, Occasion::Failure).await {
                         warn!(image, %error, "failed to check an image");
                     }
                 }

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::site::Site;
+use super::site::{Site, shell_image};
 use crate::images::archive::two_layers;
 
 const SCRIPT: &str = concat!(
@@ -15,7 +15,7 @@ const SCRIPT: &str = concat!(
 
 const APP: &str = "services:
   keeper:
-    image: debian-tools:test
+    image: tools:1
     command: [sleep, infinity]
     stop_signal: SIGKILL
     volumes: [data:/data]
@@ -34,11 +34,14 @@ fn repair(site: &Site, log: &str) -> bool {
     let folder = host.root().join("run/bramble-docker");
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("failure.log"), log).unwrap();
-    let mut script = std::process::Command::new("sh");
-    script.arg(SCRIPT).arg(data).current_dir(folder);
-    let output = host.inside(|| script.output()).unwrap();
-    assert!(output.status.success(), "{output:?}");
-    output.stdout.starts_with(b"moved")
+    let run = |step: &str| {
+        let mut script = std::process::Command::new("sh");
+        script.args([SCRIPT, step]).arg(&data).current_dir(&folder);
+        let output = host.inside(|| script.output()).unwrap();
+        assert!(step == "check" || output.status.success(), "{output:?}");
+        output.status.success()
+    };
+    ["check", "stop", "move"].into_iter().all(run)
 }
 
 #[test]
@@ -46,7 +49,7 @@ fn docker_starts_again_after_its_records_were_damaged_but_not_for_ever() {
     let Some(mut site) = Site::new(1) else { return };
     fs::create_dir_all(site.rack.lan.hosts[0].root()).unwrap();
     site.rack.start_all();
-    site.rack.push("tools");
+    site.push(&shell_image("tools:1", ""));
     site.push(&two_layers("page:1", "whole", 1));
     site.deploy_image("page", "page:1");
     site.rack

@@ -51,6 +51,9 @@ fn runtime_that_fails_to_start_is_created_again_until_the_limit() {
         }
         if is_repaired {
             site.responds("hello", "hello\n");
+        } else {
+            // The function may be asleep.
+            site.client().try_send("GET", "/function/hello", "");
         }
     }
     wait_for_problem(&site, "no longer replaced automatically");
@@ -125,6 +128,11 @@ fn another_programs_image_is_named_but_not_removed() {
     wait_for_problem(&site, "no other Pi has them");
     site.rack.change("DELETE", "/api/v1/images/damaged", &Value::Null);
     wait_for_problem(&site, "uses them: theirs:1");
+    let refusal = site
+        .rack
+        .send("DELETE", "/api/v1/images/damaged", &Value::Null)
+        .text();
+    assert!(refusal.contains("belong to another program"), "{refusal}");
 
     site.rack.engine(0).docker(&["image", "rm", "theirs:1"]).unwrap();
     site.push(&two_layers("page:1", "whole", 1));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tests::{demo::Client, hosts::Rack};
 use wait::Wait;
 
-use crate::images::lock_docker;
+use crate::images::{archive::with_programs, lock_docker};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -57,11 +57,12 @@ impl Site {
         let client = self.client().with_timeout(Duration::from_secs(15));
         let response = Wait::up_to(TIMEOUT).until_or_explain(
             &format!("a response from {name}"),
-            || {
-                match client.try_send("GET", &format!("/function/{name}"), "") {
-                    Some(response) if response.status == 200 => Ok(response),
-                    response => Err(format!("{:.300}", response.map(|response| response.text()).unwrap_or_default())),
-                }
+            || match client.try_send("GET", &format!("/function/{name}"), "") {
+                Some(response) if response.status == 200 => Ok(response),
+                response => Err(format!(
+                    "{:.300}",
+                    response.map(|response| response.text()).unwrap_or_default()
+                )),
             },
             || {
                 client
@@ -85,4 +86,11 @@ pub(super) fn deploy(client: &Client, deployment: &Value) {
         let response = client.try_send("POST", "/system/functions", deployment.to_string());
         response.filter(|response| matches!(response.status.as_u16(), 202 | 409))
     });
+}
+
+/// Returns an image with a shell and a few tools, and with `version` in the variable `VERSION`.
+pub(super) fn shell_image(name: &str, version: &str) -> Vec<u8> {
+    let programs = ["sh", "cat", "sleep", "sync", "head", "md5sum"].map(|name| format!("/usr/bin/{name}"));
+    let settings = json!({"Env": ["PATH=/usr/bin", format!("VERSION={version}")]});
+    with_programs(name, &programs.each_ref().map(String::as_str), &settings)
 }

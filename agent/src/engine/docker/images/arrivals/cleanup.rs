@@ -1,10 +1,7 @@
-//! Removes the damaged images and unused layers that an interrupted transfer has left in Docker's own image store.
-//!
-//! containerd's store exports the layers as they were downloaded, not as they were unpacked, so damage is not detected
-//! there.
+//! Removes the damaged images and unused layers that an interrupted transfer has left.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::Path,
     pin::pin,
@@ -16,8 +13,7 @@ use bollard::{
     errors::Error,
     models::{ContainerSummary, ImageSummary},
     query_parameters::{
-        ImportImageOptions, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
-        RemoveImageOptionsBuilder, TagImageOptionsBuilder,
+        ImportImageOptions, ListContainersOptionsBuilder, RemoveImageOptionsBuilder, TagImageOptionsBuilder,
     },
 };
 use futures_util::StreamExt;
@@ -26,8 +22,9 @@ use tracing::warn;
 
 use super::{Tags, all_images};
 use crate::engine::docker::{
+    apps::tool,
     client::{docker_message, ignore_statuses, is_unreachable},
-    images::{blocking, image_disk::ImageDisk},
+    images::{blocking, image_disk::ImageDisk, snapshots},
     labels::{APP_NODE, NODE},
 };
 
@@ -51,9 +48,6 @@ const SIGNS_OF_DAMAGE: [&str; 10] = [
 /// Removes the damaged images among those that are not `durable`, and then all unused layers. Fails only if Docker stops
 /// responding, so that one bad image cannot block all later transfers.
 pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> Result<(), Error> {
-    if ImageDisk::try_of(docker).await?.uses_containerd {
-        return Ok(());
-    }
     let mut suspects = all_images(docker).await?;
     suspects.retain(|image| !durable.contains_key(&image.id));
     let mut intact = BTreeSet::new();
@@ -77,10 +71,15 @@ pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> R
             Err(error) => Err(error),
         };
         match result {
-            Err(error) if is_unreachable(&error) => return Err(error),
+            Err(error) if is_unreachable(&error) && docker.ping().await.is_err() => return Err(error),
             Err(error) => warn!(image.id, %error, "failed to check or remove an image"),
             Ok(()) => {}
         }
+    }
+    if ImageDisk::try_of(docker).await?.uses_containerd
+        && let Err(error) = snapshots::remove_unused(&docker.info().await?).await
+    {
+        warn!(%error, "failed to release the layers of interrupted transfers with `ctr`");
     }
     remove_unused_layers(docker).await
 }
@@ -88,6 +87,9 @@ pub(super) async fn run(docker: &Docker, durable: &Tags, owns_docker: bool) -> R
 /// Returns whether an image's files match their checksums.
 pub(in super::super) async fn is_intact(docker: &Docker, id: &str) -> Result<bool, Error> {
     let docker = docker.clone().with_timeout(EXPORT_TIMEOUT);
+    if ImageDisk::try_of(&docker).await?.uses_containerd {
+        return Box::pin(snapshots::is_intact(&docker, id)).await;
+    }
     // Docker compares every file with its checksum before it sends the first byte.
     let Some(Err(error)) = pin!(docker.export_image(id)).next().await else {
         return Ok(true);
@@ -102,16 +104,15 @@ pub(in super::super) async fn is_intact(docker: &Docker, id: &str) -> Result<boo
     }
 }
 
-/// Lists the containers of an image, and of the images that were built on it.
+/// Lists the containers of an image, even if it has been removed.
 pub(in super::super) async fn containers_of(
     docker: &Docker,
     id: &str,
 ) -> Result<Vec<ContainerSummary>, Error> {
-    let filters = HashMap::from([("ancestor", vec![id])]);
-    let options = ListContainersOptionsBuilder::default()
-        .all(true)
-        .filters(&filters);
-    docker.list_containers(Some(options.build())).await
+    let options = ListContainersOptionsBuilder::default().all(true).build();
+    let mut containers = docker.list_containers(Some(options)).await?;
+    containers.retain(|container| container.image_id.as_deref() == Some(id));
+    Ok(containers)
 }
 
 pub(in super::super) fn is_ours(container: &ContainerSummary) -> bool {
@@ -135,7 +136,7 @@ async fn withdraw(
     discard(docker, &image.id, owns_docker, false).await
 }
 
-/// Removes an image and its containers, which would keep its layers. Their volumes stay. If it `prunes`, the unnamed
+/// Removes an image and its containers, which would keep its layers. Named volumes stay. If it `prunes`, the unnamed
 /// images that it was built on go too.
 pub(in super::super) async fn discard(
     docker: &Docker,
@@ -143,19 +144,23 @@ pub(in super::super) async fn discard(
     owns_docker: bool,
     prunes: bool,
 ) -> Result<(), Error> {
-    let containers = containers_of(docker, id).await?;
-    if !owns_docker && !containers.iter().all(is_ours) {
-        return Err(Error::DockerStreamError {
-            error: "another program's container uses the damaged image; remove both with `docker`".to_owned(),
-        });
+    // The second round finds a container that was being created during the first.
+    for _ in 0..2 {
+        let containers = containers_of(docker, id).await?;
+        if !owns_docker && !containers.iter().all(is_ours) {
+            return Err(Error::DockerStreamError {
+                error: "another program's container uses the damaged image; remove both with `docker`"
+                    .to_owned(),
+            });
+        }
+        for container in containers.into_iter().filter_map(|container| container.id) {
+            tool::remove(docker, &container).await?;
+        }
+        let options = RemoveImageOptionsBuilder::default().force(true).noprune(!prunes);
+        let removed = docker.remove_image(id, Some(options.build()), None).await;
+        ignore_statuses(removed.map(drop), &[404])?;
     }
-    for container in containers.into_iter().filter_map(|container| container.id) {
-        let options = RemoveContainerOptionsBuilder::default().force(true).build();
-        ignore_statuses(docker.remove_container(&container, Some(options)).await, &[404])?;
-    }
-    let options = RemoveImageOptionsBuilder::default().force(true).noprune(!prunes);
-    let removed = docker.remove_image(id, Some(options.build()), None).await;
-    ignore_statuses(removed.map(drop), &[404])
+    Ok(())
 }
 
 /// Gives an image back the tags that it had, including the one that protects a pushed image.

@@ -8,10 +8,13 @@ use serde_json::{Value, json};
 use tests::{demo::Client, process::output};
 
 use super::{
-    super::{registry, site::deploy},
+    super::{
+        registry,
+        site::{deploy, shell_image},
+    },
     Sweep,
 };
-use crate::images::archive::{build_archive, with_programs};
+use crate::images::archive::{build_archive, two_layers};
 
 pub(super) const APP: &str = "ledger";
 
@@ -91,7 +94,7 @@ impl Sweep {
     /// Returns a page, and an image with new layers that serves it.
     fn image(&mut self, name: &str) -> (String, Vec<u8>) {
         let page = self.page();
-        let archive = crate::images::archive::two_layers(name, &page, self.random.usize(1..8_000_000));
+        let archive = two_layers(name, &page, self.random.usize(1..8_000_000));
         (page, archive)
     }
 
@@ -117,10 +120,8 @@ impl Sweep {
 
     /// Pushes a new version of the app's image, and returns the request that deploys it.
     fn new_app_version(&self) -> Request {
-        let programs = ["sh", "sleep", "sync", "head", "md5sum"].map(|name| format!("/usr/bin/{name}"));
-        let settings = json!({"Env": ["PATH=/usr/bin", format!("VERSION={}", self.cuts)]});
         let image = format!("ledger:{}", self.cuts);
-        let archive = with_programs(&image, &programs.each_ref().map(String::as_str), &settings);
+        let archive = shell_image(&image, &self.cuts.to_string());
         let push = Request("POST", "/api/v1/images".to_owned(), archive.into());
         self.repeat(|client| push.send(client));
         let service = json!({
@@ -185,7 +186,8 @@ fn pull(sweep: &mut Sweep) {
 
 fn build(sweep: &mut Sweep) {
     let (name, page) = (format!("built-{}", sweep.cuts), sweep.page());
-    let dockerfile = "FROM bramble/sh\nUSER 0\nCOPY page /page\nENV fprocess=\"cat /page\"\nCMD [\"fwatchdog\"]\n";
+    let dockerfile =
+        "FROM bramble/sh\nUSER 0\nCOPY page /page\nENV fprocess=\"cat /page\"\nCMD [\"fwatchdog\"]\n";
     let image = format!("{name}:1");
     let archive = build_archive(&image, &json!({}), &[("Dockerfile", dockerfile), ("page", &page)]);
     sweep.insist(&Request("POST", "/build".to_owned(), archive.into()), 1200);
