@@ -1,5 +1,8 @@
 //! Tests that an app deployed by an older release survives while the Pis are updated one at a time.
 
+use std::{fs, path::PathBuf};
+
+use api::apps::losses;
 use serde_json::{Value, json};
 use tests::{apps::Bramble, demo::program, hosts::Lan};
 
@@ -114,13 +117,9 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         println!("omitted: this release has no apps");
         return;
     }
-    let Some(mut lan) = Lan::create() else { return };
-    lan.add(2, "");
-    for host in &mut lan.hosts {
-        host.program = released();
-    }
-    let mut bramble = Bramble::start_on(lan, |_| {}).unwrap();
-    bramble.push("tools");
+    let Some(mut bramble) = start(&[released(), released()]) else {
+        return;
+    };
     deploy(&bramble, "first");
     write(&bramble, "released");
     let containers = bramble.containers("diary");
@@ -155,4 +154,70 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         let replaced = use_copy(&bramble, &earlier_copies(&bramble)[0]);
         assert!(replaced.ends_with("moved-back\ndiary:1\ndiary:2\n"), "{replaced}");
     }
+}
+
+/// Starts a bramble with one Pi for each of `programs`.
+fn start(programs: &[PathBuf]) -> Option<Bramble> {
+    let mut lan = Lan::create()?;
+    lan.add(programs.len(), "");
+    for (host, program) in lan.hosts.iter_mut().zip(programs) {
+        host.program.clone_from(program);
+    }
+    let bramble = Bramble::start_on(lan, |_| {})?;
+    bramble.push("tools");
+    Some(bramble)
+}
+
+#[test]
+fn older_release_takes_an_incomplete_copy_neither_from_a_move_nor_from_a_backup() {
+    if release() < Release::V0_7 {
+        println!("omitted: this release has no apps");
+        return;
+    }
+    let Some(bramble) = start(&[released(), program()]) else {
+        return;
+    };
+    deploy(&bramble, "first");
+    let copies = bramble.copies("diary");
+    fs::write(copies[0].1.join(losses::LIST), r#"{"files": ["data/entries"]}"#).unwrap();
+    bramble.wait_for_status("diary", "failing");
+    bramble.begin_move("diary", 0);
+    bramble.wait("the move to fail", || {
+        bramble.app("diary")["transfer_error"].is_object()
+    });
+    bramble.wait("only the source to remain", || bramble.copies("diary") == copies);
+    drop(bramble);
+
+    let bramble = start(&[program()]).unwrap();
+    let compose =
+        "services: {diary: {image: 'debian-tools:test', command: [sleep, 1d], volumes: ['./data:/data']}}";
+    bramble.change("PUT", "/api/v1/apps/diary", &json!({"compose": compose}));
+    bramble.wait_for_status("diary", "running");
+    fs::write(bramble.copies("diary")[0].1.join(losses::LIST), "").unwrap();
+    let passphrase = "otter-paper-violet-engine";
+    let client = bramble.lan.hosts[0]
+        .client()
+        .with_timeout(wait::LIMIT)
+        .with("x-bramble-result", "true");
+    let backup = client.post_json("/api/v1/backup", &json!({"passphrase": passphrase}));
+    assert_eq!(backup.status, 200);
+    drop(bramble);
+
+    let older = start(&[released()]).unwrap();
+    let client = older.lan.hosts[0]
+        .client()
+        .with_timeout(wait::LIMIT)
+        .with("x-bramble-passphrase", passphrase);
+    let restored = client.post("/api/v1/restore?confirmed=true", backup.body);
+    if release() >= Release::V0_8 {
+        assert_eq!(
+            restored.json()["skipped_apps"],
+            json!(["diary"]),
+            "{}",
+            restored.text()
+        );
+    } else {
+        assert!(restored.text().contains("not restored"), "{}", restored.text());
+    }
+    assert_eq!(older.containers("diary"), []);
 }
