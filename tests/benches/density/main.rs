@@ -16,6 +16,7 @@
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 mod bramble;
+mod burst;
 mod card;
 mod costs;
 mod emulated;
@@ -36,11 +37,12 @@ mod worksheet;
 
 use std::{panic::catch_unwind, process::ExitCode};
 
-const SECTIONS: [(&str, fn()); 12] = [
+const SECTIONS: [(&str, fn()); 13] = [
     ("empty", steady::empty),
     ("mixed", steady::mixed),
     ("imports", steady::imports),
     ("thousand", steady::thousand),
+    ("burst", burst::run),
     ("card", card::run),
     ("emulated", emulated::run),
     ("worksheet", worksheet::speed_up),

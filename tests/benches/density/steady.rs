@@ -164,19 +164,20 @@ fn measure(run: &Run) {
             );
             costs[1].print_since(&costs[0], calls.len());
         }
-        print_slowest(&calls, order());
+        print_slowest(&calls, order(), CALLS_PER_SECOND);
     });
 }
 
-fn print_slowest<'a>(calls: &[Call], functions: impl Iterator<Item = &'a Function>) {
+pub(crate) fn print_slowest<'a>(
+    calls: &[Call],
+    functions: impl Iterator<Item = &'a Function>,
+    per_second: u32,
+) {
     let mut calls = Vec::from_iter(calls.iter().zip(functions).enumerate());
     calls.sort_by(|(_, (a, _)), (_, (b, _))| b.milliseconds.total_cmp(&a.milliseconds));
     for (number, (call, function)) in calls.into_iter().take(5) {
         table::detail(
-            &format!(
-                "Slow call at {:.2} s",
-                number as f64 / f64::from(CALLS_PER_SECOND)
-            ),
+            &format!("Slow call at {:.2} s", number as f64 / f64::from(per_second)),
             format!("{}: {}", table::time(call.milliseconds), function.describe()),
         );
     }
