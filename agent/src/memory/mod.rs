@@ -2,13 +2,75 @@
 //!
 //! [`plan`] is a pure function of one [`Snapshot`], and remembers nothing. [`crate::replicas`] takes the snapshots and
 //! turns the plans into steps. The constants are in [`api::memory::tuning`].
+//!
+//! Each rule only answers a question. `planner` asks them in order, and enters the answers in the `ledger`.
+//!
+//! | Rule | Question | Answer |
+//! | --- | --- | --- |
+//! | `queue` | Whose turn is it? | An order |
+//! | `admit` | May this replica load? | `Admission` |
+//! | `evict` | Which replica has to go, and why? | [`Eviction`] |
+//! | `overdraw` | How far may it exceed the capacity? | Extra memory, or the nested call to fail |
+//! | `sandbox` | Where does its sandbox come from? | `Source` |
+//! | `rest` | What happens to idle replicas and the pools? | Freezes, thaws and a [`crate::engine::StartPolicy`] |
+//! | `waits` | What follows for a replica that has to wait? | Its obstacle, and whether it should move |
+//! | `wake` | When could an answer change? | A time |
+//!
+//! Two rules are asked from outside, because they keep a record: [`popularity`] before each plan, and [`turns`] by the
+//! engine, which alone knows when a start has its image.
 
+mod admit;
+mod evict;
+mod facts;
+mod ledger;
+mod old;
+mod overdraw;
 mod planner;
+pub(crate) mod popularity;
 mod queue;
+mod rest;
+mod sandbox;
 mod snapshot;
 mod spares;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod turns;
+mod waits;
+mod wake;
 
-pub use planner::{Plan, plan};
+pub use evict::{Cause, Eviction};
+pub use planner::Plan;
 pub use snapshot::{Class, Entry, Need, Snapshot};
+
+/// Runs both planners, and requires the same decisions. The new one may plan again sooner.
+pub fn plan(node: &Snapshot<'_>) -> Plan {
+    let new = planner::plan(node);
+    if cfg!(debug_assertions) && !node.entries.iter().any(|entry| entry.is_outdated) {
+        let mut old = old::plan(node);
+        old.freeze.retain(|id| {
+            node.engine == api::memory::EngineHealth::Working
+                && node
+                    .entries
+                    .iter()
+                    .any(|entry| entry.replica == *id && entry.can_freeze)
+        });
+        old.defer.sort();
+        assert!(
+            old.due.is_none_or(|due| new.due.is_some_and(|new| new <= due)),
+            "{node:?}"
+        );
+        let same = old::Plan {
+            load: new.load.clone(),
+            unload: new.unload.iter().map(|eviction| eviction.replica).collect(),
+            freeze: new.freeze.clone(),
+            thaw: new.thaw.clone(),
+            defer: new.defer.clone(),
+            obstacles: new.obstacles.clone(),
+            blocked: new.blocked.clone(),
+            sandboxes: new.sandboxes.clone(),
+            due: old.due,
+        };
+        assert_eq!(same, old, "{node:?}");
+    }
+    new
+}

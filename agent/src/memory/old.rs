@@ -19,29 +19,29 @@ use crate::engine::StartPolicy;
 
 /// The changes to make now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub(super) struct Plan {
     /// The waiting replicas that may start.
-    pub load: Vec<ReplicaId>,
+    pub(super) load: Vec<ReplicaId>,
     /// The replicas without calls that give up their memory or their sandbox.
-    pub unload: Vec<ReplicaId>,
+    pub(super) unload: Vec<ReplicaId>,
     /// The replicas to freeze.
-    pub freeze: Vec<ReplicaId>,
+    pub(super) freeze: Vec<ReplicaId>,
     /// The frozen replicas to resume.
-    pub thaw: Vec<ReplicaId>,
+    pub(super) thaw: Vec<ReplicaId>,
     /// The new replicas that are reported as ready without loading. Their calls then wait on this node.
-    pub defer: Vec<ReplicaId>,
+    pub(super) defer: Vec<ReplicaId>,
     /// The reason why each called replica is not running yet.
-    pub obstacles: BTreeMap<ReplicaId, Obstacle>,
+    pub(super) obstacles: BTreeMap<ReplicaId, Obstacle>,
     /// Those of the `obstacles` that justify a move to another node.
-    pub blocked: BTreeMap<ReplicaId, Obstacle>,
+    pub(super) blocked: BTreeMap<ReplicaId, Obstacle>,
     /// The decisions about sandboxes.
-    pub sandboxes: StartPolicy,
+    pub(super) sandboxes: StartPolicy,
     /// When to plan again if nothing else happens.
-    pub due: Option<Duration>,
+    pub(super) due: Option<Duration>,
 }
 
 /// Decides the next changes to the memory of `node`.
-pub fn plan(node: &Snapshot<'_>) -> Plan {
+pub(super) fn plan(node: &Snapshot<'_>) -> Plan {
     let mut planner = Planner::new(node);
     if node.engine != EngineHealth::Down {
         planner.shed_excess();

@@ -78,6 +78,10 @@ pub struct Entry<'a> {
     pub depth: u8,
     /// Whether it is waiting for a call of its own.
     pub is_calling: bool,
+    /// Whether it is ready, and no attempt to freeze it has failed.
+    pub can_freeze: bool,
+    /// Whether it has to be loaded again to get the current runtime, and has no step in progress.
+    pub is_outdated: bool,
 }
 
 /// A replica's claim to memory.
@@ -102,28 +106,6 @@ pub enum Need {
     /// A call may come later.
     #[default]
     Nothing,
-}
-
-impl Entry<'_> {
-    /// Whether the replica could be unloaded now.
-    pub(super) fn is_idle(&self) -> bool {
-        self.class == Class::Cached
-            && self.need != Need::Call
-            && matches!(self.residence, Residence::Idle | Residence::Frozen)
-    }
-
-    /// Whether the replica holds a part of the cache for work in progress.
-    pub(super) fn is_working(&self) -> bool {
-        self.class != Class::Reserved
-            && self.residence.holds_memory()
-            && self.residence != Residence::Unloading
-            && !self.is_idle()
-    }
-
-    /// Whether the two replicas could use the same sandbox.
-    pub(super) fn is_sibling(&self, other: &Entry<'_>) -> bool {
-        self.kind.is_some() && (self.namespace, self.kind) == (other.namespace, other.kind)
-    }
 }
 
 /// Adds up the requests of the `selected` entries.
@@ -151,10 +133,5 @@ impl Snapshot<'_> {
             *sum = sum.saturating_add(entry.request);
         }
         account
-    }
-
-    /// Whether `entry` has a sandbox that can be recycled.
-    pub(super) fn can_lend(&self, entry: &Entry<'_>) -> bool {
-        self.sandboxes.occupied.get(&entry.replica) == Some(&true)
     }
 }

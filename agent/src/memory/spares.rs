@@ -17,6 +17,7 @@ use api::{
 use super::{Class, Entry, Need, Snapshot};
 use crate::engine::VacantSandbox;
 
+#[derive(Clone)]
 pub(super) struct Spares<'a> {
     node: &'a Snapshot<'a>,
     /// The sandboxes that no replica is about to take.

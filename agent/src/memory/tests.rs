@@ -90,6 +90,8 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         is_popular: false,
         depth: 0,
         is_calling: false,
+        can_freeze: true,
+        is_outdated: false,
     }
 }
 
@@ -111,6 +113,14 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
     }
 }
 
+fn unloads(node: &Snapshot<'_>) -> Vec<ReplicaId> {
+    plan(node)
+        .unload
+        .iter()
+        .map(|eviction| eviction.replica)
+        .collect()
+}
+
 #[test]
 fn least_recently_used_replica_makes_room_beside_an_app() {
     let mut node = node(vec![
@@ -119,17 +129,17 @@ fn least_recently_used_replica_makes_room_beside_an_app() {
         entry(3, Waiting, 200),
     ]);
     node.entries[1].used_at = Some(ago(20));
-    assert_eq!(plan(&node).unload, []);
+    assert_eq!(unloads(&node), []);
 
     node.apps = Memory::from_mib(300);
-    assert_eq!(plan(&node).unload, [ReplicaId(2)]);
+    assert_eq!(unloads(&node), [ReplicaId(2)]);
     assert_eq!(plan(&node).load, []);
 
     node.entries[1] = Entry {
         since: NOW,
         ..entry(2, Unloading, 200)
     };
-    assert_eq!(plan(&node).unload, []);
+    assert_eq!(unloads(&node), []);
     assert_eq!(plan(&node).load, []);
 
     node.entries.remove(1);
@@ -143,7 +153,7 @@ fn nothing_is_unloaded_in_vain() {
         entry(2, Idle, 100),
         entry(3, Waiting, 300),
     ]));
-    assert_eq!(plan.unload, []);
+    assert!(plan.unload.is_empty());
     assert_eq!(plan.blocked, [(ReplicaId(3), Obstacle::Memory)].into());
 }
 
@@ -197,12 +207,12 @@ fn popular_replica_neither_borrows_nor_lends_a_sandbox() {
     let sandboxes = stock(&[1], 0);
     let mut node = node(vec![python(1, "anna", Idle), python(2, "anna", Waiting)]);
     node.sandboxes = &sandboxes;
-    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+    assert_eq!(unloads(&node), [ReplicaId(1)]);
 
     for popular in 0..2 {
         let mut node = node.clone();
         node.entries[popular].is_popular = true;
-        assert_eq!(plan(&node).unload, []);
+        assert_eq!(unloads(&node), []);
         assert_eq!(plan(&node).load, [ReplicaId(2)]);
     }
 }
@@ -226,7 +236,7 @@ fn calls_that_queue_for_docker_take_no_memory_and_let_others_recycle() {
         ..python(id, "cleo", Residence::Loading)
     }));
     (node.sandboxes, node.capacity) = (&sandboxes, Memory::from_mib(5 * 24));
-    assert_eq!(plan(&node).unload, []);
+    assert_eq!(unloads(&node), []);
     assert_eq!(plan(&node).load, []);
 
     node.entries[1] = Entry {
@@ -234,7 +244,7 @@ fn calls_that_queue_for_docker_take_no_memory_and_let_others_recycle() {
         ..python(2, "anna", Waiting)
     };
     node.capacity = Memory::from_mib(800);
-    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+    assert_eq!(unloads(&node), [ReplicaId(1)]);
 }
 
 #[test]
@@ -266,7 +276,7 @@ fn namespace_keeps_its_last_sandbox_while_another_has_two() {
     ]);
     (node.sandboxes, node.capacity) = (&sandboxes, Memory::from_mib(50));
     node.entries[0].used_at = Some(ago(20));
-    assert_eq!(plan(&node).unload, [ReplicaId(2)]);
+    assert_eq!(unloads(&node), [ReplicaId(2)]);
 }
 
 #[test]
@@ -282,7 +292,7 @@ fn last_sandbox_of_a_namespace_outlasts_a_replica_that_is_out_of_use() {
     assert_eq!(plan(&node).sandboxes.discard.len(), 1);
 
     node.entries[1].used_at = Some(ago(20));
-    assert_eq!(plan(&node).unload, [ReplicaId(2)]);
+    assert_eq!(unloads(&node), [ReplicaId(2)]);
     assert!(plan(&node).sandboxes.discard.is_empty());
 }
 
@@ -295,7 +305,7 @@ fn unused_sandboxes_are_kept_for_pupils_who_have_none() {
 
     node.entries
         .extend([python(2, "anna", Waiting), python(3, "ben", Waiting)]);
-    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+    assert_eq!(unloads(&node), [ReplicaId(1)]);
     assert_eq!(plan(&node).load, [ReplicaId(3)]);
 }
 
@@ -389,5 +399,5 @@ fn pools_use_only_free_memory_and_go_in_a_shortage() {
 
     node.is_short = true;
     assert_eq!(plan(&node).sandboxes.discard.len(), 3);
-    assert_eq!(plan(&node).unload, [ReplicaId(1)]);
+    assert_eq!(unloads(&node), [ReplicaId(1)]);
 }

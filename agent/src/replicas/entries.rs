@@ -9,17 +9,17 @@ use api::{
     FunctionName, Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
-    memory::{
-        MemoryReport, Residence,
-        tuning::{IN_USE, POPULAR_CALLS, SETTLE},
-    },
+    memory::{MemoryReport, Residence, tuning::SETTLE},
 };
 use gateway::Activity;
 
 use super::{Replicas, plan::Now, tracked::TrackedReplica};
 use crate::{
     engine::{SandboxStock, sandbox_kind},
-    memory::{Class, Entry, Need, Snapshot},
+    memory::{
+        Class, Entry, Need, Snapshot,
+        popularity::{self, Called, Rating},
+    },
 };
 
 /// The `exec_timeout` that the runtimes' images set for source code.
@@ -87,9 +87,7 @@ pub(super) struct Demand {
     pub(super) expects_call: bool,
     /// The number of calls that ended before the replica was loaded.
     earlier_calls: u64,
-    /// The number of calls that ended before the replica last dropped out of the working set.
-    forgotten_calls: u64,
-    is_popular: bool,
+    rating: Rating,
     used_at: Option<Now>,
 }
 
@@ -149,9 +147,11 @@ impl TrackedReplica {
             kind: profile.kind.as_ref(),
             loaded_at: self.loaded_at,
             used_at: is_busy.then_some(now).or(self.demand.used_at),
-            is_popular: self.demand.is_popular,
+            is_popular: self.demand.rating.is_popular,
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
+            can_freeze: self.history.is_ready() && !self.cannot_freeze,
+            is_outdated: self.awaits_renewal() && self.can_step(now),
         }
     }
 }
@@ -181,29 +181,25 @@ impl Replicas {
         }
     }
 
-    /// Finds the working set, which is the most recently used replicas that fit in the cache together. A replica is
-    /// popular once it has had enough calls without dropping out. Two are enough on a nearly empty node, or if the same
-    /// replicas keep being called. It takes more while many come and go, because some have several calls by chance.
     pub(super) fn rate_popularity(&mut self, cache: Memory, now: Now) {
-        let mut called: Vec<_> = self.tracked.values_mut().collect();
-        called.retain(|tracked| tracked.class == Class::Cached && tracked.demand.activity.started > 0);
-        called.sort_by_key(|tracked| (tracked.residence() == Residence::Busy, tracked.demand.used_at));
-        let mut newer: Memory = called.iter().map(|tracked| tracked.profile.request).sum();
-        let passing = called.iter().map(|tracked| &tracked.demand).filter(|demand| {
-            demand.activity.started <= demand.forgotten_calls + 1
-                && demand.used_at.is_some_and(|at| now < at + IN_USE)
-        });
-        let passing = passing.count() as u64;
-        let for_fullness = (POPULAR_CALLS * newer.min(cache).bytes()).div_ceil(cache.bytes().max(1));
-        let enough = for_fullness.min(passing + 2) + passing.saturating_sub(POPULAR_CALLS);
-        for TrackedReplica { demand, profile, .. } in called {
-            if newer > cache {
-                (demand.forgotten_calls, demand.is_popular) = (demand.activity.started, false);
-            }
-            newer = newer.saturating_sub(profile.request);
-            // Calls that pile up during a load count as one.
-            let calls = demand.activity.started.min(demand.activity.ended() + 1);
-            demand.is_popular |= calls >= demand.forgotten_calls + enough.max(2);
+        let cached = self
+            .tracked
+            .iter()
+            .filter(|(_, tracked)| tracked.class == Class::Cached);
+        let called = cached
+            .filter(|(_, tracked)| tracked.demand.activity.started > 0)
+            .map(|(replica, tracked)| Called {
+                replica: *replica,
+                request: tracked.profile.request,
+                is_busy: tracked.residence() == Residence::Busy,
+                used_at: tracked.demand.used_at,
+                activity: tracked.demand.activity,
+                rating: tracked.demand.rating,
+            });
+        for (replica, rating) in popularity::rate(called.collect(), cache, now) {
+            self.tracked
+                .entry(replica)
+                .and_modify(|tracked| tracked.demand.rating = rating);
         }
     }
 

@@ -46,7 +46,7 @@ use api::{
     FunctionName, Generation, Memory, Message, ReplicaId,
     functions::spec::Probe,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
-    memory::{EngineHealth, Residence},
+    memory::{EngineHealth, Residence, Wait},
     message,
     nodes::facts::memory_for_replicas,
 };
@@ -122,8 +122,6 @@ pub struct Replicas {
     engine: EngineHealth,
     /// The planner's latest decisions.
     plan: Plan,
-    /// The starting replicas that the latest plan left waiting for memory.
-    short_of_room: BTreeSet<ReplicaId>,
     /// Whether running work exceeded the capacity in the latest plan.
     is_overdrawn: bool,
     /// When a replica was last unloaded to make room.
@@ -411,7 +409,11 @@ impl Replicas {
             } else {
                 (Phase::Draining, Message::default())
             };
-            if phase == Phase::Starting && self.short_of_room.contains(replica) {
+            let lacks_memory = matches!(
+                self.plan.waits.get(replica),
+                Some(Wait::Memory | Wait::Share | Wait::Reservation | Wait::Unloads)
+            );
+            if phase == Phase::Starting && lacks_memory {
                 reason = message!(
                     "replicas.waiting-for-memory",
                     "waiting for other replicas to free their memory"

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     engine::StartPolicy,
-    memory::{self, Class, Need},
+    memory::{self, Cause, Class, Need},
 };
 
 /// Holds back a replica's calls. Returns `false` if it has one in flight.
@@ -34,7 +34,7 @@ impl TrackedReplica {
         self.is_held
     }
 
-    fn can_step(&self, now: Now) -> bool {
+    pub(super) fn can_step(&self, now: Now) -> bool {
         self.actual.busy.is_none() && now >= self.actual.retry_at
     }
 }
@@ -72,7 +72,7 @@ impl Replicas {
         let mut steps = Vec::new();
         let is_informed = self.informed_orders().is_some();
         if is_informed {
-            self.stop_and_renew(&mut steps, &mut hold, now);
+            self.stop_unwanted(&mut steps, &mut hold, now);
         }
         self.replan(now);
         if is_informed {
@@ -90,8 +90,8 @@ impl Replicas {
         steps
     }
 
-    /// Stops the replicas that are unwanted or unresponsive, and unloads the idle ones whose runtime is outdated.
-    fn stop_and_renew(&mut self, steps: &mut Vec<Step>, hold: HoldCalls<'_>, now: Now) {
+    /// Stops the replicas that are unwanted or unresponsive.
+    fn stop_unwanted(&mut self, steps: &mut Vec<Step>, hold: HoldCalls<'_>, now: Now) {
         let Some(wanted) = &self.wanted else { return };
         let lacks_memory = self
             .plan
@@ -117,14 +117,6 @@ impl Replicas {
                     tracked.is_retired = is_drained && now >= tracked.busy_until();
                     steps.push(tracked.begin(step, now));
                 }
-            } else if tracked.awaits_renewal()
-                && matches!(tracked.residence(), Residence::Idle | Residence::Frozen)
-                && tracked.need() != Need::Call
-                && self.engine == EngineHealth::Working
-                && tracked.can_step(now)
-                && tracked.hold(replica, hold, now)
-            {
-                steps.push(tracked.begin_unload(Step::Unload { replica }, now));
             }
         }
     }
@@ -134,15 +126,12 @@ impl Replicas {
         self.rate_popularity(account.cache(), now);
         self.plan = memory::plan(&self.snapshot(now));
         self.is_overdrawn = account.busy > Memory::ZERO && account.shortfall(Memory::ZERO) > Memory::ZERO;
-        self.plan.freeze.retain(|replica| {
-            let tracked = &self.tracked[replica];
-            self.engine == EngineHealth::Working && tracked.history.is_ready() && !tracked.cannot_freeze
-        });
     }
 
     /// Holds the replicas that the plan unloads or freezes. Returns `false` if a new call has invalidated the plan.
     fn hold_planned(&mut self, hold: HoldCalls<'_>, now: Now) -> bool {
-        self.plan.unload.iter().chain(&self.plan.freeze).all(|replica| {
+        let unloads = self.plan.unload.iter().map(|eviction| &eviction.replica);
+        unloads.chain(&self.plan.freeze).all(|replica| {
             let tracked = self.tracked.get_mut(replica);
             tracked.is_none_or(|tracked| tracked.address().is_none() || tracked.hold(*replica, hold, now))
         })
@@ -151,15 +140,16 @@ impl Replicas {
     fn follow_plan(&mut self, steps: &mut Vec<Step>, now: Now) {
         let Some(wanted) = &self.wanted else { return };
         let plan = &self.plan;
-        self.short_of_room.clear();
         for (&replica, tracked) in &mut self.tracked {
-            let cancels_start =
-                matches!(tracked.actual.busy, Some(Busy::Starting(_))) && plan.unload.contains(&replica);
+            let eviction = plan.eviction(replica);
+            let cancels_start = matches!(tracked.actual.busy, Some(Busy::Starting(_))) && eviction.is_some();
             if tracked.actual.busy.is_some() && !cancels_start {
                 continue;
             }
             let is_restart = tracked.residence() == Residence::Loading && tracked.actual.address().is_none();
-            if plan.unload.contains(&replica) {
+            if eviction.is_some_and(|eviction| eviction.cause == Cause::Outdated) {
+                steps.push(tracked.begin_unload(Step::Unload { replica }, now));
+            } else if eviction.is_some() {
                 // A replica that is not ready is removed, because the next agent would adopt it as ready.
                 let step = if self.sandboxes.occupied.contains_key(&replica) || !tracked.history.is_ready() {
                     Step::Stop {
@@ -179,11 +169,6 @@ impl Replicas {
             } else if plan.defer.contains(&replica) {
                 tracked.history.presume_ready();
                 tracked.advance(now);
-            } else if tracked.residence() == Residence::Waiting
-                && (tracked.class == Class::Reserved || tracked.need() == Need::Trial)
-                && self.engine == EngineHealth::Working
-            {
-                self.short_of_room.insert(replica);
             }
             // An invalidated plan may have left a hold.
             tracked.is_held &= tracked.residence() == Residence::Frozen;

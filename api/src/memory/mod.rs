@@ -6,6 +6,8 @@
 mod account;
 mod report;
 pub mod tuning;
+mod wait;
 
 pub use account::MemoryAccount;
 pub use report::{EngineHealth, MemoryReport, Obstacle, Residence};
+pub use wait::Wait;

@@ -85,7 +85,7 @@ use super::{
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
-use crate::{images::Sources, logs::Tails, publish::publish};
+use crate::{images::Sources, logs::Tails};
 use callers::Callers;
 use cgroups::Cgroups;
 pub use client::connect;
@@ -220,7 +220,7 @@ impl DockerEngine {
             exits: ExitCache::default(),
             upstreams: Upstreams::default(),
             replaced_watchdogs: ReplacedWatchdogs::default(),
-            start_queue: StartQueue::new(),
+            start_queue: StartQueue::default(),
             freezer: Freezer::new(cgroups.clone()),
             frozen: Mutex::default(),
             callers: Callers::new(cgroups.clone()),
@@ -399,7 +399,7 @@ impl Engine for DockerEngine {
     }
 
     fn set_start_policy(&self, policy: StartPolicy) {
-        publish(&self.start_queue.urgent, policy.urgent.clone());
+        self.start_queue.set_urgent(&policy.urgent);
         self.sandboxes.set_policy(policy);
     }
 

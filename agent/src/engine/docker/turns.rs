@@ -1,43 +1,44 @@
-//! Limits how many containers start at once, and lets replicas with waiting calls go first.
-//!
-//! After a reboot or a large deployment, the planner allows all images and reserved replicas to start at once.
+//! Makes a start wait for its turn to create a container, as [`Turns`] decides.
 
 use std::collections::BTreeSet;
 
-use api::{ReplicaId, memory::tuning::CONCURRENT_LOADS};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use api::ReplicaId;
+use tokio::sync::watch;
 
-#[derive(Debug)]
-pub(super) struct StartQueue {
-    all: Semaphore,
-    /// Non-urgent starts must acquire this smaller semaphore first, so that permits always remain for urgent starts.
-    background: Semaphore,
-    pub(super) urgent: watch::Sender<BTreeSet<ReplicaId>>,
+use crate::memory::turns::{Ticket, Turns};
+
+#[derive(Debug, Default)]
+pub(super) struct StartQueue(watch::Sender<Turns>);
+
+/// A place in the queue, or a turn. Dropping it gives it up.
+pub(super) struct Permit<'a> {
+    queue: &'a StartQueue,
+    ticket: Ticket,
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        self.queue.0.send_modify(|turns| turns.leave(self.ticket));
+    }
 }
 
 impl StartQueue {
-    pub(super) fn new() -> Self {
-        Self {
-            all: Semaphore::new(CONCURRENT_LOADS),
-            background: Semaphore::new(CONCURRENT_LOADS / 2),
-            urgent: watch::Sender::default(),
-        }
-    }
-
     /// Whether no container is being started.
     pub(super) fn is_idle(&self) -> bool {
-        self.all.available_permits() == CONCURRENT_LOADS
+        self.0.borrow().is_idle()
     }
 
-    /// Waits for a permit to start `replica` or a spare sandbox. A replica skips the queue once a call waits for it.
-    pub(super) async fn acquire(&self, replica: Option<ReplicaId>) -> [Option<SemaphorePermit<'_>>; 2] {
-        let mut urgent = self.urgent.subscribe();
-        let background = tokio::select! {
-            biased;
-            _ = urgent.wait_for(|urgent| replica.is_some_and(|replica| urgent.contains(&replica))) => None,
-            permit = self.background.acquire() => permit.ok(),
-        };
-        [background, self.all.acquire().await.ok()]
+    pub(super) fn set_urgent(&self, urgent: &BTreeSet<ReplicaId>) {
+        self.0.send_modify(|turns| turns.set_urgent(urgent));
+    }
+
+    /// Waits for the turn to start `replica` or a pool's sandbox.
+    pub(super) async fn acquire(&self, replica: Option<ReplicaId>) -> Permit<'_> {
+        let mut ticket = Ticket::default();
+        self.0.send_modify(|turns| ticket = turns.join(replica));
+        let permit = Permit { queue: self, ticket };
+        _ = self.0.subscribe().wait_for(|turns| turns.has_turn(ticket)).await;
+        permit
     }
 }
 
@@ -51,7 +52,7 @@ mod tests {
 
     #[tokio::test]
     async fn urgent_start_overtakes_queued_starts() {
-        let queue = StartQueue::new();
+        let queue = StartQueue::default();
         let running = (queue.acquire(Some(ReplicaId(1))).await, queue.acquire(None).await);
         let (mut early, mut late) = (
             pin!(queue.acquire(Some(ReplicaId(2)))),
@@ -59,7 +60,7 @@ mod tests {
         );
         assert!(early.as_mut().now_or_never().is_none());
         assert!(late.as_mut().now_or_never().is_none());
-        queue.urgent.send_replace([ReplicaId(3)].into());
+        queue.set_urgent(&[ReplicaId(3)].into());
         assert!(late.now_or_never().is_some());
         assert!(early.as_mut().now_or_never().is_none());
         drop(running);

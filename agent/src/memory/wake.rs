@@ -1,0 +1,51 @@
+//! Finds the next time at which a rule could answer differently although nothing has happened.
+
+use std::time::Duration;
+
+use api::memory::{
+    Residence,
+    tuning::{ENGINE_HUNG, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, SLOW_STEP},
+};
+
+use super::{Entry, ledger::Ledger, overdraw, rest};
+
+pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
+    let node = ledger.node;
+    let has_queue = node
+        .entries
+        .iter()
+        .any(|entry| entry.residence == Residence::Waiting);
+    let steps = node.entries.iter().flat_map(|entry| {
+        let limits = time_limits(entry, has_queue).iter();
+        limits.map(|limit| entry.since + *limit)
+    });
+    let freezes = ledger.idle.iter().filter_map(|entry| rest::freeze_time(entry));
+    let recycled = node
+        .sandboxes
+        .vacant
+        .iter()
+        .filter(|spare| spare.namespace.is_some());
+    let expiries = recycled.map(|spare| node.now + IN_USE.saturating_sub(spare.vacant_for));
+    let others = [
+        // The end of a call does not cause a plan.
+        ledger.working.first().map(|_| node.now + FREEZE_AFTER),
+        node.unloaded_at.map(|at| at + MEASURED_AFTER),
+        rest::settle_time(node).filter(|_| ledger.load.is_empty()),
+        overdraw::deadlock(ledger).map(|deadlock| deadlock.deadline),
+    ];
+    let times = steps
+        .chain(freezes)
+        .chain(expiries)
+        .chain(others.into_iter().flatten());
+    times.filter(|at| *at > node.now).min()
+}
+
+/// Returns the durations of its state after which `entry` is treated differently.
+fn time_limits(entry: &Entry<'_>, has_queue: bool) -> &'static [Duration] {
+    match entry.residence {
+        _ if entry.is_awaited() => &[PATIENCE, SLOW_STEP, ENGINE_HUNG],
+        Residence::Loading | Residence::Unloading => &[SLOW_STEP, ENGINE_HUNG],
+        Residence::Busy if has_queue => &[PATIENCE],
+        _ => &[],
+    }
+}
