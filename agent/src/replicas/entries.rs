@@ -139,7 +139,7 @@ impl TrackedReplica {
             version: profile.version,
             class: self.class,
             residence: self.residence(),
-            since: self.since(),
+            since: self.since,
             need: self.need(),
             is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
             request: request.saturating_add(parent.copied().unwrap_or_default()),

@@ -8,7 +8,7 @@ use super::ProbeKind;
 use crate::{
     engine::{ObservedReplica, State},
     replicas::{
-        plan::{Actual, Busy, Now, Step},
+        plan::{Actual, Now, Step},
         reasons,
         stall::{Calls, Stall},
     },
@@ -184,7 +184,7 @@ impl History {
 
     /// Records that the engine is unreachable, and discounts the failures that its shutdown may have caused.
     pub(super) fn engine_lost(&mut self, actual: &mut Actual) {
-        self.outages = if self.is_ready() || self.is_presumed_ready && actual.busy.is_none() {
+        self.outages = if self.is_ready() || self.is_presumed_ready && !actual.state.has_step() {
             0
         } else {
             self.outages.saturating_add(1)
@@ -196,7 +196,7 @@ impl History {
         if self.outages > MAX_EXCUSED_OUTAGES {
             return;
         }
-        self.step_excused = matches!(actual.busy, Some(Busy::Starting(_) | Busy::Changing));
+        self.step_excused = actual.state.can_fail();
         if let Some(before) = self.checkpoint.take() {
             (self.failures, self.restarts, self.failure_reason) =
                 (before.failures, before.restarts, before.failure_reason);
@@ -228,7 +228,7 @@ impl History {
         now: Now,
     ) {
         self.checkpoint.take_if(|before| now >= before.at + FINAL_AFTER);
-        let busy = actual.busy.is_some();
+        let busy = actual.state.has_step();
         let is_excused = after_gap && self.outages <= MAX_EXCUSED_OUTAGES;
         let Some(seen) = seen else {
             // A replica that was removed manually is recreated as if it had crashed.
@@ -345,7 +345,7 @@ impl History {
 
     pub(super) fn record_start(&mut self, actual: &mut Actual, probe_delay: Duration, now: Now) {
         self.probe_delay = probe_delay;
-        match actual.state() {
+        match actual.listed() {
             Some(State::Exited(_)) if !self.exit_excused => self.restarts = self.restarts.saturating_add(1),
             // A container keeps its run id when it is loaded again.
             Some(State::Unloaded) => self.exit_counted = false,
@@ -443,7 +443,7 @@ impl History {
             return;
         };
         let is_starting = !self.passed_health_check && now.saturating_sub(self.run_since) < grace;
-        if is_starting || actual.busy.is_some() || !(self.was_ready || self.is_ready()) {
+        if is_starting || actual.state.has_step() || !(self.was_ready || self.is_ready()) {
             return;
         }
         self.health_check_failures = self.health_check_failures.saturating_add(1);
@@ -517,14 +517,14 @@ impl History {
 
     /// Returns the replica's phase, and the reason for it.
     pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, Message) {
-        let is_loading = actual.address().is_some() && actual.busy.is_none()
-            || matches!(actual.busy, Some(Busy::Starting(_)));
+        let is_loading =
+            actual.address().is_some() && !actual.state.has_step() || actual.state.progress().is_some();
         let is_overdue = is_loading && !self.is_starting(now);
         // Only the default liveness probe excuses failures.
         let is_ready = self.is_ready() && self.excused < Probe::default().failures;
         if (is_ready || self.is_presumed_ready && !is_overdue) && !actual.must_restart {
             // Replicas without a container get no reason, because hundreds of them would double the size of the report.
-            let text = if actual.state() == Some(&State::Unloaded) && actual.busy.is_none() {
+            let text = if actual.listed() == Some(&State::Unloaded) && !actual.state.has_step() {
                 message!("replicas.unloaded", "asleep, and stopped to free its memory")
             } else {
                 Message::default()
@@ -541,22 +541,10 @@ impl History {
         if self.failures > 0 || actual.must_restart {
             return (Phase::Failing, self.failure_reason.clone());
         }
-        match (&actual.busy, &actual.seen) {
-            (Some(Busy::Starting(text)), _) => (Phase::Starting, text.clone()),
-            (
-                _,
-                Some(ObservedReplica {
-                    state: State::Frozen { .. },
-                    ..
-                }),
-            ) => (Phase::Frozen, Message::default()),
-            (
-                _,
-                Some(ObservedReplica {
-                    state: State::Running { .. },
-                    ..
-                }),
-            ) => {
+        match (actual.state.progress(), actual.listed()) {
+            (Some(text), _) => (Phase::Starting, text.clone()),
+            (_, Some(State::Frozen { .. })) => (Phase::Frozen, Message::default()),
+            (_, Some(State::Running { .. })) => {
                 let waited = now.saturating_sub(self.run_since);
                 if waited < REPORT_PROBE_ERROR_AFTER || self.last_probe_error.is_empty() {
                     (Phase::Starting, Message::default())

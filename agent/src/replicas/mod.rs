@@ -9,8 +9,8 @@
 //! probes ──► record_probe ┘            └──► addresses ──► gateway
 //! ```
 //!
-//! In each pass, `entries` describes the replicas to [`crate::memory`], `steps` follows its plan, and `residence` records
-//! the new states.
+//! In each pass, `entries` describes the replicas to [`crate::memory`], `steps` follows its plan, and `transitions`
+//! records the new states.
 //!
 //! Nothing is written to disk. A restarted agent lists the engine's replicas and gets its orders from the leader.
 
@@ -27,13 +27,14 @@ mod prober;
 mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod renewal;
-mod residence;
 pub(crate) mod runs;
 mod stall;
+mod state;
 mod steps;
 #[cfg(test)]
 mod tests;
 mod tracked;
+mod transitions;
 pub(crate) mod usage;
 
 use std::{
@@ -55,7 +56,7 @@ use crate::{
     bounded,
     engine::{ObservedReplica, SandboxStock, egress},
     memory::{Class, Plan},
-    replicas::plan::{Busy, DesiredSet, Now, Step},
+    replicas::plan::{DesiredSet, Now, Step},
 };
 pub use entries::Advice;
 use entries::Profile;
@@ -218,7 +219,7 @@ impl Replicas {
             || self
                 .tracked
                 .get(&replica)
-                .is_some_and(|tracked| tracked.actual.busy.is_some())
+                .is_some_and(|tracked| tracked.state().has_step())
     }
 
     /// Records the engine's complete list of replicas.
@@ -283,7 +284,7 @@ impl Replicas {
         // Forget replicas that no longer exist, have no step in progress, and are not in the leader's orders.
         self.tracked.retain(|replica, tracked| {
             tracked.actual.seen.is_some()
-                || tracked.actual.busy.is_some()
+                || tracked.state().has_step()
                 || wanted.replicas.contains_key(replica)
         });
     }
@@ -333,10 +334,8 @@ impl Replicas {
 
     /// Records the progress of a start, such as `fetching image: 45 %`.
     pub fn progress(&mut self, replica: ReplicaId, text: Message) {
-        if let Some(tracked) = self.tracked.get_mut(&replica)
-            && matches!(tracked.actual.busy, Some(Busy::Starting(_)))
-        {
-            tracked.actual.busy = Some(Busy::Starting(text));
+        if let Some(tracked) = self.tracked.get_mut(&replica) {
+            tracked.actual.state.set_progress(text);
         }
     }
 
@@ -344,10 +343,8 @@ impl Replicas {
     pub fn slow_steps(&self) -> BTreeMap<ReplicaId, Message> {
         self.tracked
             .iter()
-            .filter_map(|(replica, tracked)| match &tracked.actual.busy {
-                Some(Busy::Starting(text)) if !text.is_empty() => Some((*replica, text.clone())),
-                _ => None,
-            })
+            .filter_map(|(replica, tracked)| Some((*replica, tracked.state().progress()?.clone())))
+            .filter(|(_, text)| !text.is_empty())
             .collect()
     }
 
@@ -382,7 +379,7 @@ impl Replicas {
         let present = self
             .tracked
             .iter()
-            .filter(|(_, tracked)| tracked.actual.address().is_some() && !tracked.is_retired);
+            .filter(|(_, tracked)| tracked.actual.address().is_some() && !tracked.state().is_retired());
         present
             .filter_map(|(replica, tracked)| Some((*replica, tracked.actual.seen.as_ref()?.run.clone())))
             .collect()

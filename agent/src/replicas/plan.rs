@@ -4,8 +4,9 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
-use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica};
+use api::{Generation, ReplicaId, leader::sync::DesiredReplica};
 
+use super::state::ReplicaState;
 pub use crate::engine::Step;
 use crate::engine::{ObservedReplica, State};
 
@@ -33,8 +34,7 @@ pub struct DesiredSet {
 pub struct Actual {
     /// The replica's entry in the engine's listing, if it has one.
     pub seen: Option<ObservedReplica>,
-    /// A step that is in progress, or that has finished since the engine last listed its replicas.
-    pub busy: Option<Busy>,
+    pub(super) state: ReplicaState,
     /// No step is tried before this time.
     pub retry_at: Now,
     /// When the replica was first missing from the leader's orders.
@@ -45,21 +45,6 @@ pub struct Actual {
     pub in_flight: u32,
     /// Whether the replica must be restarted because it stopped responding.
     pub must_restart: bool,
-}
-
-/// The state of a replica's current step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Busy {
-    /// The replica is being started. The message describes the progress.
-    Starting(Message),
-    /// The replica is being stopped or resumed.
-    Changing,
-    /// The replica is being frozen.
-    Freezing,
-    /// The replica is being stopped, although it is still desired.
-    Unloading,
-    /// A step has finished, but the engine has not listed its replicas since.
-    Settling,
 }
 
 impl DesiredSet {
@@ -75,21 +60,21 @@ impl DesiredSet {
 }
 
 impl Actual {
-    pub(super) fn state(&self) -> Option<&State> {
+    pub(super) fn listed(&self) -> Option<&State> {
         self.seen.as_ref().map(|seen| &seen.state)
     }
 
     pub(super) fn is_running(&self) -> bool {
-        matches!(self.state(), Some(State::Running { .. }))
+        matches!(self.listed(), Some(State::Running { .. }))
     }
 
     pub(super) fn is_frozen(&self) -> bool {
-        matches!(self.state(), Some(State::Frozen { .. }))
+        matches!(self.listed(), Some(State::Frozen { .. }))
     }
 
     /// Returns the address of the replica's process, if it has one.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        match self.state()? {
+        match self.listed()? {
             State::Running { address } | State::Frozen { address } => Some(*address),
             State::Created | State::Unloaded | State::Exited(_) => None,
         }
@@ -116,12 +101,12 @@ pub(super) fn stop(
     now: Now,
 ) -> Option<Step> {
     let stop_within = |grace| Some(Step::Stop { replica, grace });
-    match (&actual.busy, &actual.seen) {
-        // Cancels a start that is no longer wanted, even while its image is being pulled.
-        (Some(Busy::Starting(_)), _) if desired.is_none() => return stop_within(Duration::ZERO),
-        (Some(_), _) => return None,
-        (None, _) if now < actual.retry_at => return None,
-        (None, _) => {}
+    // Cancels a start that is no longer wanted, even while its image is being pulled.
+    if actual.state.progress().is_some() && desired.is_none() {
+        return stop_within(Duration::ZERO);
+    }
+    if actual.state.has_step() || now < actual.retry_at {
+        return None;
     }
     let seen = actual.seen.as_ref()?;
     match desired {

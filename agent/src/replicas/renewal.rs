@@ -38,7 +38,7 @@ impl Replicas {
     pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
         self.tracked.iter().filter_map(|(replica, tracked)| {
             let desired = self.desired(*replica)?;
-            let is_settled = tracked.history.is_ready() && tracked.actual.busy.is_none();
+            let is_settled = tracked.history.is_ready() && !tracked.state().has_step();
             (self.has_listing && is_settled && desired.source.is_some()).then_some((*replica, desired))
         })
     }

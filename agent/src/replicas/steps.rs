@@ -12,7 +12,8 @@ use api::{
 
 use super::{
     LAST_GENERATION, Replicas,
-    plan::{self, Busy, Now, Step, drained_at},
+    plan::{self, Now, Step, drained_at},
+    state::{ReplicaState, Stop},
     tracked::TrackedReplica,
 };
 use crate::{
@@ -35,7 +36,7 @@ impl TrackedReplica {
     }
 
     pub(super) fn can_step(&self, now: Now) -> bool {
-        self.actual.busy.is_none() && now >= self.actual.retry_at
+        !self.state().has_step() && now >= self.actual.retry_at
     }
 }
 
@@ -62,7 +63,7 @@ impl Replicas {
         for (replica, tracked) in &mut self.tracked {
             tracked.demand.is_urgent = self.advice.urgent.contains(replica);
             tracked.advance(now);
-            if tracked.actual.busy == Some(Busy::Freezing) {
+            if *tracked.state() == ReplicaState::Freezing {
                 // The replica keeps serving while the engine is stuck. It is resumed if the freeze then hits a call.
                 tracked.is_held &= self.engine == EngineHealth::Working;
             } else if tracked.residence() == Residence::Frozen {
@@ -114,8 +115,9 @@ impl Replicas {
                     desired.is_none() && (tracked.address().is_none() || tracked.hold(replica, hold, now));
                 // A call that has just arrived postpones the stop.
                 if let Some(step) = plan::stop(replica, desired, &tracked.actual, now) {
-                    tracked.is_retired = is_drained && now >= tracked.busy_until();
-                    steps.push(tracked.begin(step, now));
+                    let is_retired = is_drained && now >= tracked.busy_until();
+                    tracked.enter_step(&step, Stop::Running { is_retired }, now);
+                    steps.push(step);
                 }
             }
         }
@@ -142,8 +144,8 @@ impl Replicas {
         let plan = &self.plan;
         for (&replica, tracked) in &mut self.tracked {
             let eviction = plan.eviction(replica);
-            let cancels_start = matches!(tracked.actual.busy, Some(Busy::Starting(_))) && eviction.is_some();
-            if tracked.actual.busy.is_some() && !cancels_start {
+            let cancels_start = tracked.state().progress().is_some() && eviction.is_some();
+            if tracked.state().has_step() && !cancels_start {
                 continue;
             }
             let is_restart = tracked.residence() == Residence::Loading && tracked.actual.address().is_none();
@@ -193,7 +195,7 @@ impl Replicas {
         Some(StartPolicy {
             urgent: self
                 .select(|tracked| tracked.residence() == Residence::Loading && tracked.need() == Need::Call),
-            retired: self.select(|tracked| tracked.is_retired),
+            retired: self.select(|tracked| tracked.state().is_retired()),
             ..self.plan.sandboxes.clone()
         })
     }
@@ -236,7 +238,7 @@ impl Replicas {
 
     /// Returns the time to leave between pings.
     pub fn ping_interval(&self) -> Duration {
-        let has_steps = self.tracked.values().any(|tracked| tracked.actual.busy.is_some());
+        let has_steps = self.tracked.values().any(|tracked| tracked.state().has_step());
         if has_steps || !self.plan.obstacles.is_empty() {
             BUSY_CHECK
         } else {
@@ -260,7 +262,7 @@ impl Replicas {
             let draining = actual.unwanted_since.and(actual.seen.as_ref());
             [
                 // The latest plan did not know about the steps that followed from it.
-                actual.busy.is_some().then(|| tracked.since() + SLOW_STEP),
+                actual.state.has_step().then(|| tracked.since + SLOW_STEP),
                 Some(actual.retry_at),
                 Some(tracked.busy_until()),
                 draining.map(|seen| drained_at(actual, seen.grace, now)),

@@ -7,9 +7,9 @@ use api::{Memory, Message, leader::sync::Phase, memory::Residence};
 use super::{
     entries::{Demand, Profile},
     history::{History, backoff},
-    plan::{Actual, Busy, Now, Step},
-    residence::Stay,
+    plan::{Actual, Now, Step},
     runs::RunCounts,
+    state::Stop,
 };
 use crate::{
     engine::{ObservedReplica, State},
@@ -21,7 +21,8 @@ pub(super) struct TrackedReplica {
     pub(super) actual: Actual,
     pub(super) history: History,
     pub(super) runs: RunCounts,
-    pub(super) stay: Stay,
+    /// When its residence last changed.
+    pub(super) since: Now,
     pub(super) class: Class,
     pub(super) profile: Profile,
     pub(super) demand: Demand,
@@ -29,8 +30,6 @@ pub(super) struct TrackedReplica {
     pub(super) measured: Option<Memory>,
     /// Whether the gateway is holding back the replica's calls.
     pub(super) is_held: bool,
-    /// Whether the current step is stopping the replica with no work in it, so that its sandbox may be recycled.
-    pub(super) is_retired: bool,
     pub(super) has_outdated_runtime: bool,
     /// When the current run was found, if it began before the agent did.
     pub(super) adopted_at: Option<Now>,
@@ -45,11 +44,12 @@ impl TrackedReplica {
     /// Records the replica's entry in a listing. `after_gap` is true for the first one since the agent or engine started.
     pub(super) fn observe(&mut self, observed: Option<ObservedReplica>, after_gap: bool, now: Now) {
         // An exit is expected during an unload.
-        if self.actual.busy == Some(Busy::Unloading) {
+        if self.state().is_evicting() {
             return;
         }
-        self.actual.busy.take_if(|busy| *busy == Busy::Settling);
-        self.is_retired &= self.actual.busy.is_some();
+        if self.state().awaits_listing() {
+            self.actual.state.settle();
+        }
         self.cannot_freeze &= !after_gap;
         if after_gap && let Some(seen) = &observed {
             match seen.state {
@@ -67,21 +67,16 @@ impl TrackedReplica {
 
     /// Records that `step` has begun, and returns it.
     pub(super) fn begin(&mut self, step: Step, now: Now) -> Step {
-        self.actual.busy = Some(match &step {
-            Step::Start { desired, .. } => {
-                let probe_delay = Duration::from_millis(desired.spec.readiness().initial_delay_ms);
-                self.history.record_start(&mut self.actual, probe_delay, now);
-                self.loaded_at = Some(now);
-                self.measured = None;
-                self.adopted_at = None;
-                self.cannot_freeze = false;
-                self.has_outdated_runtime = false;
-                Busy::Starting(Message::default())
-            }
-            Step::Freeze { .. } => Busy::Freezing,
-            _ => Busy::Changing,
-        });
-        self.enter_step(&step, now);
+        if let Step::Start { desired, .. } = &step {
+            let probe_delay = Duration::from_millis(desired.spec.readiness().initial_delay_ms);
+            self.history.record_start(&mut self.actual, probe_delay, now);
+            self.loaded_at = Some(now);
+            self.measured = None;
+            self.adopted_at = None;
+            self.cannot_freeze = false;
+            self.has_outdated_runtime = false;
+        }
+        self.enter_step(&step, Stop::Running { is_retired: false }, now);
         step
     }
 
@@ -92,15 +87,14 @@ impl TrackedReplica {
         } else {
             self.history.record_unload(&mut self.actual, now);
         }
-        self.actual.busy = Some(Busy::Unloading);
-        self.is_retired = true;
-        self.enter_step(&step, now);
+        self.enter_step(&step, Stop::Evicting, now);
         step
     }
 
     /// Records the result of `step`. If that leaves no doubt about the replica's state, nothing waits for a listing.
     pub(super) fn finish(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
-        let was_unloading = self.actual.busy.take() == Some(Busy::Unloading);
+        let was_unloading = self.state().is_evicting();
+        self.actual.state.await_listing();
         match (step, result) {
             (Step::Freeze { .. }, Ok(())) => self.actual.set_frozen(true),
             (Step::Freeze { .. }, Err(_)) => self.cannot_freeze = true,
@@ -111,15 +105,11 @@ impl TrackedReplica {
             (Step::Thaw { .. }, Err(_)) => self.actual.retry_at = self.record_setback(now),
             (Step::Stop { .. }, Ok(())) if was_unloading && self.class != Class::Leaving => {
                 self.actual.seen = None;
-                self.is_retired = false;
+                self.actual.state.settle();
                 self.setbacks = 0;
             }
-            (_, Err(_)) if was_unloading => {
-                self.actual.busy = Some(Busy::Settling);
-                self.unload_retry_at = self.record_setback(now);
-            }
+            (_, Err(_)) if was_unloading => self.unload_retry_at = self.record_setback(now),
             (_, result) => {
-                self.actual.busy = Some(Busy::Settling);
                 self.setbacks = 0;
                 self.history.finish_step(&mut self.actual, step, result, now);
             }
@@ -176,7 +166,7 @@ impl TrackedReplica {
 
     /// Returns the address for calls. A replica that was unloaded has none until it responds again.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        if self.is_retired || self.history.is_presumed_ready() {
+        if self.state().is_retired() || self.history.is_presumed_ready() {
             return None;
         }
         self.actual.address()
