@@ -23,7 +23,6 @@ mod admit;
 mod evict;
 mod facts;
 mod ledger;
-mod old;
 mod overdraw;
 mod planner;
 pub(crate) mod popularity;
@@ -39,38 +38,5 @@ mod waits;
 mod wake;
 
 pub use evict::{Cause, Eviction};
-pub use planner::Plan;
+pub use planner::{Plan, plan};
 pub use snapshot::{Class, Entry, Need, Snapshot};
-
-/// Runs both planners, and requires the same decisions. The new one may plan again sooner.
-pub fn plan(node: &Snapshot<'_>) -> Plan {
-    let new = planner::plan(node);
-    if cfg!(debug_assertions) && !node.entries.iter().any(|entry| entry.is_outdated) {
-        let mut old = old::plan(node);
-        old.freeze.retain(|id| {
-            node.engine == api::memory::EngineHealth::Working
-                && node
-                    .entries
-                    .iter()
-                    .any(|entry| entry.replica == *id && entry.can_freeze)
-        });
-        old.defer.sort();
-        assert!(
-            old.due.is_none_or(|due| new.due.is_some_and(|new| new <= due)),
-            "{node:?}"
-        );
-        let same = old::Plan {
-            load: new.load.clone(),
-            unload: new.unload.iter().map(|eviction| eviction.replica).collect(),
-            freeze: new.freeze.clone(),
-            thaw: new.thaw.clone(),
-            defer: new.defer.clone(),
-            obstacles: new.obstacles.clone(),
-            blocked: new.blocked.clone(),
-            sandboxes: new.sandboxes.clone(),
-            due: old.due,
-        };
-        assert_eq!(same, old, "{node:?}");
-    }
-    new
-}

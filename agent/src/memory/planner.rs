@@ -56,7 +56,7 @@ impl Plan {
 }
 
 /// Decides the next changes to the memory of `node`.
-pub(super) fn plan(node: &Snapshot<'_>) -> Plan {
+pub fn plan(node: &Snapshot<'_>) -> Plan {
     let mut ledger = Ledger::new(node);
     let mut answers = BTreeMap::new();
     if node.engine != EngineHealth::Down {
