@@ -9,7 +9,7 @@ use api::{
     FunctionName, Memory, ReplicaId,
     functions::sandboxes::{Pool, SandboxKind},
     leader::sync::DesiredReplica,
-    memory::{MemoryReport, Residence, tuning::SETTLE},
+    memory::{MemoryReport, Residence, Wait, tuning::SETTLE},
 };
 use gateway::Activity;
 
@@ -223,6 +223,7 @@ impl Replicas {
             .tracked
             .iter()
             .map(|(id, tracked)| (*id, tracked.residence()));
+        let waits = self.plan.waits.iter().map(|(id, wait)| (*id, *wait));
         MemoryReport {
             // The account does not depend on the time.
             account: self.snapshot(Now::ZERO).account(),
@@ -231,6 +232,7 @@ impl Replicas {
                 .filter(|(_, residence)| *residence != Residence::Unloaded)
                 .collect(),
             blocked: self.plan.blocked.clone(),
+            waits: waits.filter(|(_, wait)| *wait != Wait::Start).collect(),
         }
     }
 

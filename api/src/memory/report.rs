@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::MemoryAccount;
+use super::{MemoryAccount, Wait};
 use crate::ReplicaId;
 
 /// The state of a replica in its node's memory. Only the node changes it, and it never reaches the Raft log.
@@ -78,4 +78,7 @@ pub struct MemoryReport {
     /// The called replicas that this node cannot load soon. The leader moves them if another node has room.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub blocked: BTreeMap<ReplicaId, Obstacle>,
+    /// The planner's reason for each replica that is waiting for something other than its own start.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub waits: BTreeMap<ReplicaId, Wait>,
 }

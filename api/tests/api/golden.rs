@@ -259,6 +259,7 @@ fn sync_requests_match_their_golden_files() {
         engine: EngineHealth::Late,
         residences: [(ReplicaId(3), Residence::Waiting)].into(),
         blocked: [(ReplicaId(3), Obstacle::Memory)].into(),
+        ..MemoryReport::default()
     });
     matches_golden("sync-request-memory", &with_memory);
     let mut with_devices = request.clone();

@@ -3,7 +3,7 @@
 use api::{
     Memory, Message, NodeId, ReplicaId,
     leader::sync::Phase,
-    memory::{MemoryReport, Obstacle, Residence},
+    memory::{MemoryReport, Obstacle, Residence, Wait},
     message,
 };
 
@@ -39,13 +39,21 @@ pub(super) fn request(state: &State, replica: &Replica) -> Memory {
     capacity::footprint(state, replica).request.memory
 }
 
-/// Returns the reason why `replica` cannot load, if one is known.
+/// Returns the kind of reason why `replica` cannot load, if one is known.
 pub(super) fn obstacle(
     state: &State,
     memory: &LeaderMemory,
     id: ReplicaId,
     replica: &Replica,
 ) -> Option<Obstacle> {
+    wait(state, memory, id, replica).map(|wait| match wait {
+        Wait::Reservation => Obstacle::Memory,
+        other => other.obstacle(),
+    })
+}
+
+/// Returns what `replica` is waiting for, if that is known.
+pub(super) fn wait(state: &State, memory: &LeaderMemory, id: ReplicaId, replica: &Replica) -> Option<Wait> {
     if replica.is_draining() {
         return None;
     }
@@ -56,19 +64,22 @@ pub(super) fn obstacle(
             Some(_) => true,
             None => replica.phase == Phase::Starting || memory.reports.memory(replica.node).is_some(),
         };
-        return needs_start.then_some(Obstacle::Engine);
+        return needs_start.then_some(Wait::Engine);
     }
     let report = report(state, memory, replica.node)?;
-    if let Some(obstacle) = report.blocked.get(&id) {
-        return Some(*obstacle);
+    if let Some(wait) = report.waits.get(&id) {
+        return Some(*wait);
     }
-    // A node names the obstacle only for a call that has waited for a while.
-    (residence? == Residence::Waiting).then(|| {
-        if state.is_cached(replica) && request(state, replica) <= report.account.available() {
-            Obstacle::Starts
-        } else {
-            Obstacle::Memory
-        }
+    // Release 0.9 reports only an obstacle, and only for a call that has waited for a while.
+    let fits = || state.is_cached(replica) && request(state, replica) <= report.account.available();
+    Some(match report.blocked.get(&id) {
+        None if residence? != Residence::Waiting => return None,
+        None if fits() => Wait::Turn,
+        None | Some(Obstacle::Memory) => Wait::Memory,
+        Some(Obstacle::Starts) if residence == Some(Residence::Waiting) => Wait::Turn,
+        Some(Obstacle::Starts) => Wait::Start,
+        Some(Obstacle::Callers) => Wait::Callers,
+        Some(Obstacle::Engine) => Wait::Engine,
     })
 }
 
@@ -78,17 +89,42 @@ pub(super) fn explain(
     memory: &LeaderMemory,
     id: ReplicaId,
     replica: &Replica,
-    obstacle: Obstacle,
+    wait: Wait,
 ) -> Message {
     let node = state.node_name(replica.node);
-    match obstacle {
-        Obstacle::Starts => message!(
+    match wait {
+        Wait::Start => describe(id, &node, Residence::Loading),
+        Wait::Share => message!(
+            "status.replica-awaits-share",
+            "Replica {id} is waiting on {node} until its namespace's other calls have ended, so that a larger function gets its turn.",
+            id,
+            node
+        ),
+        Wait::Unloads => message!(
+            "status.replica-awaits-unloads",
+            "Replica {id} is waiting on {node} while idle functions are unloaded to make room for it.",
+            id,
+            node
+        ),
+        Wait::Lender => message!(
+            "status.replica-awaits-lender",
+            "Replica {id} is waiting on {node} for another function in its namespace to finish a call, and then takes over its container.",
+            id,
+            node
+        ),
+        Wait::Container => message!(
+            "status.replica-awaits-container",
+            "Replica {id} is waiting for a container on {node}, where Docker is still creating others.",
+            id,
+            node
+        ),
+        Wait::Turn => message!(
             "status.replica-awaits-starts",
             "Replica {id} is waiting for its turn to load on {node}, which is starting other functions.",
             id,
             node
         ),
-        Obstacle::Memory => {
+        Wait::Memory | Wait::Reservation => {
             let account = capacity::account(state, &memory.reports, replica.node);
             let mib = |amount: Memory| amount.bytes() >> 20;
             message!(
@@ -103,13 +139,13 @@ pub(super) fn explain(
                 busy = mib(account.busy)
             )
         }
-        Obstacle::Callers => message!(
+        Wait::Callers => message!(
             "status.replica-awaits-callers",
             "Replica {id} cannot load on {node}, because the memory is held by functions that are waiting for nested calls. Request less memory, or add a Pi.",
             id,
             node
         ),
-        Obstacle::Engine => message!(
+        Wait::Engine => message!(
             "status.replica-awaits-docker",
             "Replica {id} on {node} is waiting for Docker.",
             id,

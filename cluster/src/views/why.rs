@@ -79,8 +79,8 @@ pub(super) fn diagnosis(
 
 /// Describes one replica, unless nothing is known beyond the function's status.
 fn replica_status(state: &State, memory: &LeaderMemory, id: ReplicaId, replica: &Replica) -> Option<Message> {
-    if let Some(obstacle) = residence::obstacle(state, memory, id, replica) {
-        return Some(residence::explain(state, memory, id, replica, obstacle));
+    if let Some(wait) = residence::wait(state, memory, id, replica) {
+        return Some(residence::explain(state, memory, id, replica, wait));
     }
     let node = state.node_name(replica.node);
     let cause = reason(state, replica, memory.report(replica.node, id));

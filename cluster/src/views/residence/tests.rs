@@ -149,3 +149,19 @@ fn memory_holders_omit_private_and_unloaded_functions() {
         assert_eq!(shown, all[..visible], "{user}");
     }
 }
+
+#[test]
+fn diagnosis_repeats_the_planner_s_reason() {
+    let world = world();
+    for (wait, expected) in [
+        (Wait::Turn, "starting other functions"),
+        (Wait::Lender, "takes over its container"),
+        (Wait::Container, "still creating others"),
+        (Wait::Share, "a larger function gets its turn"),
+    ] {
+        let mut report = report_of(&world, "env", Residence::Waiting);
+        report.waits = report.residences.keys().map(|id| (*id, wait)).collect();
+        let why = env(&world, Some(report)).why;
+        assert!(why.iter().any(|sentence| sentence.contains(expected)), "{why:?}");
+    }
+}
