@@ -521,7 +521,7 @@ impl Agent {
             Box::pin(reconciler.run(self.list_requests, stop.clone())),
             sync.run(self.heartbeat, stop.clone()),
             OptionFuture::from(cleaner),
-            Box::pin(engine.keep_sandboxes(stop.clone())),
+            Box::pin(engine.maintain(stop.clone())),
             stop.run_until_cancelled(shortage),
             stop.run_until_cancelled(Box::pin(renewer)),
             meter,

@@ -100,8 +100,13 @@ pub trait Engine: Send + Sync + 'static {
     /// default, because the nice value is enough for replicas that are plain processes.
     fn set_low_priority(&self, _run: &str, _is_low: bool) {}
 
-    /// Creates and removes sandboxes as the start policy directs, until `stop` is cancelled.
-    fn keep_sandboxes(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
+    /// Whether the engine responds, but starts no containers. [`Self::changed`] announces a change.
+    fn starts_hang(&self) -> bool {
+        false
+    }
+
+    /// Creates and removes sandboxes as the start policy directs, and tests overdue starts, until `stop` is cancelled.
+    fn maintain(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
         async {}
     }
 

@@ -86,10 +86,10 @@ pub(super) fn sandboxes(ledger: &Ledger<'_>) -> StartPolicy {
     }
 }
 
-/// Whether the processor is free to grow `pool`. An empty one cannot wait for a lull.
+/// Whether the engine and the processor are free to grow `pool`. An empty one cannot wait for a lull.
 fn is_due(ledger: &Ledger<'_>, pool: &Pool) -> bool {
     let node = ledger.node;
-    if !node.jobs.is_empty() || node.is_checking {
+    if !node.jobs.is_empty() || node.is_checking || node.engine != EngineHealth::Working {
         return false;
     }
     pool.size == 1 || ledger.load.is_empty() && settle_time(node).is_none_or(|at| node.now >= at)

@@ -228,6 +228,7 @@ impl Replicas {
             // The account does not depend on the time.
             account: self.snapshot(Now::ZERO).account(),
             engine: self.engine,
+            starts_hang: self.starts_hang,
             residences: residences
                 .filter(|(_, residence)| *residence != Residence::Unloaded)
                 .collect(),

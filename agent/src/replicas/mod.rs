@@ -120,6 +120,7 @@ pub struct Replicas {
     sandboxes: SandboxStock,
     /// When the oldest unanswered ping was sent.
     unanswered_since: Option<Now>,
+    starts_hang: bool,
     engine: EngineHealth,
     /// The planner's latest decisions.
     plan: Plan,

@@ -185,6 +185,7 @@ impl<E: Engine> Reconciler<E> {
         }
         replicas.set_activity(&self.gateway.activity(), now);
         replicas.set_sandboxes(self.engine.sandboxes());
+        replicas.set_starts_hang(self.engine.starts_hang());
         let steps = replicas.steps_with(now, |replica| {
             if !self.holds.contains_key(&replica) {
                 self.holds

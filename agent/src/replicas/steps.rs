@@ -236,6 +236,11 @@ impl Replicas {
         self.unanswered_since = unanswered_since;
     }
 
+    /// Records [`crate::engine::Engine::starts_hang`].
+    pub fn set_starts_hang(&mut self, starts_hang: bool) {
+        self.starts_hang = starts_hang;
+    }
+
     /// Returns the time to leave between pings.
     pub fn ping_interval(&self) -> Duration {
         let has_steps = self.tracked.values().any(|tracked| tracked.state().has_step());
@@ -251,6 +256,7 @@ impl Replicas {
             _ if !self.has_listing && self.engine == EngineHealth::Down => EngineHealth::Down,
             Some(since) if now >= since + ENGINE_HUNG => EngineHealth::Down,
             Some(since) if now >= since + ENGINE_LATE => EngineHealth::Late,
+            _ if self.starts_hang => EngineHealth::Late,
             _ => EngineHealth::Working,
         }
     }

@@ -72,6 +72,10 @@ pub struct MemoryReport {
     pub account: MemoryAccount,
     /// The condition of the engine.
     pub engine: EngineHealth,
+    /// Whether the engine responds, but starts no container. `engine` is then [`EngineHealth::Late`], because running
+    /// containers and apps are not affected.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub starts_hang: bool,
     /// The state of each replica, apart from the unloaded ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub residences: BTreeMap<ReplicaId, Residence>,

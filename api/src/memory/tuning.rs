@@ -77,6 +77,17 @@ pub const ENGINE_LATE: Duration = Duration::from_secs(1);
 /// An engine that takes this long to answer a ping is hung. Even an overloaded Pi answers sooner.
 pub const ENGINE_HUNG: Duration = Duration::from_secs(10);
 
+/// If no container has started for this long although one should have, a trial container tests the engine. It is less
+/// than [`ENGINE_HUNG`], after which the start may be cancelled.
+pub const START_OVERDUE: Duration = Duration::from_secs(8);
+
+/// An engine's starts hang if its trial container has not started after this long, and no other either. Calls that move
+/// then still have half of their time.
+pub const TRIAL_HUNG: Duration = Duration::from_secs(20);
+
+/// Neither of those two limits is shorter than the slowest recent start times this number, which allows for slow cards.
+pub const SLOW_START_FACTOR: u32 = 3;
+
 // Placement
 
 /// The number of cached replicas that a node accepts. Each one lengthens its reports and orders, even while unloaded.

@@ -9,7 +9,6 @@ use std::{
 use api::{
     FunctionName, NodeId,
     leader::sync::{Phase, SILENCE},
-    memory::EngineHealth,
 };
 
 use crate::{
@@ -56,7 +55,7 @@ impl Departures {
         }
         let (mut busy, has_successor) = (busy(state, plan), has_successor(state));
         // Without its engine, a node cannot stop anything, and a reboot is the remedy.
-        let has_engine = |node: &NodeId| reports.engine(*node) != EngineHealth::Down;
+        let has_engine = |node: &NodeId| reports.can_start(*node);
         busy.retain(has_engine);
         let stopping = state.apps().iter().filter(|(_, app)| {
             state.node(app.home.node).is_some_and(Node::is_leaving) && !apps.has_stopped(state, app)

@@ -37,6 +37,11 @@ impl Reports {
         }
     }
 
+    /// Whether the engine on `node` can start and stop containers.
+    pub(crate) fn can_start(&self, node: NodeId) -> bool {
+        self.engine(node) != EngineHealth::Down && !self.memory(node).is_some_and(|report| report.starts_hang)
+    }
+
     /// Returns the reports that a plan needs, including a substitute for each older node whose engine is down.
     pub(crate) fn for_plan(&self, state: &State) -> BTreeMap<NodeId, Arc<MemoryReport>> {
         let engine = EngineHealth::Down;

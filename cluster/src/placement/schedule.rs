@@ -191,11 +191,13 @@ impl<'a> Draft<'a> {
         self.failed_cards.contains(&node)
     }
 
+    /// Returns the condition of the engine on `node`. One whose starts hang is of no more use than one that is down.
     pub(crate) fn engine(&self, node: NodeId) -> EngineHealth {
-        self.memory
-            .get(&node)
-            .map(|report| report.engine)
-            .unwrap_or_default()
+        match self.memory.get(&node) {
+            Some(report) if report.starts_hang => EngineHealth::Down,
+            Some(report) => report.engine,
+            None => EngineHealth::default(),
+        }
     }
 
     pub(crate) fn residence(&self, node: NodeId, replica: ReplicaId) -> Residence {

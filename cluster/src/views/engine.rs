@@ -1,4 +1,4 @@
-//! Tells users when Docker is hung or not running on a node.
+//! Tells users when Docker is hung, not running or starting no containers on a node.
 
 use std::collections::BTreeSet;
 
@@ -59,11 +59,34 @@ pub(super) fn warning(memory: &LeaderMemory, id: NodeId, node: &Node) -> Option<
     Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
 }
 
+/// Whether the node `id` is up, but its Docker cannot start replicas.
+pub(super) fn cannot_start(state: &State, memory: &LeaderMemory, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| {
+        node.phase == NodePhase::Up
+            && node.facts.engine == EngineKind::Docker
+            && !memory.reports.can_start(id)
+    })
+}
+
+/// Returns the node's warning about a Docker that responds, but starts no containers.
+pub(super) fn hung_starts(memory: &LeaderMemory, id: NodeId) -> Option<Warning> {
+    memory.reports.memory(id).filter(|report| report.starts_hang)?;
+    let sentence = message!(
+        "nodes.docker-starts-hang",
+        "Docker responds, but starts no containers. Functions that are not running yet go to other Pis."
+    );
+    let fix = message!(
+        "nodes.docker-starts-hang-fix",
+        "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again. If this keeps happening, replace its card."
+    );
+    Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
+}
+
 /// Names the nodes on which the function `name` has a replica but no working Docker.
 pub(super) fn status(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<Message> {
     let affected: BTreeSet<_> = state
         .replicas_of(name)
-        .filter(|(_, replica)| !replica.is_draining() && is_down(state, memory, replica.node))
+        .filter(|(_, replica)| !replica.is_draining() && cannot_start(state, memory, replica.node))
         .map(|(_, replica)| state.node_name(replica.node))
         .collect();
     if affected.is_empty() {

@@ -58,7 +58,7 @@ pub(super) fn wait(state: &State, memory: &LeaderMemory, id: ReplicaId, replica:
         return None;
     }
     let residence = of(state, memory, id, replica);
-    if engine::is_down(state, memory, replica.node) {
+    if engine::cannot_start(state, memory, replica.node) {
         let needs_start = match residence {
             Some(Residence::Busy | Residence::Idle | Residence::Frozen) => false,
             Some(_) => true,

@@ -135,7 +135,7 @@ fn awaits_docker(state: &State, memory: &LeaderMemory, name: &FunctionName) -> b
         .peekable();
     replicas.peek().is_some()
         && replicas.all(|(id, replica)| {
-            engine::is_down(state, memory, replica.node)
+            engine::cannot_start(state, memory, replica.node)
                 && residence::obstacle(state, memory, id, replica) == Some(Obstacle::Engine)
         })
 }

@@ -220,7 +220,7 @@ impl DockerEngine {
             exits: ExitCache::default(),
             upstreams: Upstreams::default(),
             replaced_watchdogs: ReplacedWatchdogs::default(),
-            start_queue: StartQueue::default(),
+            start_queue: StartQueue::new(),
             freezer: Freezer::new(cgroups.clone()),
             frozen: Mutex::default(),
             callers: Callers::new(cgroups.clone()),
@@ -329,6 +329,7 @@ impl Engine for DockerEngine {
             self.changed.clone(),
             self.images_changed.clone(),
         );
+        self.start_queue.reset();
         *self.connection.lock() = Some(Connection {
             docker,
             capabilities: Arc::new(capabilities),
@@ -427,8 +428,16 @@ impl Engine for DockerEngine {
         self.callers.reused_at(address)
     }
 
-    async fn keep_sandboxes(&self, stop: CancellationToken) {
-        self.maintain_sandboxes(stop).await;
+    fn starts_hang(&self) -> bool {
+        self.start_queue.starts_hang()
+    }
+
+    async fn maintain(&self, stop: CancellationToken) {
+        let trials = async { tokio::join!(Box::pin(self.keep_trying_starts()), self.watch_starts()) };
+        tokio::join!(
+            self.maintain_sandboxes(stop.clone()),
+            stop.run_until_cancelled(trials)
+        );
     }
 
     async fn prepare_renewal(

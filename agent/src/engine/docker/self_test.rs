@@ -112,6 +112,33 @@ pub(super) fn gateway_test_name(node: NodeId) -> String {
     format!("bramble-gateway-test-{node}")
 }
 
+/// A container that exits at once, to show that Docker can start one.
+pub(super) struct Trial(Tester);
+
+impl Trial {
+    /// Trials with different numbers can exist together.
+    pub(super) fn new(docker: Docker, node: NodeId, number: u32) -> Self {
+        Self(Tester {
+            name: format!("bramble-trial-{number}-{}", node.tail()),
+            ..Tester::new(docker, Some(node), FUNCTION, None)
+        })
+    }
+
+    /// Creates its image, if that is missing.
+    pub(super) async fn prepare(&self, builtin_dir: &Path) -> Result<(), EngineError> {
+        self.0.ensure_image(builtin_dir).await
+    }
+
+    /// Returns whether it has run.
+    pub(super) async fn run(&self) -> bool {
+        self.0.exit_code(&["true"]).await.is_ok()
+    }
+
+    pub(super) async fn remove(&self) {
+        self.0.remove().await;
+    }
+}
+
 /// Returns the innermost cause. The outer errors name Docker's address, which may contain a password.
 fn root_cause(mut error: &dyn StdError) -> RedactedText {
     while let Some(source) = error.source() {

@@ -5,6 +5,7 @@ use bollard::{
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::{RenameContainerOptionsBuilder, StartContainerOptions},
 };
+use tokio::time::Instant;
 
 use super::{Connection, DockerEngine, client::ignore_statuses};
 use crate::engine::{EngineError, UNLOAD_GRACE};
@@ -144,6 +145,7 @@ impl DockerEngine {
             self.ensure_network(&connection.docker, egress).await?;
         }
         let id = container.id.as_deref().unwrap_or_default();
+        let began = Instant::now();
         let started = connection
             .docker
             .start_container(id, None::<StartContainerOptions>)
@@ -154,6 +156,7 @@ impl DockerEngine {
                 error,
             )
         })?;
+        self.start_queue.record_started(began);
         self.output.resume(id);
         // Rename the container only after starting it, so that the waiting call is not delayed.
         self.rename(connection, container, false).await

@@ -10,7 +10,7 @@ use bollard::{
     models::{ContainerCreateBody, ContainerSummary, ImageConfig},
     query_parameters::StartContainerOptions,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{
     Connection, DockerEngine,
@@ -201,7 +201,7 @@ impl DockerEngine {
         mut body: ContainerCreateBody,
         desired: Option<&DesiredReplica>,
     ) -> Result<(), EngineError> {
-        let _change = self.listing.change();
+        let (_change, began) = (self.listing.change(), Instant::now());
         let image = body.image.clone().unwrap_or_default();
         let display_name = desired.map_or(&image, |desired| &desired.spec.image);
         let refused = |error: Error| match status(&error) {
@@ -239,6 +239,7 @@ impl DockerEngine {
             }
             return Err(refused(error));
         }
+        self.start_queue.record_started(began);
         Ok(())
     }
 

@@ -103,7 +103,7 @@ impl Rebalancer {
         }
         let mut all = state.replicas().values();
         let is_busy = self.moving.is_some()
-            || all.any(|replica| replica.is_draining() && reports.engine(replica.node) != EngineHealth::Down);
+            || all.any(|replica| replica.is_draining() && reports.can_start(replica.node));
         if is_busy || self.routes != state.routes_revision() {
             (self.routes, self.since) = (state.routes_revision(), now);
         }

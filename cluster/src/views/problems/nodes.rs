@@ -294,7 +294,7 @@ pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &
         return Vec::new();
     };
     let mut warnings = vitals.problems.clone();
-    if let Some(warning) = engine::warning(memory, id, node) {
+    if let Some(warning) = engine::warning(memory, id, node).or_else(|| engine::hung_starts(memory, id)) {
         let place = warnings
             .iter()
             .take_while(|other| other.severity > warning.severity)
