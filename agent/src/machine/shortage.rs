@@ -21,9 +21,9 @@ const LASTING_AFTER: Duration = Duration::from_secs(15);
 /// to use their memory.
 const RECOVERY_TIME: Duration = Duration::from_secs(60);
 
-/// Thresholds for memory pressure, the percentage of the last minute in which processes waited for memory. Memory is
-/// short at or above the first, and sufficient below the second.
-const PRESSURE: (f64, f64) = (20.0, 10.0);
+/// Memory is short if processes have waited for it during this percentage of the last minute, and little is available.
+/// Pressure alone proves nothing, because a container at its own limit causes it too.
+const PRESSURE: f64 = 20.0;
 
 /// The memory of a machine at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -46,13 +46,12 @@ impl MemoryReading {
 
     fn is_short(&self) -> bool {
         let is_known = self.total > Memory::ZERO;
-        let has_pressure = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.0);
-        is_known && (self.available.bytes() < self.low_threshold() || has_pressure)
+        let has_pressure = self.pressure.is_some_and(|pressure| pressure >= PRESSURE);
+        is_known && (self.available.bytes() < self.low_threshold() || has_pressure && !self.is_enough())
     }
 
     fn is_enough(&self) -> bool {
-        let has_pressure = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.1);
-        self.available.bytes() >= 2 * self.low_threshold() && !has_pressure
+        self.available.bytes() >= 2 * self.low_threshold()
     }
 }
 
@@ -131,22 +130,17 @@ mod tests {
     }
 
     #[test]
-    fn memory_pressure_causes_a_shortage_regardless_of_available_memory() {
-        let mut monitor = MemoryMonitor::default();
-        let mut update = |pressure, second| {
+    fn memory_pressure_counts_only_while_little_is_available() {
+        let is_short = |pressure, available| {
             let reading = MemoryReading {
                 total: Memory::from_mib(924),
-                available: Memory::from_mib(400),
+                available: Memory::from_mib(available),
                 pressure: Some(pressure),
             };
-            monitor.update(reading, Duration::from_secs(second))
+            reading.is_short()
         };
-        assert_eq!(update(19.0, 0), Shortage::None);
-        assert_eq!(update(20.0, 1), Shortage::Short);
-        assert_eq!(update(12.0, 2), Shortage::Short);
-        assert_eq!(update(12.0, 100), Shortage::Short, "it is not over yet");
-        assert_eq!(update(5.0, 101), Shortage::Short);
-        assert_eq!(update(5.0, 161), Shortage::None);
+        assert!(!is_short(19.0, 150) && is_short(20.0, 150));
+        assert!(!is_short(90.0, 400), "one container is at its own limit");
     }
 
     #[test]
