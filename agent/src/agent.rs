@@ -479,6 +479,7 @@ impl Agent {
         let meter = usage::run(
             engine.clone(),
             self.replicas.clone(),
+            self.gateway.clone(),
             report.clone(),
             usage_sender,
             stop.clone(),

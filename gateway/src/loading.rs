@@ -1,7 +1,7 @@
 //! Makes a call wait for a local replica that is unloaded or held. [`next_move`] decides for how long.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::pending,
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, Message, ReplicaId,
+    FunctionName, Message, NodeId, ReplicaId,
     memory::{Obstacle, tuning::PATIENCE},
 };
 use tokio::time::{Instant, sleep};
@@ -40,6 +40,29 @@ impl Gateway {
     /// Sets the slow step that each starting local replica is at, such as creating its image.
     pub fn set_progress(&self, progress: BTreeMap<ReplicaId, Message>) {
         *self.0.progress.lock() = progress;
+    }
+
+    /// Uses the replicas on these nodes only as a last resort, for the next few seconds.
+    pub fn avoid_nodes(&self, nodes: &BTreeSet<NodeId>) {
+        if nodes.is_empty() {
+            return;
+        }
+        let table = self.0.table.load();
+        for (name, route) in &table.routes.functions {
+            let targets = table
+                .find(&name.to_string())
+                .into_iter()
+                .flat_map(|entry| &entry.targets);
+            let is_avoided = |target: &&Target| {
+                route
+                    .ready
+                    .get(&target.replica)
+                    .is_some_and(|node| nodes.contains(node))
+            };
+            targets
+                .filter(is_avoided)
+                .for_each(|target| target.load.avoid(self.0.now_ms()));
+        }
     }
 
     /// Sets the reason why each called local replica is not running yet.

@@ -252,6 +252,7 @@ impl Engine for SharedFakeEngine {
             let measured = Measured {
                 cpu_time: *time,
                 memory: FakeEngine::MEMORY,
+                ..Measured::default()
             };
             (*replica, measured)
         });

@@ -287,6 +287,10 @@ pub struct Measured {
     pub cpu_time: Duration,
     /// Current memory, excluding what the kernel can reclaim immediately. Zero if memory is not accounted.
     pub memory: Memory,
+    /// The most memory since the last measurement, excluding all cached files. Zero if the engine cannot tell.
+    pub peak: Memory,
+    /// Whether the kernel has killed a process since then, although the replica was within its own limit.
+    pub was_killed: bool,
 }
 
 /// The names by which functions reach their node's gateway.

@@ -529,6 +529,7 @@ impl SyncLoop {
                 .show(orders.first_visit_code.as_ref().map(prompt).as_deref());
             self.shown_code.clone_from(&orders.first_visit_code);
         }
+        self.gateway.avoid_nodes(&orders.avoid);
         self.synced_images_version = orders.holdings;
         let jobs = orders.job_callers.iter().cloned().collect();
         self.gateway.record_job_callers(orders.job_callers);
@@ -548,6 +549,7 @@ impl SyncLoop {
             urgent: orders.urgent,
             pools: orders.pools,
             app_memory: orders.app_memory.unwrap_or_default(),
+            peaks: orders.peaks,
             jobs,
         });
         let Some(desired) = orders.desired else {

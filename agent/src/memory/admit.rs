@@ -30,14 +30,14 @@ pub(super) fn reserved(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Admission {
         reserved: total(&present, |other| other.class == Class::Reserved),
         ..ledger.node.account()
     };
-    if entry.request <= started.free() {
+    if entry.charge <= started.free() {
         return Admission::Load;
     }
     let is_freeing =
         !ledger.unloading.is_empty() || present.iter().any(|other| other.class == Class::Leaving);
     // The leader may overcommit a node during an update. It has not yet made room for a replica that was unloaded when
     // its function stopped being allowed to sleep.
-    let has_place = entry.is_new || entry.request <= started.cache();
+    let has_place = entry.is_new || entry.charge <= started.cache();
     if has_place && !is_freeing {
         Admission::Load
     } else {
@@ -48,7 +48,7 @@ pub(super) fn reserved(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Admission {
 pub(super) fn room<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Room<'a> {
     let account = ledger.account;
     let missing = account
-        .shortfall(entry.request)
+        .shortfall(entry.charge)
         .saturating_sub(overdraw::allowance(ledger, entry));
     let fits = match entry.need {
         Need::Nothing => has_spare_room(ledger, entry),
@@ -77,7 +77,7 @@ fn can_give_up(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
 /// Whether there is memory that nothing else has a use for.
 fn has_spare_room(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
     let is_contested = !ledger.starved.is_empty() || ledger.has_just_unloaded();
-    entry.request <= ledger.account.free() && !ledger.spares.is_held_back(entry) && !is_contested
+    entry.charge <= ledger.account.free() && !ledger.spares.is_held_back(entry) && !is_contested
 }
 
 /// Checks that it is the turn of a cached replica, and otherwise returns what it has to wait for.
@@ -97,12 +97,12 @@ pub(super) fn turn(ledger: &Ledger<'_>, entry: &Entry<'_>, room: &Room<'_>) -> R
 fn must_yield(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
     let held = |namespace| total(&ledger.working, |other| other.namespace == namespace);
     let is_larger =
-        |other: &&&Entry<'_>| other.request > entry.request && other.request <= ledger.account.cache();
+        |other: &&&Entry<'_>| other.charge > entry.charge && other.charge <= ledger.account.cache();
     let mut larger = ledger.starved.iter().filter(is_larger);
     entry.depth == 0
         && larger.any(|other| {
             let is_own_nested_call = other.depth > 0 && other.namespace == entry.namespace;
-            is_own_nested_call || held(entry.namespace) > held(other.namespace).saturating_add(other.request)
+            is_own_nested_call || held(entry.namespace) > held(other.namespace).saturating_add(other.charge)
         })
 }
 
@@ -112,8 +112,8 @@ pub(super) fn cached(ledger: &Ledger<'_>, entry: &Entry<'_>, has_lender: bool) -
     let shortfall_now = ledger
         .node
         .account()
-        .shortfall(starting.saturating_add(entry.request));
-    if has_lender || shortfall_now > ledger.account.shortfall(entry.request) {
+        .shortfall(starting.saturating_add(entry.charge));
+    if has_lender || shortfall_now > ledger.account.shortfall(entry.charge) {
         Admission::AfterUnloads
     } else {
         Admission::Load

@@ -40,11 +40,11 @@ impl Cause {
     }
 }
 
-/// Chooses a replica if `request` would exceed the capacity by more than `allowance`.
+/// Chooses a replica if `charge` would exceed the capacity by more than `allowance`.
 ///
 /// Among sandboxes, those go first whose replica could come back in a sibling's, without a new container.
-pub(super) fn for_room(ledger: &Ledger<'_>, request: Memory, allowance: Memory) -> Option<Eviction> {
-    if ledger.account.shortfall(request) <= allowance {
+pub(super) fn for_room(ledger: &Ledger<'_>, charge: Memory, allowance: Memory) -> Option<Eviction> {
+    if ledger.account.shortfall(charge) <= allowance {
         return None;
     }
     let node = ledger.node;

@@ -75,7 +75,7 @@ impl<'a> Ledger<'a> {
             .position(|entry| entry.replica == eviction.replica)
         {
             let entry = self.idle.remove(index);
-            self.account.idle = self.account.idle.saturating_sub(entry.request);
+            self.account.idle = self.account.idle.saturating_sub(entry.charge);
             self.unloading.push(entry);
         }
         self.evictions.push(eviction);
@@ -84,8 +84,8 @@ impl<'a> Ledger<'a> {
     /// Lets a replica that is still loading be evicted, after the idle ones.
     pub(super) fn give_up(&mut self, entry: &'a Entry<'a>) {
         self.working.retain(|other| other.replica != entry.replica);
-        self.account.busy = self.account.busy.saturating_sub(entry.request);
-        self.account.idle = self.account.idle.saturating_add(entry.request);
+        self.account.busy = self.account.busy.saturating_sub(entry.charge);
+        self.account.idle = self.account.idle.saturating_add(entry.charge);
         self.idle.push(entry);
     }
 
@@ -99,7 +99,7 @@ impl<'a> Ledger<'a> {
             self.load.push(entry.replica);
         }
         if entry.class == Class::Cached {
-            self.account.busy = self.account.busy.saturating_add(entry.request);
+            self.account.busy = self.account.busy.saturating_add(entry.charge);
             self.working.push(entry);
             self.turns += usize::from(entry.takes_turn());
         }

@@ -7,6 +7,7 @@
 //!
 //! | Rule | Question | Answer |
 //! | --- | --- | --- |
+//! | `charge` | How much memory does this replica count for? | Its request, or its measured peak |
 //! | `queue` | Whose turn is it? | An order |
 //! | `admit` | May this replica load? | `Admission` |
 //! | `evict` | Which replica has to go, and why? | [`Eviction`] |
@@ -16,12 +17,14 @@
 //! | `waits` | What follows for a replica that has to wait? | Its obstacle, and whether it should move |
 //! | `wake` | When could an answer change? | A time |
 //!
-//! Two rules are asked from outside, because they keep a record: [`popularity`] before each plan, and [`turns`] by the
-//! engine, which alone knows when a start has its image.
+//! Three rules are asked from outside, because they keep a record: `popularity` before each plan, `kills` after a
+//! measurement, and [`turns`] by the engine, which alone knows when a start has its image.
 
 mod admit;
+mod charge;
 mod evict;
 mod facts;
+pub(crate) mod kills;
 mod ledger;
 mod overdraw;
 mod planner;

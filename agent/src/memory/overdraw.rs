@@ -12,7 +12,7 @@ use super::{Class, Entry, ledger::Ledger};
 
 /// Returns the amount by which loading `entry` may exceed the capacity.
 pub(super) fn allowance(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
-    if entry.request > ledger.account.cache() {
+    if entry.charge > ledger.account.cache() {
         return Memory::ZERO;
     }
     for_nested_call(ledger, entry).max(for_update(ledger, entry))
@@ -41,7 +41,7 @@ fn for_nested_call(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
     let unused = callers.filter_map(|caller| {
         Some(
             caller
-                .request
+                .charge
                 .saturating_sub(caller.measured?.saturating_add(SANDBOX_MEMORY)),
         )
     });
@@ -58,7 +58,7 @@ fn for_nested_call(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
 fn for_update(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
     match ledger.working.iter().find(|other| other.is_twin(entry)) {
         Some(twin) if twin.class == Class::Cached => {
-            let both = twin.request.saturating_add(entry.request);
+            let both = twin.charge.saturating_add(entry.charge);
             both.saturating_sub(ledger.account.cache())
         }
         _ => Memory::ZERO,

@@ -147,7 +147,7 @@ fn load_cached<'a>(ledger: &mut Ledger<'a>, entry: &'a Entry<'a>) -> Admission {
         ledger.evict(eviction);
     }
     evict_while(ledger, |ledger| {
-        evict::for_room(ledger, entry.request, Memory::ZERO)
+        evict::for_room(ledger, entry.charge, Memory::ZERO)
     });
     let lender = sandbox::leaving_lender(ledger, entry);
     let admission = admit::cached(ledger, entry, lender.is_some());

@@ -42,7 +42,7 @@ pub(super) fn queue<'a>(node: &'a Snapshot<'a>, available: Memory) -> Vec<&'a En
         };
         turns.push((turn, entry));
         // A replica that has no room does not use up its namespace's turn.
-        *round += usize::from(entry.depth > 0 || entry.request <= available);
+        *round += usize::from(entry.depth > 0 || entry.charge <= available);
     }
     turns.sort_by(|(one, _), (other, _)| one.cmp(other));
     turns.into_iter().map(|(_, entry)| entry).collect()

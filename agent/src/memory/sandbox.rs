@@ -104,7 +104,7 @@ fn should_borrow(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
         _ if ledger.node.is_short => true,
         (true, true) => false,
         (true, false) => !spares.creating.is_empty(),
-        (false, true) => entry.request > ledger.account.free(),
+        (false, true) => entry.charge > ledger.account.free(),
         (false, false) => true,
     }
 }

@@ -19,6 +19,8 @@ pub struct Snapshot<'a> {
     pub capacity: Memory,
     /// The memory that apps have reserved.
     pub apps: Memory,
+    /// The memory that the cache has to do without, because the kernel has killed replicas or reservations are exceeded.
+    pub withheld: Memory,
     /// Whether the kernel reports a shortage, because programs use more than they requested.
     pub is_short: bool,
     /// The number of shortages since the orders last changed.
@@ -62,8 +64,11 @@ pub struct Entry<'a> {
     pub need: Need,
     /// Whether the leader is still waiting for it to become ready for the first time.
     pub is_new: bool,
-    /// The memory that it is charged while it is loaded, including any parent interpreter in its sandbox.
-    pub request: Memory,
+    /// The memory that it is charged while it is loaded, including any parent interpreter in its sandbox. It is the
+    /// request until [`Snapshot::with_charges`].
+    pub charge: Memory,
+    /// The recent peak of its version, with that parent.
+    pub peak: Option<Memory>,
     /// The memory that it was last measured to use.
     pub measured: Option<Memory>,
     /// The kind of sandbox that it can run in.
@@ -108,10 +113,10 @@ pub enum Need {
     Nothing,
 }
 
-/// Adds up the requests of the `selected` entries.
+/// Adds up the charges of the `selected` entries.
 pub(super) fn total(entries: &[&Entry<'_>], selected: impl Fn(&Entry<'_>) -> bool) -> Memory {
     let entries = entries.iter().filter(|entry| selected(entry));
-    entries.map(|entry| entry.request).sum()
+    entries.map(|entry| entry.charge).sum()
 }
 
 impl Snapshot<'_> {
@@ -120,6 +125,7 @@ impl Snapshot<'_> {
         let mut account = MemoryAccount {
             capacity: self.capacity,
             apps: self.apps,
+            reserved: self.withheld,
             sandboxes: super::spares::size(self.sandboxes.vacant.iter()),
             ..MemoryAccount::default()
         };
@@ -130,7 +136,7 @@ impl Snapshot<'_> {
                 _ if entry.residence.holds_memory() => &mut account.busy,
                 _ => continue,
             };
-            *sum = sum.saturating_add(entry.request);
+            *sum = sum.saturating_add(entry.charge);
         }
         account
     }

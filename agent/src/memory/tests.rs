@@ -82,7 +82,8 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
             Need::Nothing
         },
         is_new: false,
-        request: Memory::from_mib(mib),
+        charge: Memory::from_mib(mib),
+        peak: None,
         measured: None,
         kind: None,
         loaded_at: residence.holds_memory().then(|| ago(100)),
@@ -100,6 +101,7 @@ fn node(entries: Vec<Entry<'_>>) -> Snapshot<'_> {
         now: NOW,
         capacity: Memory::from_mib(800),
         apps: Memory::ZERO,
+        withheld: Memory::ZERO,
         is_short: false,
         shortages: 0,
         jobs: &[],

@@ -34,6 +34,8 @@ pub struct Advice {
     pub pools: Vec<Pool>,
     /// The memory that apps have reserved on this node.
     pub app_memory: Memory,
+    /// The peaks that any node has measured for the replicas' versions.
+    pub peaks: BTreeMap<ReplicaId, Memory>,
     /// The functions that are waiting for jobs.
     pub jobs: Vec<FunctionName>,
 }
@@ -124,7 +126,12 @@ impl TrackedReplica {
         self.history.is_unproven() && (self.history.has_failed() || self.profile.has_predecessor)
     }
 
-    fn entry(&self, replica: ReplicaId, parent: Option<&Memory>, now: Now) -> Entry<'_> {
+    /// Returns the peak that this node has measured, if it exceeds the request.
+    pub(super) fn overuse(&self) -> Option<Memory> {
+        self.peak.filter(|peak| *peak > self.profile.request)
+    }
+
+    fn entry(&self, replica: ReplicaId, parent: Memory, known_peak: Option<Memory>, now: Now) -> Entry<'_> {
         let profile = &self.profile;
         let is_presumed_ready = self.history.is_presumed_ready();
         let request = match &self.actual.seen {
@@ -142,7 +149,8 @@ impl TrackedReplica {
             since: self.since,
             need: self.need(),
             is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
-            request: request.saturating_add(parent.copied().unwrap_or_default()),
+            charge: request.saturating_add(parent),
+            peak: self.peak.max(known_peak).map(|peak| peak.saturating_add(parent)),
             measured: self.measured,
             kind: profile.kind.as_ref(),
             loaded_at: self.loaded_at,
@@ -190,7 +198,7 @@ impl Replicas {
             .filter(|(_, tracked)| tracked.demand.activity.started > 0)
             .map(|(replica, tracked)| Called {
                 replica: *replica,
-                request: tracked.profile.request,
+                request: tracked.profile.request.max(tracked.peak.unwrap_or_default()),
                 is_busy: tracked.residence() == Residence::Busy,
                 used_at: tracked.demand.used_at,
                 activity: tracked.demand.activity,
@@ -218,15 +226,16 @@ impl Replicas {
     }
 
     /// Returns the leader's report on this node's memory and engine.
-    pub fn memory_report(&self) -> MemoryReport {
+    pub fn memory_report(&self, now: Now) -> MemoryReport {
         let residences = self
             .tracked
             .iter()
             .map(|(id, tracked)| (*id, tracked.residence()));
         let waits = self.plan.waits.iter().map(|(id, wait)| (*id, *wait));
         MemoryReport {
-            // The account does not depend on the time.
-            account: self.snapshot(Now::ZERO).account(),
+            account: self.snapshot(now).account(),
+            peaks: self.overuse().collect(),
+            kills: self.recovery.map(|recovery| recovery.report(now)),
             engine: self.engine,
             starts_hang: self.starts_hang,
             residences: residences
@@ -237,11 +246,31 @@ impl Replicas {
         }
     }
 
+    /// Returns the peaks that exceed their replicas' requests.
+    pub(super) fn overuse(&self) -> impl Iterator<Item = (ReplicaId, Memory)> {
+        self.tracked
+            .iter()
+            .filter_map(|(id, tracked)| Some((*id, tracked.overuse()?)))
+    }
+
     pub(super) fn snapshot(&self, now: Now) -> Snapshot<'_> {
+        self.requests(now).with_charges()
+    }
+
+    /// Returns a snapshot in which each replica is charged its request.
+    pub(super) fn requests(&self, now: Now) -> Snapshot<'_> {
+        let entries = self.tracked.iter().map(|(replica, tracked)| {
+            let parent = self.sandboxes.parents.get(replica).copied().unwrap_or_default();
+            tracked.entry(*replica, parent, self.advice.peaks.get(replica).copied(), now)
+        });
         Snapshot {
             now,
             capacity: self.capacity,
             apps: self.advice.app_memory,
+            withheld: self
+                .recovery
+                .map(|recovery| recovery.report(now).withheld)
+                .unwrap_or_default(),
             is_short: self.is_short_of_memory,
             shortages: self.shortages,
             jobs: &self.advice.jobs,
@@ -251,11 +280,7 @@ impl Replicas {
             engine: self.engine,
             pools: &self.advice.pools,
             sandboxes: &self.sandboxes,
-            entries: self
-                .tracked
-                .iter()
-                .map(|(replica, tracked)| tracked.entry(*replica, self.sandboxes.parents.get(replica), now))
-                .collect(),
+            entries: entries.collect(),
         }
     }
 }

@@ -45,6 +45,8 @@ pub(crate) struct Report {
     pub(crate) is_gateway_blocked: bool,
     /// The called replicas that cannot be loaded soon.
     pub(crate) blocked: BTreeSet<ReplicaId>,
+    /// The sum of the peaks that exceed their requests, and of the withheld memory.
+    pub(crate) overuse: Memory,
 }
 
 impl Report {
@@ -63,6 +65,7 @@ impl Report {
             || self.images != sent.images
             || self.engine_facts != sent.engine_facts
             || self.engine != sent.engine
+            || self.overuse > sent.overuse
             || !self.blocked.is_subset(&sent.blocked)
     }
 }
@@ -191,7 +194,7 @@ impl OrderSink {
     pub(crate) fn memory_report(&self, gateway: &Gateway) -> MemoryReport {
         let mut replicas = self.replicas.lock();
         replicas.set_activity(&gateway.activity(), self.replicas.now());
-        replicas.memory_report()
+        replicas.memory_report(self.replicas.now())
     }
 
     /// Stops all replicas and rejects any later orders.

@@ -21,6 +21,7 @@ pub(crate) mod handles;
 mod health_check;
 mod history;
 mod monitor;
+mod peaks;
 pub mod plan;
 pub mod probe;
 mod prober;
@@ -47,7 +48,7 @@ use api::{
     FunctionName, Generation, Memory, Message, ReplicaId,
     functions::spec::Probe,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
-    memory::{EngineHealth, Residence, Wait},
+    memory::{EngineHealth, Peak, Residence, Wait},
     message,
     nodes::facts::memory_for_replicas,
 };
@@ -55,7 +56,7 @@ use api::{
 use crate::{
     bounded,
     engine::{ObservedReplica, SandboxStock, egress},
-    memory::{Class, Plan},
+    memory::{Class, Plan, kills::Recovery},
     replicas::plan::{DesiredSet, Now, Step},
 };
 pub use entries::Advice;
@@ -112,6 +113,11 @@ pub struct Replicas {
     has_listing: bool,
     /// The leader's latest scheduling hints, as received.
     advice: Advice,
+    /// The peak that this node has measured for each program that it should run.
+    peaks: BTreeMap<peaks::Program, Peak>,
+    /// The machine's available memory.
+    available: Option<Memory>,
+    recovery: Option<Recovery>,
     is_short_of_memory: bool,
     /// The number of shortages since the orders last changed.
     shortages: u32,
@@ -179,6 +185,7 @@ impl Replicas {
             self.shortages = 0;
         }
         self.wanted = Some(DesiredSet { generation, replicas });
+        self.share_peaks();
         self.mark_unwanted(now);
         self.tracked.values_mut().for_each(|tracked| tracked.advance(now));
         Ok(())
@@ -226,6 +233,7 @@ impl Replicas {
     /// Records the engine's complete list of replicas.
     pub fn observe(&mut self, mut seen: BTreeMap<ReplicaId, ObservedReplica>, now: Now) {
         let adopting = !self.has_listing;
+        self.notice_kills(&seen, now);
         self.has_listing = true;
         let changed = self.changed_during_listing.take().unwrap_or_default();
         for (replica, seen) in &seen {

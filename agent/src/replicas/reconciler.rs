@@ -387,6 +387,11 @@ impl<E: Engine> Reconciler<E> {
             engine: replicas.engine,
             is_gateway_blocked: last.is_gateway_blocked,
             blocked: replicas.plan.blocked.keys().copied().collect(),
+            overuse: replicas
+                .overuse()
+                .map(|(_, peak)| peak)
+                .chain(replicas.recovery.map(|recovery| recovery.report(now).withheld))
+                .sum(),
         }
     }
 }

@@ -28,6 +28,8 @@ pub(super) struct TrackedReplica {
     pub(super) demand: Demand,
     pub(super) loaded_at: Option<Now>,
     pub(super) measured: Option<Memory>,
+    /// The recent peak that this node has measured for its version.
+    pub(super) peak: Option<Memory>,
     /// Whether the gateway is holding back the replica's calls.
     pub(super) is_held: bool,
     pub(super) has_outdated_runtime: bool,

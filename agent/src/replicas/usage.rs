@@ -3,16 +3,17 @@
 //! Engines report totals. The average is computed here, where the time between measurements is known exactly.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
 use api::{
-    Cpu, NodeVitals, ReplicaId,
+    Cpu, Memory, NodeVitals, ReplicaId,
     leader::sync::{Phase, ReplicaUsage},
-    memory::tuning::BUSY_CHECK,
+    memory::tuning::{BUSY_CHECK, PEAK_CHECK},
 };
+use gateway::Gateway;
 use tokio::{
     sync::watch,
     task::spawn_blocking,
@@ -31,57 +32,105 @@ const WINDOW: Duration = Duration::from_secs(9);
 /// The time between two measurements.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-/// Measures all replicas periodically and publishes the results to `usage`, until `stop` is cancelled.
+/// Measures all replicas periodically and publishes the results to `usage`, until `stop` is cancelled. In between, it
+/// measures the peaks of those that have calls.
 ///
 /// Usage is not part of the [`Report`], because it changes constantly and must not trigger a request to the leader.
 pub(crate) async fn run(
     engine: Arc<impl Engine>,
     replicas: SharedReplicas,
+    gateway: Gateway,
     report: watch::Receiver<Report>,
     usage: watch::Sender<BTreeMap<ReplicaId, ReplicaUsage>>,
     stop: CancellationToken,
 ) {
     let mut meter = Meter::default();
-    let measure = async {
+    let rounds = async {
+        let (mut calls, mut due) = (BTreeMap::new(), Instant::now());
         loop {
-            usage.send_replace(meter.measure(Arc::clone(&engine), &replicas, &report).await);
+            let worked = worked_since(&mut calls, &gateway);
+            let is_due = Instant::now() >= due;
+            let measured = measure(&engine, &replicas, &worked, is_due).await;
+            if is_due {
+                due = Instant::now() + INTERVAL - BUSY_CHECK;
+                usage.send_replace(meter.usage(&measured, &report.borrow()));
+            }
             sleep(BUSY_CHECK).await;
-            _ = timeout(INTERVAL - BUSY_CHECK, replicas.measure_now().notified()).await;
+            if timeout(PEAK_CHECK - BUSY_CHECK, replicas.measure_now().notified())
+                .await
+                .is_ok()
+            {
+                due = Instant::now();
+            }
         }
     };
-    stop.run_until_cancelled(measure).await;
+    stop.run_until_cancelled(rounds).await;
 }
 
 /// Tells the planner when a shortage of memory begins or ends. Returns when the health monitor stops.
 pub(crate) async fn watch_shortage(replicas: SharedReplicas, mut vitals: watch::Receiver<NodeVitals>) {
     vitals.mark_changed();
     while vitals.changed().await.is_ok() {
-        let is_short = !vitals.borrow().shortage.is_none();
-        if replicas.lock().set_short_of_memory(is_short) {
+        let (is_short, available) = {
+            let vitals = vitals.borrow();
+            (!vitals.shortage.is_none(), vitals.memory_available)
+        };
+        // The first value is a default.
+        let has_changed =
+            available > Memory::ZERO && replicas.lock().set_available(available, replicas.now());
+        if replicas.lock().set_short_of_memory(is_short) || has_changed {
             replicas.wake_reconciler();
         }
     }
 }
 
-/// Gives the planner the measurements of those `runs` that have not ended in the meantime.
-fn inform_planner(
+/// Returns the replicas that have had a call since they had ended these numbers of `calls`, and updates the numbers.
+fn worked_since(calls: &mut BTreeMap<ReplicaId, u64>, gateway: &Gateway) -> BTreeSet<ReplicaId> {
+    let (mut worked, earlier) = (BTreeSet::new(), std::mem::take(calls));
+    for (replica, activity) in gateway.activity() {
+        if activity.started > earlier.get(&replica).copied().unwrap_or(0) {
+            worked.insert(replica);
+        }
+        calls.insert(replica, activity.ended());
+    }
+    worked
+}
+
+/// Measures the replicas that have `worked`, or `all`, and gives the planner the results for the runs that have not ended
+/// in the meantime.
+async fn measure(
+    engine: &Arc<impl Engine>,
     shared: &SharedReplicas,
-    runs: &BTreeMap<ReplicaId, String>,
-    measured: &BTreeMap<ReplicaId, Measured>,
-) {
+    worked: &BTreeSet<ReplicaId>,
+    all: bool,
+) -> BTreeMap<ReplicaId, Measured> {
+    let mut runs = shared.lock().runs();
+    runs.retain(|replica, _| all || worked.contains(replica));
+    let mut measured = BTreeMap::new();
+    if !runs.is_empty() {
+        let (engine, runs) = (Arc::clone(engine), runs.clone());
+        // After a panic, usage is unknown until the next measurement.
+        measured = spawn_blocking(move || engine.measure(&runs))
+            .await
+            .unwrap_or_default();
+    }
     let mut replicas = shared.lock();
     let current = replicas.runs();
-    let valid = measured
-        .iter()
-        .filter(|(replica, _)| current.get(replica) == runs.get(replica));
-    replicas.set_measured(
-        &valid
-            .map(|(replica, measured)| (*replica, measured.memory))
-            .collect(),
-    );
-    if replicas.needs_measurement() {
+    measured.retain(|replica, _| current.get(replica) == runs.get(replica));
+    if all {
+        replicas.set_measured(
+            &measured
+                .iter()
+                .map(|(replica, measured)| (*replica, measured.memory))
+                .collect(),
+        );
+    }
+    if !measured.is_empty() && replicas.record_peaks(&measured, worked, shared.now())
+        || replicas.needs_measurement()
+    {
         shared.wake_reconciler();
     }
+    measured
 }
 
 /// Recent samples of each ready replica's CPU time. The oldest sample may be older than [`WINDOW`].
@@ -89,31 +138,18 @@ fn inform_planner(
 struct Meter(BTreeMap<ReplicaId, VecDeque<(Instant, Duration)>>);
 
 impl Meter {
-    /// Measures every replica once. The results go into the next reports to the leader.
-    async fn measure(
+    /// Returns the usage for the next reports to the leader, given a measurement of every replica.
+    fn usage(
         &mut self,
-        engine: Arc<impl Engine>,
-        replicas: &SharedReplicas,
-        report: &watch::Receiver<Report>,
+        measured: &BTreeMap<ReplicaId, Measured>,
+        report: &Report,
     ) -> BTreeMap<ReplicaId, ReplicaUsage> {
-        let runs = replicas.lock().runs();
-        // After a panic, usage is unknown until the next measurement.
-        let measured = if runs.is_empty() {
-            BTreeMap::new()
-        } else {
-            let runs = runs.clone();
-            spawn_blocking(move || engine.measure(&runs))
-                .await
-                .unwrap_or_default()
-        };
-        inform_planner(replicas, &runs, &measured);
-        let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
             let entry = report.replicas.as_ref().and_then(|all| all.get(&replica));
             // A replica without an address is asleep or starting.
             entry.is_some_and(|report| report.phase == Phase::Ready && report.address.is_some())
         };
-        self.record(&measured, is_ready, Instant::now())
+        self.record(measured, is_ready, Instant::now())
     }
 
     /// Records the measurements taken at `now`, and returns each replica's usage.

@@ -238,7 +238,7 @@ impl World {
             routes: pi.replicas.generation().map(|_| pi.routes.revision),
             accepts_route_changes: true,
             replicas: pi.replicas.report(self.time()),
-            memory: Some(pi.replicas.memory_report()),
+            memory: Some(pi.replicas.memory_report(self.time())),
             counters: self.counters(index),
             urgent: Some(pi.urgent.clone()),
             ..fixtures::report(pi.facts.clone())
@@ -281,6 +281,7 @@ impl World {
             urgent: orders.urgent,
             pools: orders.pools,
             app_memory: orders.app_memory.unwrap_or_default(),
+            peaks: orders.peaks,
             jobs: orders.job_callers.iter().cloned().collect(),
         });
         if let Some(desired) = orders.desired {

@@ -106,7 +106,7 @@ impl Pi {
 
     /// Returns whether the leader must hear from this Pi at once.
     fn update_news(&mut self, now: Duration) -> bool {
-        let memory = self.replicas.memory_report();
+        let memory = self.replicas.memory_report(now);
         let reports = self.replicas.report(now).unwrap_or_default();
         let news = News {
             phases: reports

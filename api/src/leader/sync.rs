@@ -420,6 +420,12 @@ pub struct Orders {
     /// The memory that apps have reserved on this node, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_memory: Option<Memory>,
+    /// The recent peak of each replica's version on any node, if it exceeds the request.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub peaks: BTreeMap<ReplicaId, Memory>,
+    /// The nodes that should get calls only as a last resort, because they have just run out of memory.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub avoid: BTreeSet<NodeId>,
     /// The functions that are waiting for jobs, and whose calls must therefore not time out.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub job_callers: BTreeSet<FunctionName>,

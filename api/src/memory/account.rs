@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::tuning::NESTED_DIVISOR;
 use crate::Memory;
 
-/// The uses of a node's memory. The amounts are requests, not measurements.
+/// The uses of a node's memory. A replica counts with its request, or with its recent peak if that is larger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MemoryAccount {

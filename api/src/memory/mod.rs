@@ -4,10 +4,12 @@
 //! leader chooses their nodes, and each node decides which of them are loaded.
 
 mod account;
+mod peak;
 mod report;
 pub mod tuning;
 mod wait;
 
 pub use account::MemoryAccount;
-pub use report::{EngineHealth, MemoryReport, Obstacle, Residence};
+pub use peak::Peak;
+pub use report::{EngineHealth, Kills, MemoryReport, Obstacle, Residence};
 pub use wait::Wait;

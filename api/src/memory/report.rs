@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{MemoryAccount, Wait};
-use crate::ReplicaId;
+use crate::{Memory, ReplicaId};
 
 /// The state of a replica in its node's memory. Only the node changes it, and it never reaches the Raft log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -64,6 +64,16 @@ pub enum EngineHealth {
     Down,
 }
 
+/// The kernel has killed processes in a node's replicas, because the node ran out of memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Kills {
+    /// The part of its capacity that the node does not use for now.
+    pub withheld: Memory,
+    /// Whether the last kill was so recent that calls should go elsewhere.
+    pub is_shedding: bool,
+}
+
 /// The part of a sync request that describes the node's memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -85,4 +95,10 @@ pub struct MemoryReport {
     /// The planner's reason for each replica that is waiting for something other than its own start.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub waits: BTreeMap<ReplicaId, Wait>,
+    /// The recent peak that this node has measured for each replica's version, if it exceeds the request.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub peaks: BTreeMap<ReplicaId, Memory>,
+    /// Set while the node is recovering from a lack of memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kills: Option<Kills>,
 }

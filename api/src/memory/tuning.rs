@@ -32,6 +32,28 @@ pub const MEASURED_AFTER: Duration = Duration::from_secs(4);
 /// Python functions, and less than half of the memory that is set aside for the system.
 pub const NESTED_DIVISOR: u64 = 8;
 
+// Measured memory
+
+/// The time between measurements of the replicas that have calls. Scaling out takes about as long.
+pub const PEAK_CHECK: Duration = Duration::from_secs(1);
+
+/// A peak is remembered while its function is called for at least this long, and at most twice as long.
+pub const PEAK_WINDOW: Duration = Duration::from_secs(300);
+
+/// Peaks are rounded up to a multiple of this, so that noise changes no decision.
+pub const PEAK_STEP: Memory = Memory::from_mib(4);
+
+/// Replicas leave a node only once they exceed its capacity by that capacity divided by this number. New ones must fit
+/// without that margin, so they do not come straight back.
+pub const CROWDED_DIVISOR: u64 = 16;
+
+/// After the kernel has killed a replica, the node gives up the memory in use divided by this number.
+pub const SHED_DIVISOR: u64 = 4;
+
+/// The time that replicas take to leave a node after a kill. Calls avoid the node for that long, and further kills shed
+/// no more.
+pub const SHEDDING_TIME: Duration = Duration::from_secs(10);
+
 // Sandboxes
 
 /// A popular function keeps its sandbox for this long after a call, and a recycled sandbox waits as long for its

@@ -35,7 +35,7 @@ use api::{
         },
         totals::{FunctionTotals, Totals},
     },
-    memory::{EngineHealth, MemoryAccount, MemoryReport, Obstacle, Residence},
+    memory::{EngineHealth, Kills, MemoryAccount, MemoryReport, Obstacle, Residence, Wait},
     nodes::{
         facts::Shortage,
         join::{Announcement, BrambleId, KeyTag, Role, Standing},
@@ -262,6 +262,17 @@ fn sync_requests_match_their_golden_files() {
         ..MemoryReport::default()
     });
     matches_golden("sync-request-memory", &with_memory);
+    with_memory.memory = Some(MemoryReport {
+        starts_hang: true,
+        waits: [(ReplicaId(3), Wait::Container)].into(),
+        peaks: [(ReplicaId(3), Memory::from_mib(84))].into(),
+        kills: Some(Kills {
+            withheld: Memory::from_mib(69),
+            is_shedding: true,
+        }),
+        ..MemoryReport::default()
+    });
+    matches_golden("sync-request-peaks", &with_memory);
     let mut with_devices = request.clone();
     with_devices.facts.devices = [Device::Gpio, Device::Camera].into_iter().collect();
     matches_golden("sync-request-devices", &with_devices);
@@ -340,6 +351,8 @@ fn sync_responses_match_their_golden_files() {
     let node = NodeId::from_number(1);
     let orders = Orders {
         urgent: BTreeSet::new(),
+        peaks: BTreeMap::new(),
+        avoid: BTreeSet::new(),
         pools: Vec::new(),
         generation: Generation { epoch: 1, number: 43 },
         desired: Some(BTreeMap::from([(
@@ -480,6 +493,14 @@ fn sync_responses_match_their_golden_files() {
         ..orders.clone()
     };
     matches_golden("sync-answer-orders-app-memory", &SyncResponse::Orders(with_apps));
+    let with_peaks = Orders {
+        peaks: [(ReplicaId(3), Memory::from_mib(84))].into(),
+        avoid: [node].into(),
+        desired: None,
+        routes: None,
+        ..orders.clone()
+    };
+    matches_golden("sync-answer-orders-peaks", &SyncResponse::Orders(with_peaks));
     let with_jobs = Orders {
         job_callers: [name()].into(),
         desired: None,

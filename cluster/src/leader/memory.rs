@@ -199,6 +199,7 @@ impl LeaderMemory {
             .unwrap_or_default();
         workload.update(request, now);
         self.workloads.insert(from, workload);
+        self.reports.record_peaks(state, from, request, now);
         self.reports.record(from, request, now);
         self.liveness.record_contact(from, now);
         self.totals.merge(state, &request.totals);
@@ -242,6 +243,7 @@ impl LeaderMemory {
             nodes_booting: self.is_newly_elected(now),
             workers: self.workers(),
             memory: self.reports.for_plan(state),
+            peaks: self.reports.peaks.clone(),
             is_quick: !is_due || self.checked == Some(state.revision()),
         };
         let plan = plan(state, &observed);
@@ -358,6 +360,8 @@ impl LeaderMemory {
             .urgent
             .extend(urgent(state, &self.waiting_since).remove(&to).unwrap_or_default());
         orders.pools.clone_from(&self.pools.1);
+        orders.peaks = self.reports.peaks.on_node(state, to);
+        orders.avoid = self.reports.shedding(state);
         orders.job_callers = self.jobs.callers();
         images::add_image_holders(orders, state, &self.reports, to);
         lights::add_light(orders, state, self, to, now);

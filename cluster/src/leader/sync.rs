@@ -231,6 +231,8 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         urgent: BTreeSet::new(),
         pools: Vec::new(),
         app_memory: Some(Room::new(state, from).account().apps).filter(|memory| memory.bytes() > 0),
+        peaks: BTreeMap::new(),
+        avoid: BTreeSet::new(),
         job_callers: BTreeSet::new(),
         job_limit_s: Some(state.job_limits().time_limit_s)
             .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),

@@ -24,6 +24,8 @@ const PAGE_BYTES: u64 = 4096;
 pub(crate) struct Footprint<'a> {
     pub(crate) name: &'a FunctionName,
     pub(crate) request: Amounts,
+    /// The recent peak of its version. Only the soft rules use it, which never keep a function from its minimum.
+    pub(crate) peak: Memory,
     pub(crate) may_sleep: bool,
     /// The size of the code, data and secrets, which stay in memory while the replica is unloaded.
     pub(crate) file_bytes: u64,
@@ -45,10 +47,16 @@ impl<'a> Footprint<'a> {
         Self {
             name: &spec.name,
             request: amounts::request(spec),
+            peak: Memory::ZERO,
             may_sleep: state.idle_limit(spec).is_some(),
             file_bytes: sizes.map(|bytes| bytes.max(1).next_multiple_of(PAGE_BYTES)).sum(),
             is_leaving: false,
         }
+    }
+
+    /// Returns the larger of the request and the peak.
+    pub(crate) fn charge(&self) -> Memory {
+        self.request.memory.max(self.peak)
     }
 }
 
@@ -58,6 +66,8 @@ pub(super) struct Tally {
     replicas: u64,
     file_bytes: u64,
     request: Amounts,
+    /// The charges beyond the requests.
+    overuse: Amounts,
 }
 
 /// One node's reservations and cached replicas.
@@ -68,6 +78,10 @@ pub(crate) struct Room<'a> {
     apps: Memory,
     /// The reservations of replicas.
     pub(crate) reserved: Amounts,
+    /// The charges of those replicas beyond their reservations.
+    overuse: Amounts,
+    /// The memory that the node does without, because its kernel has killed replicas.
+    pub(crate) withheld: Memory,
     /// The part of the cache that running work holds, or is about to.
     pub(crate) busy: Memory,
     /// The number of cached replicas that are loading, or waiting for their turn.
@@ -113,8 +127,13 @@ impl<'a> Room<'a> {
         amounts: fn(Amounts, Amounts) -> Amounts,
         numbers: fn(u64, u64) -> u64,
     ) {
+        let overuse = Amounts {
+            memory: replica.peak.saturating_sub(replica.request.memory),
+            ..Amounts::default()
+        };
         if !self.caches(replica) {
             self.reserved = amounts(self.reserved, replica.request);
+            self.overuse = amounts(self.overuse, overuse);
         } else if !replica.is_leaving {
             let namespace = self.namespaces.entry(replica.name.namespace()).or_default();
             let function = self.functions.entry(replica.name).or_default();
@@ -122,11 +141,12 @@ impl<'a> Room<'a> {
                 tally.replicas = numbers(tally.replicas, 1);
                 tally.file_bytes = numbers(tally.file_bytes, replica.file_bytes);
                 tally.request = amounts(tally.request, replica.request);
+                tally.overuse = amounts(tally.overuse, overuse);
             }
         }
     }
 
-    /// Returns the node's account as it would be with every cached replica loaded.
+    /// Returns the node's account of requests, as it would be with every cached replica loaded.
     pub(crate) fn account(&self) -> MemoryAccount {
         MemoryAccount {
             capacity: self.capacity.memory,
@@ -137,9 +157,37 @@ impl<'a> Room<'a> {
         }
     }
 
+    /// Like [`Self::account`], but with charges.
+    pub(crate) fn charges(&self) -> MemoryAccount {
+        let requests = self.account();
+        MemoryAccount {
+            reserved: [requests.reserved, self.overuse.memory, self.withheld]
+                .into_iter()
+                .sum(),
+            idle: requests.idle.saturating_add(self.cached.overuse.memory),
+            ..requests
+        }
+    }
+
+    /// Returns the amount by which the charges would overfill the node with `replica`, beside the reservations and the
+    /// function's other replicas. An excess of requests alone does not count, because other rules allow or refuse that.
+    pub(crate) fn overfill(&self, replica: &Footprint<'_>) -> Memory {
+        let siblings = self.functions.get(replica.name).filter(|_| self.caches(replica));
+        let siblings = siblings.copied().unwrap_or_default();
+        let own = replica.peak.saturating_sub(replica.request.memory);
+        let overuse: Memory = [own, siblings.overuse.memory, self.overuse.memory, self.withheld]
+            .into_iter()
+            .sum();
+        overuse.saturating_sub(
+            self.limit_for(replica)
+                .memory
+                .saturating_sub(replica.request.memory),
+        )
+    }
+
     /// Returns the memory that a replica can have without waiting for running work.
     pub(crate) fn available(&self) -> Memory {
-        self.account().cache().saturating_sub(self.busy)
+        self.charges().cache().saturating_sub(self.busy)
     }
 
     /// Returns the requests of the cached replicas plus `more`, in thousandths of the cache.

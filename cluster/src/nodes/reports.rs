@@ -18,7 +18,7 @@ use api::{
     updates::{UpdateId, UpdateReport},
 };
 
-use crate::{state::State, time::Moment};
+use crate::{memory::Peaks, nodes::NodePhase, state::State, time::Moment};
 
 /// How long a node is considered strained after it was undervolted or too hot, because that may recur.
 const STRAIN_PERIOD: Duration = Duration::from_secs(600);
@@ -29,6 +29,7 @@ pub struct Reports {
     /// The start of this leader's term.
     pub(crate) term_started: Moment,
     latest: BTreeMap<NodeId, NodeReport>,
+    pub(crate) peaks: Arc<Peaks>,
     holdings_changes: u64,
     /// The last time that each node was undervolted or too hot.
     strained: BTreeMap<NodeId, Moment>,
@@ -56,6 +57,7 @@ impl Reports {
         Self {
             term_started: now,
             latest: BTreeMap::new(),
+            peaks: Arc::default(),
             holdings_changes: 0,
             strained: BTreeMap::new(),
         }
@@ -93,6 +95,21 @@ impl Reports {
         if is_strained(&request.vitals.sensors) {
             self.strained.insert(from, now);
         }
+    }
+
+    /// Records the peaks in the report of the node `from`, before the report itself.
+    pub(crate) fn record_peaks(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
+        let earlier = self.latest.get(&from).map(|report| &report.vitals.calls);
+        Arc::make_mut(&mut self.peaks).record(state, from, request, earlier, now);
+    }
+
+    /// Returns the nodes that have just run out of memory.
+    pub(crate) fn shedding(&self, state: &State) -> BTreeSet<NodeId> {
+        let is_up = |id: NodeId| state.node(id).is_some_and(|node| node.phase == NodePhase::Up);
+        let shedding = self
+            .memories()
+            .filter(|(_, report)| report.kills.is_some_and(|kills| kills.is_shedding));
+        shedding.map(|(id, _)| id).filter(|id| is_up(*id)).collect()
     }
 
     /// Drops the reports of nodes that were removed.

@@ -28,7 +28,7 @@ use crate::{
     PlacementAction,
     functions::Function,
     nodes::NodePhase,
-    placement::schedule::{Draft, PlacementRequest},
+    placement::schedule::{Draft, PlacementRequest, Reason},
     state::{State, action::Action},
     time::Moment,
 };
@@ -181,7 +181,7 @@ impl History {
         }
         if recommended > function.wanted {
             let allowed = recommended.min(draft.state.max_replicas(&function.spec, function.wanted));
-            let fitting = fitting(draft, function, allowed);
+            let (fitting, is_measured) = fitting(draft, function, allowed);
             let reason = if fitting < allowed {
                 message!(
                     "scaling.limited-by-nodes",
@@ -199,7 +199,9 @@ impl History {
             } else {
                 reason
             };
-            return (fitting > function.wanted).then_some((fitting, reason));
+            // Replicas that have had to leave a crowded node would otherwise stay listed as missing.
+            let gives_up = is_measured && function.scaled_by_load && fitting < function.wanted;
+            return (fitting > function.wanted || gives_up).then_some((fitting, reason));
         }
         if !function.scaled_by_load || !self.recommended.front().is_some_and(is_covered) {
             return None;
@@ -224,8 +226,8 @@ impl History {
 }
 
 /// Returns how many replicas of `function` fit, up to `wanted`. Room is left for one replica of another function, and a
-/// version that is not serving yet is not scaled up.
-fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> u32 {
+/// version that is not serving yet is not scaled up. Also returns whether measured memory sets the limit.
+fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> (u32, bool) {
     let state = draft.state;
     let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);
     for (_, replica) in state.replicas_of(&function.spec.name) {
@@ -243,12 +245,19 @@ fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> u3
     let wanted = if is_proven { wanted } else { wanted.min(serving) };
     let running: u32 = counts.values().sum();
     for number in running..wanted {
-        let Ok(node) = draft.schedule(PlacementRequest::of(function), &counts) else {
-            // During an update, there is one extra replica.
-            return number.saturating_sub(1).max(running.min(function.wanted));
+        let node = match draft.schedule(PlacementRequest::of(function), &counts) {
+            Ok(node) => node,
+            Err(reasons) => {
+                // During an update, there is one extra replica.
+                let most = number.saturating_sub(1).max(running.min(function.wanted));
+                let is_in_use = reasons
+                    .values()
+                    .any(|reason| matches!(reason, Reason::MemoryInUse { .. }));
+                return (most, is_in_use && most >= function.replicas_when_woken());
+            }
         };
         draft.add(node, function);
         *counts.entry(node).or_default() += 1;
     }
-    wanted
+    (wanted, false)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{NodeId, memory::MemoryAccount};
+use api::{Memory, NodeId, memory::MemoryAccount};
 
 pub use crate::memory::amounts::{Amounts, for_replicas, request};
 use crate::{
@@ -49,6 +49,7 @@ pub(crate) fn footprint<'a>(state: &'a State, replica: &'a Replica) -> Footprint
         return Footprint {
             name: &replica.function,
             request: stored,
+            peak: Memory::ZERO,
             may_sleep: false,
             file_bytes: 0,
             is_leaving: true,
@@ -80,10 +81,20 @@ pub fn account(state: &State, reports: &Reports, node: NodeId) -> MemoryAccount 
         .unwrap_or_default();
     // A node that reports its memory counts its draining replicas as busy.
     let counts = |replica: &Replica| !replica.is_draining() || reports.memory(node).is_none();
+    let is_measured = reports
+        .memory(node)
+        .is_some_and(|report| report.kills.is_some() || !report.peaks.is_empty());
+    let placed = room(state, node, counts).account();
     MemoryAccount {
+        // Only the node knows by how much its reservations are exceeded.
+        reserved: if reported.reserved > placed.reserved && is_measured {
+            reported.reserved
+        } else {
+            placed.reserved
+        },
         busy: reported.busy,
         idle: reported.idle,
         sandboxes: reported.sandboxes,
-        ..room(state, node, counts).account()
+        ..placed
     }
 }

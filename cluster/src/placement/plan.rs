@@ -6,6 +6,7 @@
 //! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` spreads replicas
 //! evenly across nodes.
 
+mod crowded;
 mod excess;
 mod rebalance;
 mod rollout;
@@ -24,6 +25,7 @@ pub use rebalance::Rebalancer;
 use crate::{
     NodeAction, PlacementAction,
     functions::{Function, Mobility, fallback::Stage},
+    memory::Peaks,
     placement::{
         Replica,
         occupancy::Occupancy,
@@ -55,6 +57,8 @@ pub struct Observed {
     pub workers: BTreeMap<FunctionName, Workers>,
     /// The nodes' reports on their caches and engines.
     pub memory: BTreeMap<NodeId, Arc<MemoryReport>>,
+    /// The memory that functions really use.
+    pub peaks: Arc<Peaks>,
     /// Whether to assume that replicas still fit their nodes if the stored amounts do. Checking each one is too slow for
     /// every plan.
     pub is_quick: bool,
@@ -98,8 +102,10 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .with_failed_cards(observed.failed_cards.clone())
         .with_occupancy(observed.occupancy.clone())
         .with_nodes_booting(observed.nodes_booting)
-        .with_memory(observed.memory.clone());
+        .with_memory(observed.memory.clone())
+        .with_peaks(observed.peaks.clone());
     let excess = excess::find(&draft, observed.is_quick);
+    let crowded = crowded::find(&draft);
     // Most functions of a large bramble are asleep or have one healthy replica, and need no rollout.
     let stays = |id: ReplicaId, replica: &Replica, function: &Function| {
         replica.version == function.target_version()
@@ -108,6 +114,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
             && state.node(replica.node).is_some_and(|node| !node.is_evacuating())
             && !observed.failed_cards.contains(&replica.node)
             && !excess.contains(&id)
+            && !crowded.contains(&id)
             && !observed.workers.contains_key(&replica.function)
             && matches!(Mobility::of(function.target_spec()), Mobility::Free)
     };
@@ -135,6 +142,7 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         let is_moving = observed.moving.as_ref() == Some(name);
         let is_called = observed.waiting.contains_key(name);
         let step = rollout::Rollout::new(name, function, &replicas, &excess, &mut draft).next_step(
+            &crowded,
             is_called,
             is_moving,
             observed.workers.get(name),

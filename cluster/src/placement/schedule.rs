@@ -3,6 +3,7 @@
 //! The scheduler picks the best suitable node, and returns the reason for each rejection so that users can see why a
 //! replica does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
+mod measured;
 mod ranking;
 mod reason;
 
@@ -29,7 +30,7 @@ pub use reason::Reason;
 
 use crate::{
     functions::Function,
-    memory::{Footprint, Room, v0_8},
+    memory::{Footprint, Peaks, Room, v0_8},
     nodes::{Node, NodePhase, reports::Reports},
     placement::{
         Placement, Replica,
@@ -93,6 +94,7 @@ pub struct Draft<'a> {
     no_room: Room<'a>,
     sleeping_requests: OnceCell<BTreeMap<&'a str, u128>>,
     memory: BTreeMap<NodeId, Arc<MemoryReport>>,
+    peaks: Arc<Peaks>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
     occupancy: BTreeMap<NodeId, Occupancy>,
@@ -109,6 +111,7 @@ impl<'a> Draft<'a> {
             no_room: Room::default(),
             sleeping_requests: OnceCell::new(),
             memory: BTreeMap::new(),
+            peaks: Arc::default(),
             short_of_memory: BTreeSet::new(),
             failed_cards: BTreeSet::new(),
             occupancy: BTreeMap::new(),
@@ -122,6 +125,7 @@ impl<'a> Draft<'a> {
             .with_short_of_memory(reports.short_of_memory())
             .with_failed_cards(reports.failed_cards())
             .with_memory(reports.for_plan(state))
+            .with_peaks(reports.peaks.clone())
     }
 
     /// Sets the nodes' reports on their caches and engines.
@@ -237,26 +241,26 @@ impl<'a> Draft<'a> {
             return &self.no_room;
         };
         let room = cell.get_or_init(|| {
-            let mut room = Room::new(self.state, node);
+            let mut room = self.empty_room(node);
             room.busy = self
                 .memory
                 .get(&node)
                 .map(|report| report.account.busy)
                 .unwrap_or_default();
             for (id, replica) in self.state.replicas_on(node) {
-                let footprint = capacity::footprint(self.state, replica);
+                let footprint = self.footprint(replica);
                 room.add(&footprint);
                 let is_on_its_way = match self.residence(node, id) {
                     Residence::Unloaded => replica.phase == Phase::Starting,
                     Residence::Waiting => {
-                        !self.is_blocked(node, id) && footprint.request.memory <= room.available()
+                        !self.is_blocked(node, id) && footprint.charge() <= room.available()
                     }
                     _ => false,
                 };
                 let is_loading = is_on_its_way || self.residence(node, id) == Residence::Loading;
                 room.backlog += usize::from(is_loading && room.caches(&footprint));
                 if is_on_its_way && room.caches(&footprint) {
-                    room.busy = room.busy.saturating_add(footprint.request.memory);
+                    room.busy = room.busy.saturating_add(footprint.charge());
                 }
             }
             Box::new(room)
@@ -271,13 +275,13 @@ impl<'a> Draft<'a> {
 
     /// Like [`Self::add`], for any stored `version`.
     pub(crate) fn add_version(&mut self, node: NodeId, function: &'a Function, version: u64) -> Placement {
-        let footprint = Footprint::of(self.state, function.spec_of(version).unwrap_or(&function.spec));
+        let footprint = self.new_footprint(function.spec_of(version).unwrap_or(&function.spec));
         let unclaimed = self.room(node).capacity.minus(self.stored(node));
         let mut stored = footprint.request;
         if let Some(room) = self.rooms.get_mut(&node).and_then(OnceCell::get_mut) {
             room.add(&footprint);
             if room.caches(&footprint) {
-                room.busy = room.busy.saturating_add(footprint.request.memory);
+                room.busy = room.busy.saturating_add(footprint.charge());
                 room.backlog += 1;
                 stored = v0_8::amounts_to_store(footprint.request, unclaimed);
             }
@@ -307,14 +311,15 @@ impl<'a> Draft<'a> {
     /// Returns a reason if the node cannot take one more worker for a job. Workers must be able to load at once, and
     /// must leave room for one replica that is not a worker.
     pub(crate) fn worker_refusal(&self, id: NodeId, request: PlacementRequest<'_>) -> Option<Reason> {
-        let footprint = Footprint::of(self.state, request.spec);
+        let footprint = self.new_footprint(request.spec);
         let mut with_spare = footprint.request;
-        with_spare.memory = with_spare.memory.saturating_add(DEFAULT_MEMORY_REQUEST);
+        with_spare.memory = footprint.charge().saturating_add(DEFAULT_MEMORY_REQUEST);
         let room = self.room(id);
         let mut free = room.limit_for(&footprint);
         free.memory = free.memory.min(room.available());
         self.refusal(id, request, &footprint)
             .or_else(|| no_room(room.capacity, free, with_spare))
+            .or_else(|| self.overfills(id, &footprint))
     }
 
     fn refusal(

@@ -5,6 +5,8 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use api::{
     Memory, NodeId,
     memory::{MemoryAccount, Residence},
+    message,
+    nodes::sensors::{MEMORY_SHORT, Severity, Warning},
     v1::{MemoryHolder, MemoryPart, MemoryUse},
 };
 
@@ -79,4 +81,19 @@ pub fn memory_holders(state: &State, memory: &LeaderMemory, node: NodeId, user: 
         .collect();
     holders.sort_by_key(|holder| Reverse(holder.bytes));
     holders
+}
+
+/// Returns the warning of a node whose kernel has killed replicas for lack of memory.
+pub(super) fn kills(memory: &LeaderMemory, id: NodeId) -> Option<Warning> {
+    let withheld = memory.reports.memory(id)?.kills?.withheld.bytes() >> 20;
+    let sentence = message!(
+        "nodes.memory-kills",
+        "This Pi ran out of memory, and Linux killed processes in its functions. It runs fewer replicas for now, and leaves {withheld} MiB unused.",
+        withheld
+    );
+    let fix = message!(
+        "nodes.memory-kills-fix",
+        "Lower the `limits.memory` of its largest functions and apps, stop other programs on it, or add another Pi. It uses all of its memory again once that is free and nothing has been killed for five minutes."
+    );
+    Some(Warning::new(MEMORY_SHORT, Severity::Warning, sentence, fix))
 }

@@ -163,7 +163,7 @@ impl Node {
         // A replica that has begun to start takes no second sandbox.
         let started = agent
             .replicas
-            .memory_report()
+            .memory_report(time)
             .residences
             .into_iter()
             .filter(|(_, residence)| residence.holds_memory());
@@ -244,7 +244,7 @@ impl Node {
             urgent: None,
             accepts_route_changes: true,
             changed_replicas: None,
-            memory: Some(agent.replicas.memory_report()),
+            memory: Some(agent.replicas.memory_report(Duration::from_millis(now))),
             brief: false,
             totals: agent.leader_totals.clone(),
         };
@@ -271,6 +271,7 @@ impl Node {
         agent.replicas.advise(agent::replicas::Advice {
             urgent: orders.urgent,
             pools: orders.pools,
+            peaks: orders.peaks,
             ..Default::default()
         });
         let name = &self.facts.name;

@@ -44,6 +44,7 @@ mod logs;
 mod netlink;
 mod network;
 mod output;
+mod peaks;
 mod priority;
 mod probe;
 mod program;
@@ -153,6 +154,7 @@ pub struct DockerEngine {
     images: Images,
     listing: Listing,
     exits: ExitCache,
+    peaks: peaks::PeakLog,
     upstreams: Upstreams,
     replaced_watchdogs: ReplacedWatchdogs,
     start_queue: StartQueue,
@@ -218,6 +220,7 @@ impl DockerEngine {
             connection: Mutex::default(),
             listing: Listing::default(),
             exits: ExitCache::default(),
+            peaks: peaks::PeakLog::default(),
             upstreams: Upstreams::default(),
             replaced_watchdogs: ReplacedWatchdogs::default(),
             start_queue: StartQueue::new(),
@@ -361,6 +364,7 @@ impl Engine for DockerEngine {
             ));
         }
         self.exits.keep_only(&containers);
+        self.peaks.keep_only(&containers);
         self.upstreams.keep_only(&containers);
         self.sandboxes.observe(&containers);
         self.log_shares.watch(&connection.docker, &containers);
@@ -555,6 +559,8 @@ impl Engine for DockerEngine {
             measured.cpu_time = measured
                 .cpu_time
                 .saturating_sub(self.sandboxes.earlier_cpu_time(run)?);
+            let container = run.split(' ').next()?;
+            (measured.peak, measured.was_killed) = self.peaks.measure(&self.cgroups, container);
             Some((*replica, measured))
         };
         runs.iter().filter_map(measured).collect()

@@ -157,6 +157,7 @@ impl DockerEngine {
             )
         })?;
         self.start_queue.record_started(began);
+        self.peaks.begin(id);
         self.output.resume(id);
         // Rename the container only after starting it, so that the waiting call is not delayed.
         self.rename(connection, container, false).await

@@ -240,6 +240,7 @@ impl DockerEngine {
             return Err(refused(error));
         }
         self.start_queue.record_started(began);
+        self.peaks.begin(&id);
         Ok(())
     }
 

@@ -41,6 +41,7 @@ fn read_v2(group: &Path) -> Option<Measured> {
     Some(Measured {
         cpu_time: Duration::from_micros(microseconds),
         memory: memory(read_number(&used), read_entry(&stats, "inactive_file")),
+        ..Measured::default()
     })
 }
 
@@ -59,6 +60,7 @@ fn read_v1(cgroups: &Cgroups, id: &str) -> Option<Measured> {
     Some(Measured {
         cpu_time: Duration::from_nanos(nanoseconds),
         memory: memory(read_number(&used), read_entry(&stats, "total_inactive_file")),
+        ..Measured::default()
     })
 }
 
@@ -67,13 +69,16 @@ fn memory(used: Option<u64>, file_cache: Option<u64>) -> Memory {
     Memory::from_bytes(used.unwrap_or(0).saturating_sub(file_cache.unwrap_or(0)))
 }
 
-fn read_number(file: &Path) -> Option<u64> {
+pub(super) fn read_number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Returns the value of `key` in a file of keys and numbers.
 fn read_entry(file: &Path, key: &str) -> Option<u64> {
-    let text = fs::read_to_string(file).ok()?;
+    entry(&fs::read_to_string(file).ok()?, key)
+}
+
+/// Returns the value of `key` in lines of keys and numbers.
+pub(super) fn entry(text: &str, key: &str) -> Option<u64> {
     let mut numbers = text
         .lines()
         .filter_map(|line| line.strip_prefix(key)?.strip_prefix(' '));

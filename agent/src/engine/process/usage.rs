@@ -53,6 +53,7 @@ fn parse_stat(stat: &str) -> Option<Process> {
         measured: Measured {
             cpu_time: Duration::from_millis(ticks * 1000 / rustix::param::clock_ticks_per_second()),
             memory: Memory::from_bytes(pages * rustix::param::page_size() as u64),
+            ..Measured::default()
         },
     })
 }
@@ -86,6 +87,7 @@ mod tests {
         let sum = Measured {
             cpu_time: Duration::from_secs(11),
             memory: Memory::from_bytes(12 * rustix::param::page_size() as u64),
+            ..Measured::default()
         };
         assert_eq!(measured, [(ReplicaId(1), sum)].into());
     }

@@ -230,11 +230,14 @@ fn unanswered_ping_blocks_the_called_replicas() {
     for (seconds, health) in [(1, EngineHealth::Late), (9, EngineHealth::Down)] {
         world.wait(secs(seconds));
         world.replicas.steps(world.now);
-        let report = world.replicas.memory_report();
+        let report = world.replicas.memory_report(world.now);
         assert_eq!(report.engine, health);
         assert_eq!(report.blocked, [(R1, Obstacle::Engine)].into());
     }
     world.replicas.record_ping(None);
     world.replicas.steps(world.now);
-    assert_eq!(world.replicas.memory_report().engine, EngineHealth::Working);
+    assert_eq!(
+        world.replicas.memory_report(world.now).engine,
+        EngineHealth::Working
+    );
 }

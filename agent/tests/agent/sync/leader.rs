@@ -134,6 +134,8 @@ impl Leader {
                 ..Routes::default()
             }),
             route_changes: None,
+            peaks: [].into(),
+            avoid: [].into(),
             job_callers: [].into(),
             job_limit_s: None,
             app_memory: None,

@@ -7,6 +7,8 @@
 //!
 //! While a function's fallback serves ([`crate::functions::fallback`]), the rollout treats that as the new version.
 
+mod relief;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -135,10 +137,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
     /// Takes the next step. `is_moving` is whether a replica is being moved to another node ([`super::rebalance`]).
     pub(super) fn next_step(
         mut self,
+        crowded: &BTreeSet<ReplicaId>,
         is_called: bool,
         is_moving: bool,
         workers: Option<&Workers>,
     ) -> RolloutStep {
+        self.relieve(crowded);
         let stranded_on = self.replace_stuck(is_called);
         if let Some(workers) = workers {
             self.place_workers(workers);
@@ -175,6 +179,11 @@ impl<'a, 'd> Rollout<'a, 'd> {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
     }
 
+    /// Returns how many more replicas of the target version it takes to reach the function's minimum.
+    fn essential(&self) -> usize {
+        (self.function.replicas_when_woken() as usize).saturating_sub(self.fresh.len() + self.place.len())
+    }
+
     fn lacks_trial(&self) -> bool {
         self.function.stage() == Some(Stage::NotReady) && self.trial.is_none() && self.wanted() > 0
     }
@@ -204,69 +213,6 @@ impl<'a, 'd> Rollout<'a, 'd> {
             *counts.entry(node).or_default() += 1;
         }
         counts
-    }
-
-    /// Replaces the replicas that their nodes cannot run, if other nodes can. A replica counts as old only for as long
-    /// as it is stuck, so it stays if it starts work before its replacement is ready.
-    ///
-    /// Returns the node of a stuck replica that no other node can take.
-    fn replace_stuck(&mut self, is_called: bool) -> Option<NodeId> {
-        let draft = &*self.draft;
-        let may_move = is_called && matches!(Mobility::of(self.function.target_spec()), Mobility::Free);
-        let stuck = self.fresh.extract_if(.., |(id, replica)| {
-            let is_blocked = || draft.is_blocked(replica.node, *id);
-            let blocks_function = || draft.blocks(replica.node, self.name);
-            if draft.engine(replica.node) == EngineHealth::Down {
-                // If calls wait although nothing is blocked, the container has died with the engine.
-                replica.phase != Phase::Ready || is_blocked() || is_called && !blocks_function()
-            } else {
-                let is_queued = || {
-                    replica.phase == Phase::Starting
-                        && draft.residence(replica.node, *id) == Residence::Waiting
-                };
-                may_move && (is_blocked() || is_queued() && blocks_function())
-            }
-        });
-        let stuck: Replicas<'a> = stuck.collect();
-        let mut stranded_on = None;
-        for (id, replica) in stuck {
-            if self.fresh.len() + self.place.len() < self.wanted() {
-                let occasion = match self.draft.engine(replica.node) {
-                    EngineHealth::Down => Occasion::Called,
-                    EngineHealth::Working | EngineHealth::Late => Occasion::Blocked,
-                };
-                let counts = self.counts();
-                let placed = self.draft.place(self.function, &counts, 1, occasion);
-                if placed.is_empty()
-                    && self.has_replica_with_room()
-                    && self.draft.is_blocked(replica.node, id)
-                {
-                    // Its calls have tried the other replicas, and return to them only if this one goes.
-                    self.drain.insert(id);
-                    continue;
-                }
-                if placed.is_empty() {
-                    stranded_on = Some(replica.node);
-                    self.fresh.push((id, replica));
-                    self.fresh.sort_by_key(|(id, _)| *id);
-                    continue;
-                }
-                self.place.extend(placed);
-            }
-            self.old.push((id, replica));
-        }
-        stranded_on
-    }
-
-    /// Whether one of the function's cached replicas is on a node that could load it now.
-    fn has_replica_with_room(&self) -> bool {
-        self.fresh.iter().any(|(_, replica)| {
-            replica.phase == Phase::Ready
-                && self.draft.state.is_cached(replica)
-                && self.draft.engine(replica.node) == EngineHealth::Working
-                && !self.draft.blocks(replica.node, self.name)
-                && self.function.target_spec().memory_request() <= self.draft.room(replica.node).available()
-        })
     }
 
     /// Places as many job workers as fit. A job can run with fewer workers, so those that do not fit are not reported
@@ -307,9 +253,11 @@ impl<'a, 'd> Rollout<'a, 'd> {
             return;
         }
         let counts = self.counts();
-        let placed = self.draft.place(self.function, &counts, number, occasion);
+        let placed = self
+            .draft
+            .place(self.function, &counts, number, self.essential(), occasion);
         if placed.len() < number {
-            self.refusals = self.draft.refusals(PlacementRequest::of(self.function));
+            self.refusals = self.draft.refusals_of_extra(PlacementRequest::of(self.function));
         }
         self.place.extend(placed);
     }
@@ -334,21 +282,20 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .into_iter()
             .filter_map(|node| Some((node, self.room_on(node)?)));
         let options: Vec<_> = options.collect();
-        let new = Footprint::of(self.draft.state, self.function.target_spec());
-        let request = new.request;
+        let new = self.draft.new_footprint(self.function.target_spec());
         // A node never loads a cached replica into reserved memory.
         let can_overlap = |node: NodeId, memory: Memory| {
             !self.draft.room(node).caches(&new) && self.draft.has_available(node, memory)
         };
         let is_free = |(node, _): &&(NodeId, _)| {
-            can_overlap(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
+            can_overlap(*node, new.charge().saturating_add(self.draft.unmeasured(*node)))
         };
         if let Some((node, _)) = options.iter().find(is_free) {
             self.place.push(self.draft.add(*node, self.function));
             self.refusals.clear();
             return;
         }
-        if options.iter().any(|(node, _)| can_overlap(*node, request.memory)) {
+        if options.iter().any(|(node, _)| can_overlap(*node, new.charge())) {
             // Wait a few seconds, until the memory use of the newest replicas is known.
             self.refusals.clear();
             return;
@@ -393,7 +340,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         old_replicas.sort_by_key(|(id, replica)| (replica.phase == Phase::Ready, Reverse(*id)));
         let mut leaving = Vec::new();
         for (id, replica) in old_replicas {
-            room.remove(&capacity::footprint(state, replica));
+            room.remove(&self.draft.footprint(replica));
             leaving.push(id);
             if room.fits(&new) {
                 return Some(leaving);

@@ -38,6 +38,8 @@ pub(crate) enum Occasion {
 /// The preferences among nodes, most important first. The lowest rank is the best.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    /// Whether the memory that replicas really use leaves no room. Only a function's minimum may go there.
+    overfills: bool,
     is_late: bool,
     delays_call: bool,
     /// Only the node with the old version tests a cached replica before reporting it as ready.
@@ -75,7 +77,7 @@ impl<'r> Ranking<'r> {
         counts: &BTreeMap<NodeId, u32>,
         occasion: Occasion,
     ) -> Self {
-        let footprint = Footprint::of(draft.state, request.spec);
+        let footprint = draft.new_footprint(request.spec);
         let is_absent = |id: NodeId| {
             draft.engine(id) != EngineHealth::Working
                 || draft
@@ -119,7 +121,7 @@ impl<'r> Ranking<'r> {
     fn push(&mut self, draft: &Draft<'_>, node: NodeId, count: u32) {
         let room = draft.room(node);
         let is_cached = room.caches(&self.footprint);
-        let memory = self.footprint.request.memory;
+        let memory = self.footprint.charge();
         let is_busy = memory > room.available();
         let is_late = draft.engine(node) != EngineHealth::Working;
         let is_useless = match self.occasion {
@@ -135,6 +137,7 @@ impl<'r> Ranking<'r> {
         };
         if !is_useless {
             self.nodes.push(Reverse(Rank {
+                overfills: draft.overfills(node, &self.footprint).is_some(),
                 is_late,
                 delays_call: is_busy && self.occasion == Occasion::Called,
                 leaves_predecessor: !is_cached || is_busy || self.predecessor != Some(node),
@@ -144,17 +147,20 @@ impl<'r> Ranking<'r> {
                     .affinity
                     .as_ref()
                     .map(|affinity| affinity.rate(&self.footprint, room)),
-                free: Reverse(room.account().free().saturating_sub(memory)),
-                overload: (memory > room.account().free()).then(|| room.load(memory)),
+                free: Reverse(room.charges().free().saturating_sub(memory)),
+                overload: (memory > room.charges().free()).then(|| room.load(memory)),
                 node,
             }));
         }
     }
 
-    /// Removes nodes until one can take the replica.
-    fn pop(&mut self, draft: &Draft<'_>) -> Option<Rank> {
+    /// Removes nodes until one can take the replica. Measurements cannot refuse an `is_essential` one.
+    fn pop(&mut self, draft: &Draft<'_>, is_essential: bool) -> Option<Rank> {
         loop {
-            let Reverse(rank) = self.nodes.pop()?;
+            let Reverse(rank) = self
+                .nodes
+                .pop()
+                .filter(|rank| is_essential || !rank.0.overfills)?;
             if draft.refusal(rank.node, self.request, &self.footprint).is_none() {
                 self.predecessor = None;
                 return Some(rank);
@@ -175,7 +181,7 @@ impl<'a> Draft<'a> {
         counts: &BTreeMap<NodeId, u32>,
     ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
         self.best_node(request, counts, Occasion::Missing)
-            .ok_or_else(|| self.refusals(request))
+            .ok_or_else(|| self.refusals_of_extra(request))
     }
 
     /// Like [`Self::schedule`], for any occasion.
@@ -185,21 +191,28 @@ impl<'a> Draft<'a> {
         counts: &BTreeMap<NodeId, u32>,
         occasion: Occasion,
     ) -> Option<NodeId> {
-        Some(Ranking::new(self, request, counts, occasion).pop(self)?.node)
+        let is_essential = counts.values().sum::<u32>() < request.spec.scale_min().unwrap_or(1).max(1);
+        Some(
+            Ranking::new(self, request, counts, occasion)
+                .pop(self, is_essential)?
+                .node,
+        )
     }
 
-    /// Adds up to `number` replicas, and ranks the nodes only once.
+    /// Adds up to `number` replicas, and ranks the nodes only once. The first `essential` ones are part of the function's
+    /// minimum.
     pub(crate) fn place(
         &mut self,
         function: &'a Function,
         counts: &BTreeMap<NodeId, u32>,
         number: usize,
+        essential: usize,
         occasion: Occasion,
     ) -> Vec<Placement> {
         let mut ranking = Ranking::new(self, PlacementRequest::of(function), counts, occasion);
         let mut placed = Vec::new();
         while placed.len() < number
-            && let Some(rank) = ranking.pop(self)
+            && let Some(rank) = ranking.pop(self, placed.len() < essential)
         {
             placed.push(self.add(rank.node, function));
             ranking.push(self, rank.node, rank.count + 1);

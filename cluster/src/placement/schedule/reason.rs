@@ -77,6 +77,13 @@ pub enum Reason {
         /// The node's memory for replicas.
         total: Memory,
     },
+    /// The requests fit, but the memory that replicas really use does not.
+    MemoryInUse {
+        /// The charge of one replica.
+        needed: Memory,
+        /// The memory that the charges leave.
+        free: Memory,
+    },
     /// Not enough CPU is left.
     Cpu {
         /// The CPU that one replica requests.
@@ -196,6 +203,12 @@ impl ToMessage for Reason {
                 wanted,
                 free,
                 total
+            ),
+            Self::MemoryInUse { needed, free } => message!(
+                "placement.memory-in-use",
+                "its replicas use more memory than they request ({needed} needed, {free} free)",
+                needed,
+                free
             ),
             Self::Cpu { wanted, free, total } => message!(
                 "placement.not-enough-cpu",

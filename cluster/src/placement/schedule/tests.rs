@@ -269,7 +269,9 @@ fn batch_placement_chooses_the_same_nodes_as_single_placement() {
     let request = PlacementRequest::of(function);
     let mut counts = BTreeMap::from([(pi(2), 2)]);
     let mut draft = Draft::new(&world.state);
-    for Placement { node, .. } in Draft::new(&world.state).place(function, &counts, 1000, Occasion::Missing) {
+    for Placement { node, .. } in
+        Draft::new(&world.state).place(function, &counts, 1000, 0, Occasion::Missing)
+    {
         assert_eq!(draft.schedule(request, &counts), Ok(node));
         draft.add(node, function);
         *counts.entry(node).or_default() += 1;

@@ -17,7 +17,10 @@ use crate::{
     nodes::{Node, NodePhase, autopilot::Progress},
     problems::{Onset, Problem, Survey},
     state::State,
-    views::engine::{self, DOCKER_DOWN},
+    views::{
+        engine::{self, DOCKER_DOWN},
+        memory_use,
+    },
 };
 
 const NO_SPARE: &str = ProblemKind::NoSpareController.as_str();
@@ -294,7 +297,11 @@ pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &
         return Vec::new();
     };
     let mut warnings = vitals.problems.clone();
-    if let Some(warning) = engine::warning(memory, id, node).or_else(|| engine::hung_starts(memory, id)) {
+    let docker = engine::warning(memory, id, node).or_else(|| engine::hung_starts(memory, id));
+    let kills = memory_use::kills(memory, id);
+    // That warning says more than the node's own about its shortage.
+    warnings.retain(|warning| kills.as_ref().is_none_or(|kills| kills.code != warning.code));
+    for warning in [docker, kills].into_iter().flatten() {
         let place = warnings
             .iter()
             .take_while(|other| other.severity > warning.severity)

@@ -1,0 +1,105 @@
+//! Remembers the versions of functions that use more memory than they request.
+//!
+//! The peaks come from the nodes' reports, and are never replicated, so quotas and `apply` cannot depend on them.
+
+use std::collections::BTreeMap;
+
+use api::{FunctionName, Memory, NodeId, ReplicaId, leader::sync::SyncRequest, memory::Peak};
+
+use crate::{
+    functions::Function,
+    state::{State, versions::Release},
+    time::Moment,
+};
+
+/// The recent peak of each version on any node.
+#[derive(Clone, Debug, Default)]
+pub struct Peaks(BTreeMap<FunctionName, Versions>);
+
+#[derive(Clone, Debug, Default)]
+struct Versions {
+    /// The version of the source code that was measured.
+    source: Option<u64>,
+    peaks: BTreeMap<u64, Peak>,
+}
+
+fn source(function: &Function) -> Option<u64> {
+    function.source.as_ref().map(|source| source.version)
+}
+
+impl Peaks {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn has(&self, name: &FunctionName) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Returns the peak of a version, or zero if none above its request is known.
+    pub(crate) fn of(&self, name: &FunctionName, version: u64) -> Memory {
+        let peak = self.0.get(name).and_then(|versions| versions.peaks.get(&version));
+        peak.map(Peak::get).unwrap_or_default()
+    }
+
+    /// Returns the known peaks of the replicas on `node`.
+    pub(crate) fn on_node(&self, state: &State, node: NodeId) -> BTreeMap<ReplicaId, Memory> {
+        let replicas = self.0.keys().flat_map(|name| state.replicas_of(name));
+        let local = replicas.filter(|(_, replica)| replica.node == node);
+        let peaks = local.map(|(id, replica)| (id, self.of(&replica.function, replica.version)));
+        peaks.filter(|(_, peak)| *peak > Memory::ZERO).collect()
+    }
+
+    /// Records the report of the node `from`. `earlier` is the number of calls to each replica in its previous one.
+    pub(crate) fn record(
+        &mut self,
+        state: &State,
+        from: NodeId,
+        request: &SyncRequest,
+        earlier: Option<&BTreeMap<ReplicaId, u64>>,
+        now: Moment,
+    ) {
+        self.forget_outdated(state);
+        // The silence of a node that measures nothing must not lower a peak.
+        let measures = Release::of(&request.facts.version) >= Release::V0_10;
+        let Some(report) = request.memory.as_ref().filter(|_| measures) else {
+            return;
+        };
+        let known = self.on_node(state, from);
+        for id in known.keys().chain(report.peaks.keys()) {
+            let replica = state.replica(*id).filter(|replica| replica.node == from);
+            let Some((replica, function)) =
+                replica.and_then(|replica| Some((replica, state.function(&replica.function)?)))
+            else {
+                continue;
+            };
+            // The node's next orders will bring any new source code.
+            if function.source.is_some() && request.generation != state.generation(from) {
+                continue;
+            }
+            let has_worked =
+                request.vitals.calls.get(id) > earlier.and_then(|calls| calls.get(id)) && earlier.is_some();
+            let versions = self.0.entry(replica.function.clone()).or_default();
+            versions.source = source(function);
+            let used = report.peaks.get(id).copied().unwrap_or_default();
+            versions.peaks.entry(replica.version).or_default().record(
+                used,
+                has_worked,
+                now.since(Moment::default()),
+            );
+        }
+    }
+
+    fn forget_outdated(&mut self, state: &State) {
+        self.0.retain(|name, versions| {
+            let function = state
+                .function(name)
+                .filter(|function| source(function) == versions.source);
+            let exists = |version: u64| function.is_some_and(|function| function.spec_of(version).is_some());
+            versions
+                .peaks
+                .retain(|version, peak| exists(*version) && peak.get() > Memory::ZERO);
+            !versions.peaks.is_empty()
+        });
+    }
+}
