@@ -2,7 +2,7 @@
 
 use api::memory::{MemoryAccount, Residence, Wait, tuning::CONCURRENT_LOADS};
 
-use super::{Class, Entry, Need, ledger::Ledger, overdraw, snapshot::total};
+use super::{Class, Entry, Eviction, Need, ledger::Ledger, overdraw, snapshot::total, update};
 
 /// The answer for one waiting replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,9 @@ pub(super) enum Room<'a> {
     Enough,
     /// It fits if these slow loads, which no call waits for, may be given up too.
     Without(Vec<&'a Entry<'a>>),
-    Lacking,
+    /// It takes the place of its old version.
+    InsteadOf(Eviction),
+    Lacking(Wait),
 }
 
 /// Admits a replica with a reservation. It waits for replicas that are stopping, but not for running work.
@@ -46,6 +48,9 @@ pub(super) fn reserved(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Admission {
 }
 
 pub(super) fn room<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Room<'a> {
+    if let Some(handover) = update::handover(ledger, entry) {
+        return handover.map_or_else(Room::Lacking, Room::InsteadOf);
+    }
     let account = ledger.account;
     let missing = account
         .shortfall(entry.charge)
@@ -66,12 +71,13 @@ pub(super) fn room<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Room<'a> {
     if entry.need == Need::Call && missing <= account.idle.saturating_add(total(&slow, |_| true)) {
         Room::Without(slow)
     } else {
-        Room::Lacking
+        Room::Lacking(Wait::Memory)
     }
 }
 
 fn can_give_up(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
-    entry.is_cached_and(Residence::Loading) && entry.need != Need::Call && ledger.node.is_slow(entry)
+    let is_unawaited = entry.is_cached_and(Residence::Loading) && entry.need != Need::Call;
+    is_unawaited && ledger.node.is_slow(entry) && !update::has_taken_over(ledger.node, entry)
 }
 
 /// Whether there is memory that nothing else has a use for.
@@ -85,7 +91,8 @@ pub(super) fn turn(ledger: &Ledger<'_>, entry: &Entry<'_>, room: &Room<'_>) -> R
     // Replicas that nobody waits for leave half of the turns to calls.
     let turns = CONCURRENT_LOADS / if entry.need == Need::Nothing { 2 } else { 1 };
     match room {
-        Room::Lacking => Err(Wait::Memory),
+        Room::Lacking(wait) => Err(*wait),
+        Room::InsteadOf(_) if ledger.turns < turns => Ok(()),
         _ if must_yield(ledger, entry) => Err(Wait::Share),
         _ if ledger.turns >= turns => Err(Wait::Turn),
         _ => Ok(()),

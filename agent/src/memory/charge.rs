@@ -5,7 +5,7 @@
 
 use api::Memory;
 
-use super::{Class, Need, Snapshot};
+use super::{Class, Need, Snapshot, update};
 
 impl Snapshot<'_> {
     /// Turns a snapshot of requests into one of charges.
@@ -36,6 +36,9 @@ impl Snapshot<'_> {
             .filter(|entry| entry.class != Class::Reserved)
         {
             entry.charge = entry.charge.max(entry.peak.unwrap_or_default().min(cache));
+        }
+        if !self.is_short && withheld == Memory::ZERO {
+            update::share_charges(&mut self);
         }
         self
     }

@@ -27,6 +27,8 @@ pub enum Cause {
     Lend,
     /// Its memory keeps a namespace's last sandbox alive.
     LastSandbox,
+    /// A newer version of its function takes over its memory.
+    Update,
     /// Its next start gets the current runtime.
     Outdated,
 }

@@ -12,6 +12,7 @@
 //! | `admit` | May this replica load? | `Admission` |
 //! | `evict` | Which replica has to go, and why? | [`Eviction`] |
 //! | `overdraw` | How far may it exceed the capacity? | Extra memory, or the nested call to fail |
+//! | `update` | Can the function's other version make the room? | An eviction, or a reason to wait |
 //! | `sandbox` | Where does its sandbox come from? | `Source` |
 //! | `rest` | What happens to idle replicas and the pools? | Freezes, thaws and a [`crate::engine::StartPolicy`] |
 //! | `waits` | What follows for a replica that has to wait? | Its obstacle, and whether it should move |
@@ -37,6 +38,7 @@ mod spares;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod turns;
+mod update;
 mod waits;
 mod wake;
 

@@ -16,7 +16,7 @@ use super::{
     queue::queue,
     rest,
     sandbox::{self, Source},
-    waits, wake,
+    update, waits, wake,
 };
 use crate::engine::StartPolicy;
 
@@ -37,7 +37,7 @@ pub struct Plan {
     pub defer: Vec<ReplicaId>,
     /// The obstacle of each called replica.
     pub obstacles: BTreeMap<ReplicaId, Obstacle>,
-    /// The obstacles that justify a move to another node.
+    /// The obstacles that the leader should do something about, usually by moving the replica.
     pub blocked: BTreeMap<ReplicaId, Obstacle>,
     /// The decisions about sandboxes.
     pub sandboxes: StartPolicy,
@@ -95,6 +95,7 @@ fn evict_while(ledger: &mut Ledger<'_>, rule: impl Fn(&Ledger<'_>) -> Option<Evi
 fn shed(ledger: &mut Ledger<'_>) {
     evict::outdated(ledger.node).for_each(|eviction| ledger.evict(eviction));
     let tolerated = overdraw::tolerated(ledger);
+    evict_while(ledger, |ledger| update::evict_old(ledger, tolerated));
     evict_while(ledger, |ledger| evict::for_room(ledger, Memory::ZERO, tolerated));
     evict_while(ledger, evict::for_shortage);
 }
@@ -143,8 +144,9 @@ fn load_cached<'a>(ledger: &mut Ledger<'a>, entry: &'a Entry<'a>) -> Admission {
             return Admission::Wait(wait);
         }
     };
-    if let Source::Borrow(eviction) = source {
-        ledger.evict(eviction);
+    match (room, source) {
+        (Room::InsteadOf(eviction), _) | (_, Source::Borrow(eviction)) => ledger.evict(eviction),
+        _ => {}
     }
     evict_while(ledger, |ledger| {
         evict::for_room(ledger, entry.charge, Memory::ZERO)
@@ -166,8 +168,8 @@ fn explain(plan: &mut Plan, ledger: &Ledger<'_>, entry: &Entry<'_>, answer: Opti
     plan.waits.insert(entry.replica, wait);
     if entry.is_awaited() {
         plan.obstacles.insert(entry.replica, wait.obstacle());
-        if waits::is_blocked(ledger, entry, wait) {
-            plan.blocked.insert(entry.replica, wait.obstacle());
-        }
+    }
+    if waits::is_blocked(ledger, entry, wait) {
+        plan.blocked.insert(entry.replica, wait.obstacle());
     }
 }

@@ -4,11 +4,13 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use api::{Memory, memory::Residence};
 
-use super::{Class, Entry, Need, Snapshot};
+use super::{Class, Entry, Need, Snapshot, update};
 
 /// A waiting replica's place in the queue. The lowest goes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
+    /// An update goes first if its old version has made room for it.
+    is_heir: Reverse<bool>,
     need: Need,
     /// Nested calls go first, because their callers hold memory in the meantime.
     is_outer: bool,
@@ -34,6 +36,7 @@ pub(super) fn queue<'a>(node: &'a Snapshot<'a>, available: Memory) -> Vec<&'a En
             (0, siblings.filter_map(|other| other.loaded_at).max())
         });
         let turn = Turn {
+            is_heir: Reverse(update::is_heir(node, entry)),
             need: entry.need,
             is_outer: entry.depth == 0,
             round: *round,

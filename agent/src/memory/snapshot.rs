@@ -83,6 +83,12 @@ pub struct Entry<'a> {
     pub depth: u8,
     /// Whether it is waiting for a call of its own.
     pub is_calling: bool,
+    /// Whether it is leaving, or a newer version of its function is desired here.
+    pub is_superseded: bool,
+    /// Whether it has exited or failed to start since it was last healthy.
+    pub has_failed: bool,
+    /// Whether its start is waiting for an image or for files, and so uses no memory yet.
+    pub is_fetching: bool,
     /// Whether it is ready, and no attempt to freeze it has failed.
     pub can_freeze: bool,
     /// Whether it has to be loaded again to get the current runtime, and has no step in progress.

@@ -91,6 +91,9 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         is_popular: false,
         depth: 0,
         is_calling: false,
+        is_superseded: false,
+        has_failed: false,
+        is_fetching: false,
         can_freeze: true,
         is_outdated: false,
     }

@@ -24,9 +24,15 @@ pub(super) fn reason(node: &Snapshot<'_>, entry: &Entry<'_>, answer: Option<Wait
     }
 }
 
-/// Whether the calls of `entry` have waited long enough to justify a move to another node.
+/// Whether `entry` has waited long enough to need the leader's help.
 pub(super) fn is_blocked(ledger: &Ledger<'_>, entry: &Entry<'_>, wait: Wait) -> bool {
     let node = ledger.node;
+    if wait == Wait::Predecessor {
+        return node.is_slow(entry);
+    }
+    if !entry.is_awaited() {
+        return false;
+    }
     if wait.obstacle() != Obstacle::Starts {
         return node.has_lasted(entry, PATIENCE);
     }

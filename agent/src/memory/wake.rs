@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::memory::{
     Residence,
-    tuning::{ENGINE_HUNG, FREEZE_AFTER, IN_USE, MEASURED_AFTER, PATIENCE, SLOW_STEP},
+    tuning::{ENGINE_HUNG, FREEZE_AFTER, HANDOVER, IN_USE, MEASURED_AFTER, PATIENCE, SLOW_STEP},
 };
 
 use super::{Entry, ledger::Ledger, overdraw, rest};
@@ -26,6 +26,14 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
         .iter()
         .filter(|spare| spare.namespace.is_some());
     let expiries = recycled.map(|spare| node.now + IN_USE.saturating_sub(spare.vacant_for));
+    let has_old_version = node
+        .entries
+        .iter()
+        .any(|entry| entry.is_superseded && entry.is_awaited());
+    let handovers = node
+        .entries
+        .iter()
+        .filter_map(|entry| Some(entry.loaded_at.filter(|_| has_old_version)? + HANDOVER));
     let others = [
         // The end of a call does not cause a plan.
         ledger.working.first().map(|_| node.now + FREEZE_AFTER),
@@ -36,6 +44,7 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
     let times = steps
         .chain(freezes)
         .chain(expiries)
+        .chain(handovers)
         .chain(others.into_iter().flatten());
     times.filter(|at| *at > node.now).min()
 }
@@ -44,7 +53,7 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
 fn time_limits(entry: &Entry<'_>, has_queue: bool) -> &'static [Duration] {
     match entry.residence {
         _ if entry.is_awaited() => &[PATIENCE, SLOW_STEP, ENGINE_HUNG],
-        Residence::Loading | Residence::Unloading => &[SLOW_STEP, ENGINE_HUNG],
+        Residence::Waiting | Residence::Loading | Residence::Unloading => &[SLOW_STEP, ENGINE_HUNG],
         Residence::Busy if has_queue => &[PATIENCE],
         _ => &[],
     }

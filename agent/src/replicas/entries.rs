@@ -54,11 +54,13 @@ pub(super) struct Profile {
     is_image: bool,
     /// Whether an older version of the function, here or elsewhere, may go once this replica is ready.
     has_predecessor: bool,
+    /// Whether a newer version of the function is desired here.
+    has_successor: bool,
 }
 
 impl Profile {
-    /// `oldest` is the oldest version of the same function in the orders.
-    pub(super) fn new(desired: &DesiredReplica, oldest: &DesiredReplica) -> Self {
+    /// `oldest` and `newest` are versions of the same function in the orders.
+    pub(super) fn new(desired: &DesiredReplica, (oldest, newest): (u64, u64)) -> Self {
         Self {
             class: match desired.spec.idle_limit(None) {
                 Some(_) => Class::Cached,
@@ -74,7 +76,8 @@ impl Profile {
             request: desired.spec.memory_request(),
             kind: sandbox_kind(desired),
             is_image: desired.source.is_none(),
-            has_predecessor: desired.is_update || oldest.version < desired.version,
+            has_predecessor: desired.is_update || oldest < desired.version,
+            has_successor: newest > desired.version,
         }
     }
 }
@@ -158,6 +161,9 @@ impl TrackedReplica {
             is_popular: self.demand.rating.is_popular,
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
+            is_superseded: profile.has_successor || self.class == Class::Leaving,
+            has_failed: self.history.has_failed(),
+            is_fetching: self.state().progress().is_some_and(|text| !text.is_empty()),
             can_freeze: self.history.is_ready() && !self.cannot_freeze,
             is_outdated: self.awaits_renewal() && self.can_step(now),
         }

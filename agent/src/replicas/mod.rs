@@ -170,16 +170,14 @@ impl Replicas {
                 known,
             });
         }
-        let mut oldest = BTreeMap::new();
-        for desired in replicas.values() {
-            let found = oldest.entry(&desired.spec.name).or_insert(desired);
-            if desired.version < found.version {
-                *found = desired;
-            }
+        let mut versions = BTreeMap::new();
+        for DesiredReplica { spec, version, .. } in replicas.values() {
+            let (oldest, newest) = versions.entry(&spec.name).or_insert((*version, *version));
+            (*oldest, *newest) = (*version.min(oldest), *version.max(newest));
         }
         for (replica, desired) in &replicas {
             self.tracked.entry(*replica).or_default().profile =
-                Profile::new(desired, oldest[&desired.spec.name]);
+                Profile::new(desired, versions[&desired.spec.name]);
         }
         if self.generation() != Some(generation) {
             self.shortages = 0;
@@ -417,7 +415,7 @@ impl Replicas {
             };
             let lacks_memory = matches!(
                 self.plan.waits.get(replica),
-                Some(Wait::Memory | Wait::Share | Wait::Reservation | Wait::Unloads)
+                Some(Wait::Memory | Wait::Share | Wait::Reservation | Wait::Predecessor | Wait::Unloads)
             );
             if phase == Phase::Starting && lacks_memory {
                 reason = message!(

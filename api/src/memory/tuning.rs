@@ -28,6 +28,10 @@ pub const FREEZE_AFTER: Duration = Duration::from_secs(30);
 /// long.
 pub const MEASURED_AFTER: Duration = Duration::from_secs(4);
 
+/// The longest that an old version's calls wait for an update that has its memory. It leaves them almost half of their
+/// time for the old version to load again.
+pub const HANDOVER: Duration = Duration::from_secs(30);
+
 /// Nested calls may exceed a node's capacity by that capacity divided by this number. On a 1 GB Pi, that is three
 /// Python functions, and less than half of the memory that is set aside for the system.
 pub const NESTED_DIVISOR: u64 = 8;

@@ -16,6 +16,10 @@ pub enum Wait {
     Callers,
     /// It has a reservation, but other replicas still hold that memory.
     Reservation,
+    /// It is an update, and the old version's calls hold the memory that it will take over.
+    Predecessor,
+    /// It has given its memory to an update, which will take over its calls.
+    Successor,
     /// The replicas whose memory or sandbox it gets are still unloading.
     Unloads,
     /// A short call in its namespace is about to end, and free a sandbox.
@@ -35,7 +39,7 @@ impl Wait {
     /// Returns the kind of obstacle, which decides how long a call stays.
     pub fn obstacle(self) -> Obstacle {
         match self {
-            Self::Memory | Self::Share => Obstacle::Memory,
+            Self::Memory | Self::Share | Self::Predecessor | Self::Successor => Obstacle::Memory,
             Self::Callers => Obstacle::Callers,
             Self::Engine => Obstacle::Engine,
             Self::Reservation | Self::Unloads | Self::Lender | Self::Turn | Self::Container | Self::Start => {

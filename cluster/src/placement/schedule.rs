@@ -21,7 +21,7 @@ use api::{
         spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
     },
     leader::sync::Phase,
-    memory::{EngineHealth, MemoryReport, Residence},
+    memory::{EngineHealth, MemoryReport, Residence, Wait},
     nodes::facts::EngineKind,
 };
 
@@ -216,6 +216,15 @@ impl<'a> Draft<'a> {
         self.memory
             .get(&node)
             .is_some_and(|report| report.blocked.contains_key(&replica))
+    }
+
+    /// Whether `replica` is an update that has waited in vain for its old version on `node` to be idle.
+    pub(crate) fn awaits_predecessor(&self, node: NodeId, replica: ReplicaId) -> bool {
+        let wait = self
+            .memory
+            .get(&node)
+            .and_then(|report| report.waits.get(&replica));
+        wait == Some(&Wait::Predecessor) && self.is_blocked(node, replica)
     }
 
     /// Whether any replica of the function `name` is blocked on `node`.

@@ -100,6 +100,18 @@ pub(super) fn explain(
             id,
             node
         ),
+        Wait::Predecessor => message!(
+            "status.replica-awaits-predecessor",
+            "Replica {id} is waiting on {node} for the old version to finish its calls, because that Pi has no room for both.",
+            id,
+            node
+        ),
+        Wait::Successor => message!(
+            "status.replica-awaits-successor",
+            "Replica {id} on {node} has given its memory to the new version. Its calls wait until that is ready.",
+            id,
+            node
+        ),
         Wait::Unloads => message!(
             "status.replica-awaits-unloads",
             "Replica {id} is waiting on {node} while idle functions are unloaded to make room for it.",

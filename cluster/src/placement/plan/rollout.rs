@@ -143,6 +143,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         workers: Option<&Workers>,
     ) -> RolloutStep {
         self.relieve(crowded);
+        self.hand_over();
         let stranded_on = self.replace_stuck(is_called);
         if let Some(workers) = workers {
             self.place_workers(workers);

@@ -1,4 +1,4 @@
-//! Takes replicas off the nodes that cannot run them.
+//! Takes replicas off the nodes that cannot run them, or whose memory their successors need.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,10 @@ use api::{
 };
 
 use super::{Replicas, Rollout};
-use crate::{functions::Mobility, placement::schedule::Occasion};
+use crate::{
+    functions::Mobility,
+    placement::{Replica, schedule::Occasion},
+};
 
 impl<'a> Rollout<'a, '_> {
     /// Drains the `crowded` replicas that the function can do without. One that is part of its minimum moves if another
@@ -50,6 +53,24 @@ impl<'a> Rollout<'a, '_> {
         }
     }
 
+    /// Drains an old replica whose steady calls keep the memory from its successor. They then wait for that one.
+    pub(super) fn hand_over(&mut self) {
+        let mut waiting = self
+            .fresh
+            .iter()
+            .filter(|(id, new)| self.draft.awaits_predecessor(new.node, *id));
+        let old = waiting.find_map(|(_, new)| {
+            let is_in_the_way = |(id, old): &(ReplicaId, &Replica)| {
+                old.node == new.node && self.draft.residence(old.node, *id).holds_memory()
+            };
+            self.old.iter().position(is_in_the_way)
+        });
+        if let Some(index) = old.filter(|_| self.draining == 0) {
+            self.draining += 1;
+            self.drain.insert(self.old.remove(index).0);
+        }
+    }
+
     /// Replaces the replicas that their nodes cannot run, if other nodes can. A replica counts as old only for as long
     /// as it is stuck, so it stays if it starts work before its replacement is ready.
     ///
@@ -68,7 +89,9 @@ impl<'a> Rollout<'a, '_> {
                     replica.phase == Phase::Starting
                         && draft.residence(replica.node, *id) == Residence::Waiting
                 };
-                may_move && (is_blocked() || is_queued() && blocks_function())
+                may_move
+                    && !draft.awaits_predecessor(replica.node, *id)
+                    && (is_blocked() || is_queued() && blocks_function())
             }
         });
         let stuck: Replicas<'a> = stuck.collect();
