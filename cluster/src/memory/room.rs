@@ -185,6 +185,13 @@ impl<'a> Room<'a> {
         )
     }
 
+    /// Returns the part of the cache that the charges of `replica` and of its function's other replicas leave.
+    pub(crate) fn beside(&self, replica: &Footprint<'_>) -> Memory {
+        let siblings = self.functions.get(replica.name).copied().unwrap_or_default();
+        let own = [siblings.request.memory, siblings.overuse.memory, replica.charge()];
+        self.charges().cache().saturating_sub(own.into_iter().sum())
+    }
+
     /// Returns the memory that a replica can have without waiting for running work.
     pub(crate) fn available(&self) -> Memory {
         self.charges().cache().saturating_sub(self.busy)

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionSpec, Memory, NodeId};
+use api::{FunctionSpec, Memory, NodeId, memory::Residence};
 
 use super::{Draft, PlacementRequest, Reason};
 use crate::{
@@ -66,6 +66,28 @@ impl<'a> Draft<'a> {
             needed: replica.charge(),
             free: replica.charge().saturating_sub(missing),
         })
+    }
+
+    /// Whether one more cached `replica` on `node` would unload an image that is in use. Images are slow to load again, so
+    /// their calls would pile up and scale them out in turn.
+    pub(super) fn displaces_image(&self, node: NodeId, replica: &Footprint<'_>) -> bool {
+        let room = self.room(node);
+        let residences = self
+            .memory
+            .get(&node)
+            .into_iter()
+            .flat_map(|report| &report.residences);
+        let in_use = residences
+            .filter(|(_, residence)| **residence != Residence::Frozen)
+            .filter_map(|(id, _)| {
+                let other = self
+                    .state
+                    .replica(*id)
+                    .filter(|other| other.function != *replica.name)?;
+                let (footprint, function) = (self.footprint(other), self.state.function(&other.function)?);
+                (room.caches(&footprint) && function.source.is_none()).then(|| footprint.charge())
+            });
+        room.caches(replica) && in_use.sum::<Memory>() > room.beside(replica)
     }
 
     /// Like [`Self::refusals`], for a replica beyond its function's minimum.

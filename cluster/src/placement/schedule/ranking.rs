@@ -44,6 +44,8 @@ struct Rank {
     delays_call: bool,
     /// Only the node with the old version tests a cached replica before reporting it as ready.
     leaves_predecessor: bool,
+    /// Whether a further replica would unload an image that is in use.
+    displaces_image: bool,
     /// The number of the function's replicas on the node.
     count: u32,
     /// Whether a reservation would overcommit the node until running work ends.
@@ -61,6 +63,7 @@ struct Ranking<'r> {
     request: PlacementRequest<'r>,
     footprint: Footprint<'r>,
     occasion: Occasion,
+    has_replica: bool,
     predecessor: Option<NodeId>,
     /// Whether the function has a replica on a node that may still be starting. It then joins no queue elsewhere,
     /// or the first Pi to start after a power cut would have to create every container.
@@ -92,6 +95,7 @@ impl<'r> Ranking<'r> {
             request,
             footprint,
             occasion,
+            has_replica: counts.values().any(|count| *count > 0),
             predecessor: None,
             may_return,
             affinity: None,
@@ -141,6 +145,7 @@ impl<'r> Ranking<'r> {
                 is_late,
                 delays_call: is_busy && self.occasion == Occasion::Called,
                 leaves_predecessor: !is_cached || is_busy || self.predecessor != Some(node),
+                displaces_image: self.has_replica && draft.displaces_image(node, &self.footprint),
                 count,
                 overcommits: is_busy && !is_cached,
                 affinity: self
@@ -169,8 +174,13 @@ impl<'r> Ranking<'r> {
     }
 }
 
+/// Whether one more replica than `counts` is part of the function's minimum.
+fn is_essential(request: PlacementRequest<'_>, counts: &BTreeMap<NodeId, u32>) -> bool {
+    counts.values().sum::<u32>() < request.spec.scale_min().unwrap_or(1).max(1)
+}
+
 impl<'a> Draft<'a> {
-    /// Chooses the node for one more replica. `counts` is the number of the function's replicas on each node. Ties go
+    /// Chooses the node on which to scale a function out. `counts` is the number of the function's replicas on each node. Ties go
     /// to the lowest id, so the result is deterministic.
     ///
     /// # Errors
@@ -180,21 +190,23 @@ impl<'a> Draft<'a> {
         request: PlacementRequest<'_>,
         counts: &BTreeMap<NodeId, u32>,
     ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
-        self.best_node(request, counts, Occasion::Missing)
+        let best =
+            Ranking::new(self, request, counts, Occasion::Missing).pop(self, is_essential(request, counts));
+        best.filter(|rank| !rank.displaces_image)
+            .map(|rank| rank.node)
             .ok_or_else(|| self.refusals_of_extra(request))
     }
 
-    /// Like [`Self::schedule`], for any occasion.
+    /// Chooses the node for one more replica.
     pub(crate) fn best_node(
         &self,
         request: PlacementRequest<'_>,
         counts: &BTreeMap<NodeId, u32>,
         occasion: Occasion,
     ) -> Option<NodeId> {
-        let is_essential = counts.values().sum::<u32>() < request.spec.scale_min().unwrap_or(1).max(1);
         Some(
             Ranking::new(self, request, counts, occasion)
-                .pop(self, is_essential)?
+                .pop(self, is_essential(request, counts))?
                 .node,
         )
     }
