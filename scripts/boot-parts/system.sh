@@ -62,14 +62,19 @@ SH
   on one "tar -c -C /boot/firmware/$slot ${small_boot_files[*]}" | tar -x -C "$work/system/boot"
 }
 
-# upload_small_system: packs $work/system as a newer system, and starts the update.
-upload_small_system() {
+# pack_small_system: packs $work/system as a newer system, in $work/small.update.
+pack_small_system() {
   local version
   version=$(next_system)
   # shellcheck source=scripts/pack-update.sh
   . "$here/pack-update.sh"
   BRAMBLE_SIGNING_KEY=$work/update.pem pack_update "$work/system" "bramble-system-update 1 $version arm64" 1 \
     "$work/small.update" root.squashfs "${small_boot_files[@]/#/boot/}"
+}
+
+# upload_small_system: starts an update to the system in $work/system.
+upload_small_system() {
+  pack_small_system
   upload_update "$work/small.update"
 }
 
