@@ -54,7 +54,7 @@ pub(super) fn warning(memory: &LeaderMemory, id: NodeId, node: &Node) -> Option<
     );
     let fix = message!(
         "nodes.docker-down-fix",
-        "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again. If Docker still does not start, its records may be damaged. A card with the system of 0.10 or later repairs them by itself; on any other, download a backup and use Replace this Pi. With the Debian package, `journalctl -u docker` shows the cause."
+        "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again. If Docker still does not start, its records may be damaged. A card with the system of 0.10 or later repairs them automatically; on any other, download a backup and use Replace this Pi. With the Debian package, `journalctl -u docker` shows the cause."
     );
     Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
 }

@@ -117,7 +117,7 @@ impl Selection {
         complete.map(|app| app.name.clone()).collect()
     }
 
-    /// Whether the backup goes on if an app cannot be read. A node before 0.8 could not be told.
+    /// Whether the backup may leave out an app that cannot be read. A node before 0.8 has no way to learn of the gap.
     fn accepts_gaps(&self) -> bool {
         self.footer.is_some() || self.download.is_some()
     }

@@ -1,4 +1,4 @@
-//! What the leader does with a copy that lacks unreadable files.
+//! Tests the leader's handling of a copy that lacks unreadable files.
 
 use api::{
     Generation,
