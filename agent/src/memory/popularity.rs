@@ -1,8 +1,10 @@
 //! Decides which replicas are called so often that they would stay loaded in a container of their own.
 //!
 //! The working set is the most recently used replicas that fit in the cache together. A replica is popular once it has
-//! had enough calls without dropping out. Two are enough on a nearly empty node, or if the same replicas keep being
-//! called. It takes more while many come and go, because some have several calls by chance.
+//! had enough calls without dropping out or pausing. Two are enough on a nearly empty node, or if the same replicas keep
+//! being called. It takes more while many come and go, because some have several calls by chance.
+//!
+//! A function that runs once a minute is therefore never popular. Sixty of them would wait for sixty containers.
 
 use std::time::Duration;
 
@@ -16,8 +18,18 @@ use gateway::Activity;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rating {
     pub(crate) is_popular: bool,
-    /// The number of calls that began before the replica last dropped out of the working set.
+    /// The number of calls before the replica last paused or dropped out of the working set.
     forgotten_calls: u64,
+}
+
+impl Rating {
+    /// Starts counting again after this many calls.
+    fn after(forgotten_calls: u64) -> Self {
+        Self {
+            is_popular: false,
+            forgotten_calls,
+        }
+    }
 }
 
 /// A cached replica that has had a call.
@@ -45,12 +57,15 @@ pub(crate) fn rate(mut called: Vec<Called>, cache: Memory, now: Duration) -> Vec
         |Called {
              replica,
              request,
+             is_busy,
+             used_at,
              activity,
              mut rating,
-             ..
          }| {
             if newer > cache {
-                (rating.forgotten_calls, rating.is_popular) = (activity.started, false);
+                rating = Rating::after(activity.started);
+            } else if used_at.is_some_and(|at| now >= at + IN_USE) && !is_busy {
+                rating = Rating::after(activity.ended().max(rating.forgotten_calls));
             }
             newer = newer.saturating_sub(request);
             // Calls that pile up during a load count as one.
