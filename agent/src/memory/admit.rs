@@ -57,9 +57,12 @@ pub(super) fn room<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Room<'a> {
         .saturating_sub(overdraw::allowance(ledger, entry));
     let fits = match entry.need {
         Need::Nothing => has_spare_room(ledger, entry),
-        // Replicas that never get ready must not keep unloading each other.
+        // Further attempts must not keep unloading each other, or the replicas for which the last one was given up.
         Need::Trial if entry.loaded_at.is_some() => {
-            missing <= total(&ledger.idle, |other| other.need != Need::Trial)
+            missing
+                <= total(&ledger.idle, |other| {
+                    other.need != Need::Trial && ledger.node.is_out_of_use(other)
+                })
         }
         Need::Trial | Need::Call => missing <= account.idle,
     };
@@ -77,7 +80,7 @@ pub(super) fn room<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Room<'a> {
 
 fn can_give_up(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
     let is_unawaited = entry.is_cached_and(Residence::Loading) && entry.need != Need::Call;
-    is_unawaited && ledger.node.is_slow(entry) && !update::has_taken_over(ledger.node, entry)
+    is_unawaited && ledger.node.is_slow(entry) && !update::is_under_way(ledger.node, entry)
 }
 
 /// Whether there is memory that nothing else has a use for.

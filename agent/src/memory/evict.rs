@@ -78,7 +78,7 @@ pub(super) fn for_last_sandboxes(ledger: &Ledger<'_>, essential: Memory) -> Opti
     let stale = ledger
         .idle
         .iter()
-        .find(|entry| node.can_lend(entry) && node.is_stale(entry))?;
+        .find(|entry| node.can_lend(entry) && node.is_out_of_use(entry))?;
     Some(Cause::LastSandbox.of(stale))
 }
 

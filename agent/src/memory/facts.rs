@@ -81,9 +81,9 @@ impl Snapshot<'_> {
         !entry.is_popular || entry.used_at.is_none_or(|at| self.now >= at + IN_USE)
     }
 
-    /// Whether `entry` is out of use.
-    pub(super) fn is_stale(&self, entry: &Entry<'_>) -> bool {
-        !entry.is_popular && entry.last_active().is_none_or(|at| self.now >= at + IN_USE)
+    /// Whether `entry` has had neither a call nor a load for a while.
+    pub(super) fn is_out_of_use(&self, entry: &Entry<'_>) -> bool {
+        entry.last_active().is_none_or(|at| self.now >= at + IN_USE)
     }
 
     /// Whether `entry` has a sandbox that can be recycled.

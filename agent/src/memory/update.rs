@@ -94,9 +94,9 @@ pub(super) fn is_heir(node: &Snapshot<'_>, entry: &Entry<'_>) -> bool {
         && predecessors(node, entry).any(|old| has_left(old) && old.since >= entry.since)
 }
 
-/// Whether `entry` is starting in the place of its old version, and so must not be given up.
-pub(super) fn has_taken_over(node: &Snapshot<'_>, entry: &Entry<'_>) -> bool {
-    !entry.is_fetching && predecessors(node, entry).any(|old| !old.residence.holds_memory())
+/// Whether `entry` is an update that has its image. If calls could cancel its start, it might never finish.
+pub(super) fn is_under_way(node: &Snapshot<'_>, entry: &Entry<'_>) -> bool {
+    !entry.is_fetching && predecessors(node, entry).next().is_some()
 }
 
 /// Chooses an old replica if the node exceeds its capacity by more than `allowance`, as it does once two versions no

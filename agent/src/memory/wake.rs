@@ -20,6 +20,10 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
         limits.map(|limit| entry.since + *limit)
     });
     let freezes = ledger.idle.iter().filter_map(|entry| rest::freeze_time(entry));
+    let disuse = ledger
+        .idle
+        .iter()
+        .filter_map(|entry| Some(entry.last_active().filter(|_| has_queue)? + IN_USE));
     let recycled = node
         .sandboxes
         .vacant
@@ -43,6 +47,7 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
     ];
     let times = steps
         .chain(freezes)
+        .chain(disuse)
         .chain(expiries)
         .chain(handovers)
         .chain(others.into_iter().flatten());
