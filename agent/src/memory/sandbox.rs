@@ -4,7 +4,7 @@ use api::{
     ReplicaId,
     memory::{
         Residence, Wait,
-        tuning::{CONCURRENT_LOADS, PATIENCE},
+        tuning::{CONCURRENT_LOADS, PATIENCE, SETTLE},
     },
 };
 
@@ -51,7 +51,8 @@ pub(super) fn find(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Source {
     if entry.need != Need::Call || entry.kind.is_none() {
         return otherwise;
     }
-    match idle_lender(ledger, entry) {
+    let reluctant = || paused_lender(ledger, entry).filter(|_| !has_unused && !entry.is_popular);
+    match idle_lender(ledger, entry).or_else(reluctant) {
         None if !has_unused && must_queue(ledger, entry) => Source::AwaitEngine,
         _ if !should_borrow(ledger, entry) => otherwise,
         Some(lender) => Source::Borrow(Cause::Lend.of(lender)),
@@ -84,6 +85,17 @@ pub(super) fn idle_lender<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Option<
     others.find(|other| node.can_lend_to(other, entry) && node.is_rarely_used(other))
 }
 
+/// Finds a popular replica that has paused. It can take its sandbox back sooner than Docker could create another.
+fn paused_lender<'a>(ledger: &Ledger<'a>, entry: &Entry<'_>) -> Option<&'a Entry<'a>> {
+    let node = ledger.node;
+    let has_paused = |other: &Entry<'_>| other.last_active().is_none_or(|at| node.now >= at + SETTLE);
+    ledger
+        .idle
+        .iter()
+        .copied()
+        .find(|other| node.can_lend_to(other, entry) && has_paused(other))
+}
+
 /// Whether a container for `entry` would be one too many. Namespaces that already have a sandbox get more one at a time,
 /// so that a slow node does not slow itself down. Nested calls never queue.
 fn must_queue(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
@@ -95,18 +107,13 @@ fn must_queue(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
     entry.depth == 0 && (creating.len() >= CONCURRENT_LOADS || is_second_extra())
 }
 
-/// Whether `entry` should take over the sandbox of another replica in its namespace. A popular replica gets its own once
-/// Docker is free, or the two would keep displacing each other.
+/// Whether `entry` should take over the sandbox of another replica in its namespace, rather than an unused one. A popular
+/// replica stays loaded, so an unused one is worth more to it.
 fn should_borrow(ledger: &Ledger<'_>, entry: &Entry<'_>) -> bool {
     let spares = &ledger.spares;
     let has_unused = spares.find(entry, None).is_some() && !spares.is_held_back(entry);
-    match (entry.is_popular, has_unused) {
-        _ if ledger.node.is_short => true,
-        (true, true) => false,
-        (true, false) => !spares.creating.is_empty(),
-        (false, true) => entry.charge > ledger.account.free(),
-        (false, false) => true,
-    }
+    let deserves_it = entry.is_popular || entry.charge <= ledger.account.free();
+    ledger.node.is_short || !(has_unused && deserves_it)
 }
 
 /// Whether most of the work of possible lenders has only just begun, so that its calls are probably short. The length

@@ -208,15 +208,18 @@ fn namespaces_take_turns() {
 }
 
 #[test]
-fn popular_replica_neither_borrows_nor_lends_a_sandbox() {
-    let sandboxes = stock(&[1], 0);
+fn popular_replica_lends_its_sandbox_only_in_a_pause_and_to_spare_a_container() {
+    let (none_unused, one_unused) = (stock(&[1], 0), stock(&[1], 1));
     let mut node = node(vec![python(1, "anna", Idle), python(2, "anna", Waiting)]);
-    node.sandboxes = &sandboxes;
+    node.entries[0].is_popular = true;
+    node.sandboxes = &none_unused;
     assert_eq!(unloads(&node), [ReplicaId(1)]);
 
-    for popular in 0..2 {
-        let mut node = node.clone();
-        node.entries[popular].is_popular = true;
+    let mut others = [node.clone(), node.clone(), node];
+    others[0].sandboxes = &one_unused;
+    others[1].entries[0].used_at = Some(NOW);
+    others[2].entries[1].is_popular = true;
+    for node in others {
         assert_eq!(unloads(&node), []);
         assert_eq!(plan(&node).load, [ReplicaId(2)]);
     }
