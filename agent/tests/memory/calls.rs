@@ -13,7 +13,7 @@ use gateway::{
 
 use crate::{
     leader::LATENCY,
-    script::{Ms, Style, TIME_LIMIT, Work},
+    script::{Act, Ms, Style, TIME_LIMIT, Work},
     world::{Event, World, millis},
 };
 
@@ -244,6 +244,7 @@ impl World {
                 target.pi == call.gateway && self.pis[target.pi].addresses[&target.replica].is_some();
             (
                 call.tried.contains(&target.replica),
+                self.pis[call.gateway].avoided.contains(&self.pis[target.pi].id),
                 load(target.replica),
                 !is_loaded_here,
             )
@@ -324,6 +325,13 @@ impl World {
             target.replica, target.pi
         ));
         self.check_delivery(id, target);
+        if let Some(container) = self.pis[target.pi].engine.containers.get_mut(&target.replica) {
+            container.has_worked = true;
+            let function = &self.script.functions[container.function];
+            if function.used_mib > function.mib {
+                self.count("overuse");
+            }
+        }
         self.call(id).stage = Stage::Computing;
         self.call(id).since = self.now;
         self.after(self.calls[&id].work.ms, Event::Computed(id));
@@ -373,6 +381,9 @@ impl World {
             return;
         };
         self.trace(format_args!("call {id} ends"));
+        if matches!(call.work.style, Style::Loop(until) if self.now < until) {
+            self.after(1, Event::Act(Act::Call(call.work.clone())));
+        }
         match call.target {
             Some(target) if call.is_waiting() => self.wake(target.pi),
             Some(target) if call.is_counted => self.release(target),
@@ -427,12 +438,13 @@ impl World {
         }
     }
 
-    pub(crate) fn kill_handlers(&mut self, pi: usize) {
+    pub(crate) fn kill_handlers(&mut self, is_hit: impl Fn(&Call) -> bool) {
         let killed = self
             .calls
             .iter()
-            .filter(|(_, call)| call.is_on(pi) && !call.is_waiting());
+            .filter(|(_, call)| is_hit(call) && !call.is_waiting());
         for id in killed.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.count("killed call");
             self.end(id);
         }
     }

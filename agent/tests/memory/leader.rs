@@ -220,13 +220,9 @@ impl World {
 
     fn request(&self, index: usize) -> SyncRequest {
         let pi = &self.pis[index];
-        let containers = pi.engine.containers.values();
-        let used: u32 = containers
-            .map(|container| self.script.functions[container.function].used_mib)
-            .sum();
         SyncRequest {
             vitals: NodeVitals {
-                memory_available: Memory::from_mib(pi.capacity_mib.saturating_sub(pi.app_mib + used)),
+                memory_available: self.available(index),
                 calls: pi
                     .usage
                     .iter()
@@ -277,6 +273,7 @@ impl World {
             pi.routes.apply(changes);
         }
         pi.urgent.clone_from(&orders.urgent);
+        pi.avoided = orders.avoid;
         let mut has_changed = pi.replicas.advise(Advice {
             urgent: orders.urgent,
             pools: orders.pools,

@@ -8,6 +8,7 @@
 mod calls;
 mod engine;
 mod jobs;
+mod kernel;
 mod leader;
 mod oracle;
 mod pi;
@@ -24,22 +25,26 @@ use world::World;
 const SEEDS: u64 = 32;
 
 /// The events without which the histories would prove little.
-const EXPECTED: [&str; 18] = [
+const EXPECTED: [&str; 22] = [
     "abandoned handler",
     "app",
     "console",
+    "crawling engine",
     "dead engine",
     "freeze",
     "hung engine",
+    "intruder",
     "job item",
     "moved call",
     "nested call",
     "overdraft",
+    "overuse",
     "recycled sandbox",
     "redeployment",
     "reserved start",
     "slow engine",
     "steady call",
+    "stuck engine",
     "thaw",
     "unload",
     "unused sandbox",

@@ -2,6 +2,9 @@
 //!
 //! docs/internals/simulation.md gives the reason for each exemption.
 
+mod engines;
+mod peaks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent::engine::Step;
@@ -50,6 +53,14 @@ pub(crate) struct Oracle {
     last_failure: Option<(Ms, Option<Target>)>,
     /// How often each namespace has loaded a replica ahead of a waiting call.
     overtakes: BTreeMap<CallId, BTreeMap<&'static str, u32>>,
+    /// When each version of a function was first measured at its full size.
+    pub(crate) measured_at: BTreeMap<(usize, u64), Ms>,
+    /// When each Pi's current series of kills began, and when the last one was.
+    kills: BTreeMap<usize, (Ms, Ms)>,
+    /// When each Pi's engine was last unable to start containers.
+    broken_at: BTreeMap<usize, Ms>,
+    /// When a reservation last returned its memory to a cache.
+    released_at: Option<Ms>,
 }
 
 impl World {
@@ -78,6 +89,24 @@ impl World {
         pi.capacity_mib.saturating_sub(pi.app_mib + reserved)
     }
 
+    /// Returns the least that the cache of `pi` can be once its reservations have been measured.
+    fn sure_cache_mib(&self, pi: usize) -> u32 {
+        let placed = self.leader.state.replicas_on(self.pis[pi].id);
+        let functions = placed.map(|(_, replica)| &self.script.functions[index_of(&replica.function)]);
+        let reserved = functions.filter(|function| function.reserved > 0);
+        let overuse: u32 = reserved
+            .map(|function| function.charge_mib() - function.mib)
+            .sum();
+        let kills = self
+            .leader
+            .memory
+            .reports
+            .memory(self.pis[pi].id)
+            .and_then(|report| report.kills);
+        let withheld = u32::try_from(kills.unwrap_or_default().withheld.bytes().div_ceil(1 << 20)).unwrap();
+        self.cache_mib(pi).saturating_sub(overuse + withheld)
+    }
+
     /// Returns the containers on `pi` that have no reservation.
     fn cached(&self, pi: usize) -> impl Iterator<Item = (ReplicaId, &Function)> {
         let containers = self.pis[pi].engine.containers.iter();
@@ -94,10 +123,13 @@ impl World {
     }
 
     fn loaded_mib(&self, pi: usize) -> u32 {
-        self.cached(pi).map(|(_, function)| function.mib).sum()
+        let unshared = self
+            .cached(pi)
+            .filter(|(replica, _)| !self.shares_charge(pi, *replica));
+        unshared.map(|(_, function)| function.mib).sum()
     }
 
-    fn busy_mib(&self, pi: usize) -> u32 {
+    fn busy_mib(&self, pi: usize, size: fn(&Function) -> u32) -> u32 {
         let may_run = |call: &Call| call.left_at.is_none_or(|at| self.now <= at + TIME_LIMIT);
         let busy = self.cached(pi).filter(|(replica, _)| {
             self.pis[pi].engine.life(*replica) == Some(Life::Starting)
@@ -106,7 +138,7 @@ impl World {
                     .values()
                     .any(|call| call.is_at(*replica) && may_run(call))
         });
-        busy.map(|(_, function)| function.mib).sum()
+        busy.map(|(_, function)| size(function)).sum()
     }
 
     /// Returns the MiB by which nested calls may always exceed the capacity of `pi`.
@@ -130,29 +162,33 @@ impl World {
             .calls
             .values()
             .filter(|other| other.is_waiting() && other.is_on(pi));
-        let cache = self.cache_mib(pi);
+        let cache = self.sure_cache_mib(pi);
         // Memory may be saved up for a larger replica, if its call is nested or belongs to another namespace.
         let saved = rivals
             .filter(|other| other.parent.is_some() || self.function(other).namespace != function.namespace)
-            .map(|other| self.function(other).mib)
-            .filter(|mib| (function.mib + 1..=cache).contains(mib))
+            .map(|other| self.function(other).charge_mib())
+            .filter(|mib| (function.charge_mib() + 1..=cache).contains(mib))
             .max();
         let is_eligible = self.pis[pi].engine.works() && (call.work.style != Style::Item || call.is_on(pi));
         let is_loaded = call
             .target
             .is_some_and(|target| self.pis[pi].engine.life(target.replica).is_some());
         // Every nested call may use half of the allowance. The rest is kept for deeper calls and other namespaces.
-        let needed = if call.parent.is_some() && call.is_on(pi) && function.mib <= cache {
-            (self.busy_mib(pi) + function.mib).saturating_sub(self.allowance_mib(pi) / 2)
+        let needed = if call.parent.is_some() && call.is_on(pi) && function.charge_mib() <= cache {
+            (self.busy_mib(pi, Function::charge_mib) + function.charge_mib())
+                .saturating_sub(self.allowance_mib(pi) / 2)
         } else {
-            self.busy_mib(pi) + saved.unwrap_or(0) + function.mib
+            self.busy_mib(pi, Function::charge_mib) + saved.unwrap_or(0) + function.charge_mib()
         };
-        is_eligible && (is_loaded || needed <= cache)
+        // On a crawling Pi, the calls that are already there may take seconds to get the memory that looks idle.
+        let is_promised = self.pis[pi].engine.condition == Condition::Crawling && self.is_changing(pi);
+        is_eligible && !is_promised && (is_loaded || needed <= cache)
     }
 
     pub(crate) fn check_tick(&mut self) {
         self.check_waiting_calls();
         self.check_deadlock();
+        (0..self.pis.len()).for_each(|pi| self.check_engine(pi));
         if self.now < self.changed_at + 2 * TIME_LIMIT && self.now.is_multiple_of(4 * TICK) {
             (0..self.pis.len()).for_each(|pi| self.check_excess(pi, 4 * TICK));
         }
@@ -185,7 +221,7 @@ impl World {
                             .replicas_of(&self.leader.names[other.work.function])
                     })
                     .map(|(_, replica)| self.pi_of(replica.node));
-                let delay = if hosts.any(|pi| self.is_changing(pi)) {
+                let delay = if hosts.any(|pi| self.is_changing(pi) || self.is_secretly_stuck(pi)) {
                     0
                 } else {
                     TICK
@@ -228,9 +264,9 @@ impl World {
             let outer = self
                 .cached(pi)
                 .filter(|(replica, _)| self.handlers(*replica).any(|call| call.parent.is_none()));
-            let cache = self.cache_mib(pi);
+            let cache = self.sure_cache_mib(pi);
             let held = outer
-                .map(|(_, function)| function.mib)
+                .map(|(_, function)| function.charge_mib())
                 .sum::<u32>()
                 .saturating_sub(cache);
             longest <= Some(self.allowance_mib(pi).saturating_sub(held).min(cache))
@@ -279,7 +315,10 @@ impl World {
             && has_time
             && call.work.style != Style::Item
             && self.are_chains_small()
-            && self.pis.iter().all(|pi| pi.engine.works())
+            && self
+                .pis
+                .iter()
+                .all(|pi| pi.engine.works() && self.now >= pi.condition_since + TICK)
         {
             self.fail("a nested call is given up although it fits", self.describe(id));
         } else if call.parent.is_none() && self.now < call.deadline {
@@ -300,7 +339,7 @@ impl World {
     fn check_excess(&mut self, pi: usize, elapsed: Ms) {
         let loaded = self.loaded_mib(pi);
         let is_overfull = loaded > self.cache_mib(pi)
-            && loaded > self.busy_mib(pi)
+            && loaded > self.busy_mib(pi, |function| function.mib)
             && self.pis[pi].engine.works()
             && !self.is_changing(pi)
             && !self
@@ -323,9 +362,17 @@ impl World {
                 self.oracle.multiplied.insert(index_of(name));
             }
         }
-        let Action::Placement(PlacementAction::Assign { place, .. }) = action else {
+        let Action::Placement(PlacementAction::Assign { place, drain, .. }) = action else {
             return;
         };
+        let state = &self.leader.state;
+        if drain
+            .iter()
+            .filter_map(|id| state.replica(*id))
+            .any(|replica| !state.is_cached(replica))
+        {
+            self.oracle.released_at = Some(self.now);
+        }
         for placement in place {
             let pi = &self.pis[self.pi_of(placement.node)];
             let limit = if pi.engine.condition == Condition::Dead {
@@ -333,7 +380,7 @@ impl World {
             } else {
                 HUNG_NOTICED
             };
-            if !pi.engine.works() && self.now > pi.condition_since + limit {
+            if !pi.engine.responds() && self.now > pi.condition_since + limit {
                 let details = format!("{} on {}", placement.function, pi.facts.name);
                 self.fail("a Pi without a working engine gets new work", details);
             }
@@ -346,6 +393,7 @@ impl World {
         let engine = &self.pis[pi].engine;
         let is_graceful = match step {
             Step::Start { desired, .. } => {
+                self.check_charges(pi, replica, desired);
                 return self.check_start(pi, replica, index_of(&desired.spec.name));
             }
             Step::Thaw { .. } => return,
@@ -383,12 +431,20 @@ impl World {
 
         let cache = self.cache_mib(pi);
         let loaded = self.loaded_mib(pi) + function.mib;
-        let used = self.cached(pi).map(|(_, other)| other.used_mib).sum::<u32>() + function.mib;
+        let used = self
+            .cached(pi)
+            .map(|(_, other)| other.used_mib.min(other.mib))
+            .sum::<u32>()
+            + function.mib;
         let placed = self.leader.state.replicas_of(&self.leader.names[index]);
         let versions: BTreeSet<_> = placed.map(|(_, replica)| replica.version).collect();
-        let is_tight_update = versions.len() > 1 && 2 * function.mib > cache;
+        let is_tight_update = versions.len() > 1 && 2 * function.charge_mib() > self.sure_cache_mib(pi);
+        let has_host = self
+            .cached(pi)
+            .any(|(other, _)| self.could_share(pi, other, index, replica));
         if loaded <= cache
             || is_tight_update
+            || has_host
             || self.pis[pi].replicas.generation() != self.leader.state.generation(self.pis[pi].id)
         {
             return;
@@ -410,7 +466,14 @@ impl World {
             .map(|(_, replica)| index_of(&replica.function));
         let steady = placed.filter(|index| self.script.steady.contains(index));
         !self.oracle.multiplied.contains(&function)
-            && steady.map(|index| self.script.functions[index].mib).sum::<u32>() <= self.cache_mib(pi)
+            && self
+                .oracle
+                .released_at
+                .is_none_or(|at| self.now > at + TIME_LIMIT)
+            && steady
+                .map(|index| self.script.functions[index].charge_mib())
+                .sum::<u32>()
+                <= self.sure_cache_mib(pi)
     }
 
     /// Checks that loading `function` does not keep an earlier call or another namespace from memory that would suffice.
@@ -436,7 +499,7 @@ impl World {
                 .max(engine.stopped_at.get(&awaited).copied().unwrap_or(0));
             if other.namespace == function.namespace && called_at.is_some_and(|at| at <= queued_at) {
                 self.oracle.overtakes.remove(id);
-            } else if other.mib <= function.mib && !is_loading {
+            } else if other.charge_mib() <= function.mib && !is_loading {
                 let times = self
                     .oracle
                     .overtakes

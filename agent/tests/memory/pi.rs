@@ -12,7 +12,7 @@ use api::{
     leader::sync::{Phase, Routes, SyncRequest},
     memory::{
         EngineHealth,
-        tuning::{BUSY_CHECK, ENGINE_LATE},
+        tuning::{BUSY_CHECK, ENGINE_LATE, PEAK_CHECK},
     },
     nodes::facts::memory_for_replicas,
 };
@@ -21,12 +21,9 @@ use crate::{
     calls::Usage,
     engine::{CREATE, Engine, Life},
     leader::LATENCY,
-    script::{Condition, Ms, PI_ZERO},
+    script::{Condition, Ms, PI_4, PI_ZERO},
     world::{Event, Slot, TICK, World, millis},
 };
-
-/// The time from a program's start until it responds.
-const BOOT: Ms = 50;
 
 /// The time between routine measurements of memory.
 const MEASUREMENT_INTERVAL: Ms = 3000;
@@ -36,6 +33,11 @@ pub(crate) struct Pi {
     pub(crate) facts: NodeFacts,
     pub(crate) capacity_mib: u32,
     pub(crate) app_mib: u32,
+    pub(crate) intruder_mib: u32,
+    /// The replicas that have lost a handler since their last measurement.
+    pub(crate) killed: BTreeSet<ReplicaId>,
+    /// The number of calls that each replica had ended at that measurement.
+    pub(crate) measured_calls: BTreeMap<ReplicaId, u64>,
     pub(crate) replicas: Replicas,
     pub(crate) engine: Engine,
     /// When the engine's condition last changed.
@@ -47,6 +49,8 @@ pub(crate) struct Pi {
     /// The number of calls to each function that have entered at this gateway.
     pub(crate) started: BTreeMap<usize, u64>,
     pub(crate) watches_activity: bool,
+    pub(crate) avoided: BTreeSet<NodeId>,
+    pub(crate) starts_hang: bool,
 
     /// The sync request that the leader is holding open.
     pub(crate) request: Option<SyncRequest>,
@@ -66,11 +70,17 @@ struct News {
     phases: Vec<(ReplicaId, Phase)>,
     engine: EngineHealth,
     blocked: BTreeSet<ReplicaId>,
+    overuse: Memory,
 }
 
 impl Pi {
     pub(crate) fn new(index: usize, capacity_mib: u32) -> Self {
-        let memory = Memory::from_mib(capacity_mib + if capacity_mib == PI_ZERO { 150 } else { 200 });
+        let reserve = match capacity_mib {
+            PI_ZERO => 150,
+            PI_4 => 256,
+            _ => 200,
+        };
+        let memory = Memory::from_mib(capacity_mib + reserve);
         assert_eq!(memory_for_replicas(memory), Memory::from_mib(capacity_mib));
         let mut replicas = Replicas::new(memory);
         replicas.observe(BTreeMap::new(), Duration::ZERO);
@@ -85,6 +95,11 @@ impl Pi {
             },
             capacity_mib,
             app_mib: 0,
+            intruder_mib: 0,
+            killed: BTreeSet::new(),
+            measured_calls: BTreeMap::new(),
+            starts_hang: false,
+            avoided: BTreeSet::new(),
             replicas,
             engine: Engine::default(),
             condition_since: 0,
@@ -115,9 +130,15 @@ impl Pi {
                 .collect(),
             engine: memory.engine,
             blocked: memory.blocked.into_keys().collect(),
+            overuse: memory
+                .peaks
+                .into_values()
+                .chain(memory.kills.map(|kills| kills.withheld))
+                .sum(),
         };
         let is_urgent = news.phases != self.news.phases
             || news.engine != self.news.engine
+            || news.overuse > self.news.overuse
             || !news.blocked.is_subset(&self.news.blocked);
         self.news = news;
         is_urgent
@@ -143,6 +164,7 @@ impl World {
         let pi = &mut self.pis[index];
         pi.replicas.set_activity(&activity, now);
         pi.replicas.set_sandboxes(pi.engine.stock(self.now));
+        pi.replicas.set_starts_hang(pi.starts_hang);
         let steps = pi.replicas.steps_with(now, |replica| {
             activity.get(&replica).is_none_or(|calls| calls.in_flight == 0)
         });
@@ -151,7 +173,7 @@ impl World {
         }
         pi.watches_activity = pi.replicas.watches_activity();
         if let Some(policy) = pi.replicas.start_policy() {
-            pi.engine.set_policy(policy);
+            pi.engine.set_policy(policy, self.now);
         }
         if pi.update_news(now) {
             self.sync_within(index, LATENCY);
@@ -172,7 +194,7 @@ impl World {
     fn begin_step(&mut self, pi: usize, step: Step) {
         let replica = step.replica();
         self.check_step(pi, &step);
-        let (name, ms) = self.pis[pi].engine.begin(&step);
+        let (name, ms) = self.pis[pi].engine.begin(&step, &self.script.functions, self.now);
         let function = self.pis[pi]
             .engine
             .containers
@@ -196,11 +218,31 @@ impl World {
         if pi.tasks.get(&replica).is_none_or(|(current, _)| *current != task) {
             return;
         }
-        if pi.engine.condition == Condition::Hung
-            || has_handlers && pi.engine.life(replica) == Some(Life::Stopping)
-        {
+        let container = pi.engine.containers.get(&replica);
+        let is_held_up = match pi.engine.condition {
+            Condition::Hung => true,
+            // Docker cannot remove a container while it is starting it.
+            Condition::Stuck => container.is_some_and(|container| container.creating_since().is_some()),
+            _ => false,
+        };
+        let pause = match pi.engine.life(replica) {
+            _ if is_held_up => Some(TICK),
+            Some(Life::Stopping) => has_handlers.then_some(TICK),
+            _ => pi.engine.create(replica, &self.script.functions, self.now),
+        };
+        if let Some(pause) = pause {
+            let is_pulling = pi
+                .engine
+                .containers
+                .get(&replica)
+                .is_some_and(|container| container.is_pulling());
+            if pi.replicas.slow_steps().contains_key(&replica) != is_pulling {
+                pi.replicas
+                    .progress(replica, if is_pulling { "fetching image" } else { "" }.into());
+                self.wake(index);
+            }
             self.after(
-                TICK,
+                pause,
                 Event::StepEnds {
                     pi: index,
                     replica,
@@ -210,7 +252,7 @@ impl World {
             return;
         }
         let (_, step) = pi.tasks.remove(&replica).unwrap();
-        if pi.engine.works() {
+        if pi.engine.responds() {
             pi.engine.finish(&step, self.now);
             pi.replicas.finish_step(&step, Ok(()), now);
             pi.replicas.observe(pi.engine.listing.list(), now);
@@ -224,9 +266,16 @@ impl World {
     fn start_probes(&mut self, pi: usize) {
         let running = self.pis[pi].replicas.running();
         for (&replica, target) in &running {
-            if self.pis[pi].probed.get(&replica) != Some(target) {
+            if self.pis[pi].probed.get(&replica) != Some(target)
+                && let Some(container) = self.pis[pi].engine.containers.get(&replica)
+            {
+                let boot_ms = self.script.functions[container.function].boot_ms;
                 self.after(
-                    BOOT,
+                    if container.life == Life::Starting {
+                        boot_ms
+                    } else {
+                        50
+                    },
                     Event::Responds {
                         pi,
                         replica,
@@ -253,17 +302,20 @@ impl World {
     }
 
     pub(crate) fn tick_pi(&mut self, index: usize) {
-        let pi = &mut self.pis[index];
-        let is_needed = self.now.is_multiple_of(millis(BUSY_CHECK)) && pi.replicas.needs_measurement();
-        if is_needed || self.now.is_multiple_of(MEASUREMENT_INTERVAL) {
-            let measured = pi.engine.containers.iter().map(|(replica, container)| {
-                (
-                    *replica,
-                    Memory::from_mib(self.script.functions[container.function].used_mib),
-                )
-            });
-            pi.replicas.set_measured(&measured.collect());
+        self.kill_if_full(index);
+        let is_needed =
+            self.now.is_multiple_of(millis(BUSY_CHECK)) && self.pis[index].replicas.needs_measurement();
+        let is_due = is_needed || self.now.is_multiple_of(MEASUREMENT_INTERVAL);
+        if is_due
+            || self.now.is_multiple_of(millis(PEAK_CHECK)) && self.now < self.called_at + MEASUREMENT_INTERVAL
+        {
+            self.measure(index, is_due);
         }
+        let now = self.time();
+        let pi = &mut self.pis[index];
+        pi.engine.try_start(self.now);
+        let starts_hang = pi.engine.turns.starts_hang(now);
+        let has_changed = std::mem::replace(&mut pi.starts_hang, starts_hang) != starts_hang;
         if pi.engine.condition == Condition::Hung
             && pi.pinged_at.is_none()
             && self.now >= pi.condition_since + millis(pi.replicas.ping_interval())
@@ -271,7 +323,7 @@ impl World {
             pi.pinged_at = Some(self.now);
             self.after(millis(ENGINE_LATE), Event::Ping(index));
         }
-        if is_needed {
+        if is_needed || has_changed {
             self.wake(index);
         }
     }
@@ -288,7 +340,7 @@ impl World {
         let pi = &mut self.pis[index];
         pi.engine.condition = condition;
         pi.condition_since = self.now;
-        if pi.engine.works() {
+        if pi.engine.responds() {
             pi.pinged_at = None;
             pi.replicas.record_ping(None);
             pi.replicas.observe(pi.engine.listing.list(), now);
@@ -296,6 +348,8 @@ impl World {
         match condition {
             Condition::Healthy => {}
             Condition::Slow => self.count("slow engine"),
+            Condition::Crawling => self.count("crawling engine"),
+            Condition::Stuck => self.count("stuck engine"),
             Condition::Hung => return self.count("hung engine"),
             Condition::Dead => {
                 pi.engine.kill_all();
@@ -303,7 +357,7 @@ impl World {
                 for (replica, (task, _)) in pi.tasks.clone() {
                     self.end_step(index, replica, task);
                 }
-                self.kill_handlers(index);
+                self.kill_handlers(|call| call.is_on(index));
                 self.count("dead engine");
             }
         }

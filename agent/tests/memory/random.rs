@@ -3,7 +3,7 @@
 use api::functions::source::Runtime;
 use fastrand::Rng;
 
-use crate::script::{Act, Condition, Function, Ms, PI_3, PI_ZERO, Script, Style, Work};
+use crate::script::{Act, Condition, Function, Ms, PI_3, PI_4, PI_ZERO, Script, Style, Work};
 
 const NAMESPACES: [&str; 3] = ["ada", "ben", "cy"];
 
@@ -25,6 +25,7 @@ pub(crate) fn script(seed: u64) -> Script {
     if author.rng.bool() {
         let function = Function {
             reserved: author.rng.u32(1..=2),
+            used_mib: author.pick(&[24, 24, 36]),
             ..Function::python()
         };
         author.script.deploy(100, function);
@@ -60,8 +61,8 @@ impl Author {
     fn add_pis(&mut self) -> u32 {
         let mut smallest = u32::MAX;
         for pi in 0..self.pick(&[1, 1, 2, 2, 3]) {
-            let capacity = self.pick(&[PI_3, PI_3, PI_ZERO]);
-            let room = self.pick(&[140, 140, 180, PI_ZERO]);
+            let capacity = self.pick(&[PI_3, PI_3, PI_ZERO, PI_ZERO, PI_4]);
+            let room = self.pick(&[140, 140, 180, PI_ZERO, 600]).min(capacity);
             self.script.pis.push(capacity);
             if room < capacity {
                 self.script.at(
@@ -92,9 +93,22 @@ impl Author {
             },
             _ => Function::image(self.pick(&[32, 64, 64, 120])),
         };
+        let is_image = function.runtime.is_none();
+        let greed = self.pick(&[0, 0, 0, 0, 0, 40, 80]);
         Function {
             namespace: NAMESPACES[self.rng.usize(..self.namespaces)],
-            used_mib: function.mib / self.rng.u32(1..=3),
+            used_mib: greed.max(function.mib / self.rng.u32(1..=3)),
+            limit_mib: greed.max(function.limit_mib),
+            boot_ms: if is_image {
+                self.pick(&[50, 50, 50, 2000, 8000])
+            } else {
+                50
+            },
+            pull_ms: if is_image {
+                self.pick(&[0, 0, 0, 0, 12_000])
+            } else {
+                0
+            },
             idle_s: self.pick(&[10, 900, 900, 900]),
             ..function
         }
@@ -113,7 +127,7 @@ impl Author {
         let work = self.work();
         let all = 0..self.script.functions.len();
         let has_source = self.script.functions[work.function].runtime.is_some();
-        match self.rng.u8(..14) {
+        match self.rng.u8(..17) {
             // Every function calls the same helper.
             0 | 1 => all.for_each(|caller| self.call(time, Work::new(caller, 1000).calling(work.clone()))),
             2 => {
@@ -142,7 +156,8 @@ impl Author {
                 self.script.at(time + 100, Act::Deploy(work.function));
                 self.call(time, work);
             }
-            9 | 10 => self.add_fault(time),
+            9..=11 => self.add_fault(time),
+            12 => self.add_crowd(time, work.function),
             _ => {
                 let pause = self.pick(&[0, 300]);
                 for turn in 0..10 {
@@ -156,9 +171,15 @@ impl Author {
     /// Impairs an engine for a while, and deploys and calls a new function in the meantime.
     fn add_fault(&mut self, time: Ms) {
         let pi = self.rng.usize(..self.script.pis.len());
-        let condition = self.pick(&[Condition::Slow, Condition::Hung, Condition::Dead]);
+        let condition = self.pick(&[
+            Condition::Slow,
+            Condition::Crawling,
+            Condition::Stuck,
+            Condition::Hung,
+            Condition::Dead,
+        ]);
         self.script.at(time, Act::Engine { pi, condition });
-        let end = time + self.pick(&[1500, 6000, 14_000]);
+        let end = time + self.pick(&[1500, 6000, 14_000, 45_000]);
         self.script.at(
             end,
             Act::Engine {
@@ -171,6 +192,21 @@ impl Author {
         self.call(time + 700, Work::new(function, 10));
     }
 
+    /// Lets enough clients call `function` to scale it out, and sometimes updates it or takes memory away meanwhile.
+    fn add_crowd(&mut self, time: Ms, function: usize) {
+        let end = time + self.pick(&[6000, 20_000]);
+        for _ in 0..self.pick(&[2, 12]) {
+            self.call(time, Work::new(function, 900).styled(Style::Loop(end)));
+        }
+        let pi = self.rng.usize(..self.script.pis.len());
+        if self.rng.bool() {
+            self.script.at(time + 3000, Act::Intruder { pi, mib: 100 });
+            self.script.at(end, Act::Intruder { pi, mib: 0 });
+        } else {
+            self.script.at(time + 3000, Act::Deploy(function));
+        }
+    }
+
     fn choose_steady(&mut self, mut room: u32) {
         let mut candidates: Vec<_> = self.script.functions.iter().enumerate().collect();
         self.rng.shuffle(&mut candidates);
@@ -179,8 +215,9 @@ impl Author {
             let has_job = self.script.acts.iter().any(|(_, act)| {
                 matches!(act, Act::Call(Work { function, style: Style::Job(_), .. }) if *function == index)
             });
-            if function.mib <= room && !has_job {
-                room -= function.mib;
+            // Nor can a slow start be over by the end of the warm-up.
+            if function.charge_mib() <= room && !has_job && function.boot_ms + function.pull_ms < 1000 {
+                room -= function.charge_mib();
                 self.script.steady.push(index);
             }
         }

@@ -1,4 +1,8 @@
-//! Fixed histories for situations that version 0.8 got wrong. The oracle checks them like the random ones.
+//! Fixed histories for situations that earlier releases got wrong. The oracle checks them like the random ones.
+
+mod peaks;
+mod starts;
+mod updates;
 
 use api::functions::source::Runtime;
 
@@ -26,6 +30,16 @@ fn deploy(script: &mut Script, count: usize, function: &Function) -> Vec<usize> 
 fn call_in_turn(script: &mut Script, functions: &[usize], start: Ms, pause: Ms, ms: Ms) {
     for (turn, function) in (0..).zip(functions) {
         script.at(start + turn * pause, Act::Call(Work::new(*function, ms)));
+    }
+}
+
+/// Lets `clients` call `function` over and over, from [`START`] until `end`.
+fn keep_calling(script: &mut Script, function: usize, clients: u64, ms: Ms, end: Ms) {
+    for client in 0..clients {
+        script.at(
+            START + 7 * client,
+            Act::Call(Work::new(function, ms).styled(Style::Loop(end))),
+        );
     }
 }
 
@@ -183,6 +197,7 @@ fn mixed_functions_of_uneven_popularity_rarely_need_a_container() {
                 namespace,
                 runtime: Some(runtime),
                 mib,
+                used_mib: mib,
                 code,
                 ..Function::python()
             },
@@ -197,5 +212,22 @@ fn mixed_functions_of_uneven_popularity_rarely_need_a_container() {
     assert!(
         count("recycled sandbox") < 200,
         "most calls find a loaded replica"
+    );
+}
+
+#[test]
+fn second_burst_recycles_sandboxes_like_the_first() {
+    let mut script = Script::new(&[PI_3]);
+    let functions = deploy(&mut script, 15, &Function::python());
+    for function in &functions {
+        script.at(100, Act::ScaleToZero(*function));
+    }
+    for burst in 0..3 {
+        call_in_turn(&mut script, &functions, START + burst * 45_000, 60, 10);
+    }
+    assert_eq!(
+        play(script)("container for a call"),
+        0,
+        "a burst waits for containers"
     );
 }

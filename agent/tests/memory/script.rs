@@ -18,6 +18,9 @@ pub(crate) type Ms = u64;
 /// The time limit of every handler.
 pub(crate) const TIME_LIMIT: Ms = 15_000;
 
+/// The MiB that a Pi 4 with 2 GB has for apps and functions.
+pub(crate) const PI_4: u32 = 1644;
+
 /// The MiB that a Pi 3 has for apps and functions.
 pub(crate) const PI_3: u32 = 724;
 
@@ -68,6 +71,11 @@ pub(crate) enum Act {
         pi: usize,
         condition: Condition,
     },
+    /// Another program on the Pi holds this many MiB from now on.
+    Intruder {
+        pi: usize,
+        mib: u32,
+    },
     Call(Work),
 }
 
@@ -77,6 +85,10 @@ pub(crate) enum Condition {
     Healthy,
     /// Steps take four times as long.
     Slow,
+    /// Steps take twenty times as long, as on a bad card.
+    Crawling,
+    /// Requests are answered, but no container starts.
+    Stuck,
     /// Containers keep running, but requests get no answer.
     Hung,
     /// Containers have stopped, and requests fail.
@@ -90,7 +102,7 @@ pub(crate) struct Function {
     pub(crate) runtime: Option<Runtime>,
     pub(crate) mib: u32,
     pub(crate) limit_mib: u32,
-    /// The MiB that a replica really uses.
+    /// The MiB that a replica really uses. It exceeds its request only once it has had a call.
     pub(crate) used_mib: u32,
     /// The number of replicas that must stay up. With none, the function may sleep.
     pub(crate) reserved: u32,
@@ -98,6 +110,12 @@ pub(crate) struct Function {
     pub(crate) idle_s: u32,
     /// Whether the program starts, but never responds.
     pub(crate) is_broken: bool,
+    /// Whether Docker never finishes starting its container.
+    pub(crate) hangs: bool,
+    /// The time that each Pi takes to download the image.
+    pub(crate) pull_ms: Ms,
+    /// The time from the program's start until it responds.
+    pub(crate) boot_ms: Ms,
     pub(crate) code: &'static str,
 }
 
@@ -112,6 +130,9 @@ impl Function {
             reserved: 0,
             idle_s: 900,
             is_broken: false,
+            hangs: false,
+            pull_ms: 0,
+            boot_ms: 50,
             code: "",
         }
     }
@@ -122,6 +143,11 @@ impl Function {
             limit_mib: 128,
             ..Self::image(24)
         }
+    }
+
+    /// Returns the most that a replica may be charged.
+    pub(crate) fn charge_mib(&self) -> u32 {
+        self.mib.max(self.used_mib.next_multiple_of(4))
     }
 
     pub(crate) fn name(&self, index: usize) -> FunctionName {
@@ -176,6 +202,8 @@ pub(crate) enum Style {
     Plain,
     /// The client disconnects after this time.
     Impatient(Ms),
+    /// The client calls again as soon as it has its response, until this time.
+    Loop(Ms),
     /// A console run, which has no time limit.
     Console,
     /// The handler starts a job with this many items on its own function.
@@ -209,7 +237,7 @@ impl Work {
         let chains = self
             .nested
             .iter()
-            .map(|work| functions[work.function].mib + work.chain_mib(functions));
+            .map(|work| functions[work.function].charge_mib() + work.chain_mib(functions));
         chains.max().unwrap_or(0)
     }
 }

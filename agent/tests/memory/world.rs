@@ -7,11 +7,12 @@ use cluster::{Action, PlacementAction};
 
 use crate::{
     calls::{Call, CallId},
+    engine::CREATE,
     jobs::Job,
     leader::Leader,
     oracle::{Oracle, Violation},
     pi::Pi,
-    script::{Act, Ms, Script, Style, Work},
+    script::{Act, Condition, Ms, Script, Style, Work},
 };
 
 /// The interval at which waiting calls are examined.
@@ -75,6 +76,8 @@ pub(crate) struct World {
     pub(crate) outcome: Outcome,
     /// When the log or an engine last changed.
     pub(crate) changed_at: Ms,
+    /// When a call was last in progress.
+    pub(crate) called_at: Ms,
     pub(crate) rng: fastrand::Rng,
     events: BTreeMap<Slot, Event>,
     last_id: u64,
@@ -120,6 +123,7 @@ impl World {
             oracle: Oracle::default(),
             outcome: Outcome::default(),
             changed_at: 0,
+            called_at: 0,
             rng: fastrand::Rng::with_seed(0),
             events: BTreeMap::new(),
             last_id: 0,
@@ -159,7 +163,7 @@ impl World {
             end = end.max(self.now + delay);
             self.after(delay, Event::Act(act));
         }
-        self.run_while(|world| world.now <= end || !world.calls.is_empty());
+        self.run_while(|world| world.now <= end.max(world.called_at + TICK) || !world.calls.is_empty());
     }
 
     fn run_while(&mut self, condition: impl Fn(&Self) -> bool) {
@@ -175,6 +179,9 @@ impl World {
             Event::Act(act) => self.act(act),
             Event::Tick => {
                 self.after(TICK, Event::Tick);
+                if !self.calls.is_empty() {
+                    self.called_at = self.now;
+                }
                 (0..self.pis.len()).for_each(|pi| self.tick_pi(pi));
                 self.advance_jobs();
                 self.advance_calls();
@@ -186,6 +193,9 @@ impl World {
             Event::Sync(pi) => self.sync(pi),
             Event::Reconcile(pi) => self.reconcile(pi),
             Event::Ping(pi) => self.ping(pi),
+            Event::SandboxCreated(pi) if self.pis[pi].engine.condition == Condition::Stuck => {
+                self.after(CREATE, Event::SandboxCreated(pi));
+            }
             Event::SandboxCreated(pi) => {
                 self.pis[pi].engine.add_sandbox(self.now);
                 self.wake(pi);
@@ -213,7 +223,12 @@ impl World {
             }
             Act::App { pi, mib } => self.install_app(pi, mib),
             Act::Engine { pi, condition } => self.set_condition(pi, condition),
+            Act::Intruder { pi, mib } => {
+                self.pis[pi].intruder_mib = mib;
+                self.count("intruder");
+            }
             Act::Call(work) => {
+                self.called_at = self.now;
                 let gateway = self.rng.usize(..self.pis.len());
                 let call = self.add_call(work, gateway, None);
                 self.advance_call(call);
