@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use api::Memory;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -35,6 +36,8 @@ pub struct Host {
     pub program: PathBuf,
     /// Additional environment variables for the next start.
     pub environment: Vec<(&'static str, String)>,
+    /// The memory of the board at the next start.
+    pub memory: Memory,
     pub(super) machine: Machine,
     /// The interface that has the leased address.
     uplink: String,
@@ -52,6 +55,7 @@ impl Host {
             docker: None,
             program: std::env::var_os("BRAMBLE_HOST_PROGRAM").map_or_else(program, PathBuf::from),
             environment: Vec::new(),
+            memory: Memory::from_mib(1024),
             machine,
             uplink: "eth0".to_owned(),
             lease,
@@ -95,7 +99,7 @@ impl Host {
     }
 
     fn start(&mut self, extra_args: &[&str]) {
-        let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4});
+        let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": self.memory.bytes(), "cores": 4});
         let mut command = self.machine.command(&self.program);
         command
             // The appliance's systemd unit and the demo use the same settings.

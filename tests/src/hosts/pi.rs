@@ -38,6 +38,8 @@ pub struct Pi {
     pub drive: Drive,
     /// A limit on the memory of the containers and the node together. It needs cgroup v1.
     pub memory: Option<Memory>,
+    /// Further options for Docker's next start.
+    pub docker_options: Vec<String>,
     system: System,
 }
 
@@ -55,6 +57,7 @@ impl Pi {
         Self {
             drive: Drive::mount(),
             memory: None,
+            docker_options: Vec::new(),
             system: System {
                 run: tempfile::tempdir_in("/dev/shm").expect("/dev/shm is writable"),
                 group: format!("bramble_pi_{}", fastrand::u64(..)),
@@ -105,7 +108,10 @@ impl Pi {
             &format!("--containerd={}", socket.display()),
             &format!("--cgroup-parent=/{}", self.system.group),
         ];
-        host.start_docker(&options[usize::from(uses_containerd_store())..]);
+        let options = options.into_iter().skip(usize::from(uses_containerd_store()));
+        host.start_docker(&Vec::from_iter(
+            options.chain(self.docker_options.iter().map(String::as_str)),
+        ));
         host.environment
             .push(("CONTAINERD_ADDRESS", socket.display().to_string()));
         let docker = host.docker.as_ref().expect("started above").address();

@@ -1,6 +1,8 @@
 //! Idle functions that all wake at once, on a node whose memory the kernel limits.
 
 mod elsewhere;
+mod hanging_starts;
+mod small_pi;
 
 use std::{thread, time::Duration};
 

@@ -210,6 +210,7 @@ mod smoke {
 mod long {
     mod demos;
     mod faults;
+    mod full_pi;
     mod life;
     mod manual;
     mod watchdogs;
