@@ -39,6 +39,8 @@ pub struct Turns {
     slowest: Duration,
     /// When the first trial since then began.
     on_trial_since: Option<Duration>,
+    /// When a hang ended, if no start has begun and finished since.
+    pardoned_at: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -95,12 +97,17 @@ impl Turns {
 
     /// Records that a container has started, after the engine had worked on it since `began`.
     pub fn record_started(&mut self, began: Duration, now: Duration) {
-        // The end of a hang says nothing about the card.
-        if !self.starts_hang(now) {
+        // The end of a hang says nothing about the card, unless the next start takes as long.
+        let is_news = self.pardoned_at.is_none_or(|at| began >= at);
+        let was_condemned = self.starts_hang(now);
+        if is_news && (!was_condemned || self.pardoned_at.is_some()) {
             self.slowest = now
                 .saturating_sub(began)
                 .min(TRIAL_HUNG)
                 .max(self.slowest * 7 / 8);
+        }
+        if is_news {
+            self.pardoned_at = was_condemned.then_some(now);
         }
         self.acquit(began, now);
     }
@@ -221,6 +228,20 @@ mod tests {
         turns.leave(queued, at(110));
         assert_eq!(turns.trial_due(), None);
         assert!(!turns.starts_hang(at(1000)));
+    }
+
+    #[test]
+    fn card_that_is_always_too_slow_is_condemned_only_twice() {
+        let mut turns = Turns::default();
+        let verdicts = [100, 200, 300].map(|began| {
+            let ticket = turns.join(None, at(began));
+            turns.begin_trial(turns.trial_due().unwrap());
+            let was_condemned = turns.starts_hang(at(began + 40));
+            turns.record_started(at(began), at(began + 40));
+            turns.leave(ticket, at(began + 40));
+            was_condemned
+        });
+        assert_eq!(verdicts, [true, true, false]);
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub enum Wait {
     Turn,
     /// It needs a new container, and the engine is creating enough already.
     Container,
-    /// The engine is not responding.
+    /// The engine is not responding, or starts no containers.
     Engine,
     /// Its own start. The reasons of later releases are read as this one.
     #[serde(other)]

@@ -9,6 +9,7 @@ use std::{
 use api::{
     FunctionName, NodeId,
     leader::sync::{Phase, SILENCE},
+    memory::EngineHealth,
 };
 
 use crate::{
@@ -23,6 +24,9 @@ use crate::{
 /// How long a node may take to hand over its work before it powers off anyway. This is long enough to copy large images
 /// over Wi-Fi.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The same for a node whose starts hang. Its calls and apps can end, but Docker cannot remove the hung containers.
+const HUNG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The leader's record of nodes that are handing over their work. A new leader restarts their timers.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +59,7 @@ impl Departures {
         }
         let (mut busy, has_successor) = (busy(state, plan), has_successor(state));
         // Without its engine, a node cannot stop anything, and a reboot is the remedy.
-        let has_engine = |node: &NodeId| reports.can_start(*node);
+        let has_engine = |node: &NodeId| reports.engine(*node) != EngineHealth::Down;
         busy.retain(has_engine);
         let stopping = state.apps().iter().filter(|(_, app)| {
             state.node(app.home.node).is_some_and(Node::is_leaving) && !apps.has_stopped(state, app)
@@ -77,7 +81,8 @@ impl Departures {
             let since = *self.since.entry(id).or_insert(now);
             let waits = busy.contains(&id)
                 || (node.controller && (has_successor || others_go_first || apps_go_first));
-            if !waits || now.since(since) >= HANDOVER_TIMEOUT {
+            let hangs = reports.memory(id).is_some_and(|report| report.starts_hang);
+            if !waits || now.since(since) >= if hangs { HUNG_TIMEOUT } else { HANDOVER_TIMEOUT } {
                 due.push(id);
             }
         }

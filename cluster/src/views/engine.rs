@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     FunctionName, Message, NodeId,
+    leader::sync::Phase,
     memory::EngineHealth,
     message,
     nodes::{
@@ -15,6 +16,7 @@ use api::{
 use crate::{
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase},
+    placement::Replica,
     state::State,
 };
 
@@ -82,20 +84,26 @@ pub(super) fn hung_starts(memory: &LeaderMemory, id: NodeId) -> Option<Warning> 
     Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
 }
 
-/// Names the nodes on which the function `name` has a replica but no working Docker.
+/// Names the nodes on which the function `name` has a replica but no working Docker. Hanging starts matter only to a replica
+/// that is not ready.
 pub(super) fn status(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<Message> {
-    let affected: BTreeSet<_> = state
-        .replicas_of(name)
-        .filter(|(_, replica)| !replica.is_draining() && cannot_start(state, memory, replica.node))
-        .map(|(_, replica)| state.node_name(replica.node))
-        .collect();
-    if affected.is_empty() {
-        return None;
+    let nodes = |is_affected: &dyn Fn(&Replica) -> bool| {
+        let replicas = state.replicas_of(name).map(|(_, replica)| replica);
+        let affected = replicas.filter(|replica| !replica.is_draining() && is_affected(replica));
+        let names: BTreeSet<_> = affected.map(|replica| state.node_name(replica.node)).collect();
+        (!names.is_empty()).then(|| Vec::from_iter(names).join(", "))
+    };
+    if let Some(names) = nodes(&|replica| is_down(state, memory, replica.node)) {
+        return Some(message!(
+            "status.docker-down",
+            "Docker is not responding on {names}, so replicas cannot start there.",
+            names
+        ));
     }
-    let names = Vec::from_iter(affected).join(", ");
+    let names = nodes(&|replica| replica.phase != Phase::Ready && cannot_start(state, memory, replica.node))?;
     Some(message!(
-        "status.docker-down",
-        "Docker is not responding on {names}, so replicas cannot start there.",
+        "status.docker-starts-hang",
+        "Docker starts no containers on {names}.",
         names
     ))
 }

@@ -101,7 +101,7 @@ fn replica_status(state: &State, memory: &LeaderMemory, id: ReplicaId, replica: 
             node,
             reason = cause
         ),
-        Phase::Draining if engine::cannot_start(state, memory, replica.node) => message!(
+        Phase::Draining if engine::is_down(state, memory, replica.node) => message!(
             "status.replica-draining-without-docker",
             "Replica {id} on {node} will stop once Docker responds there.",
             id,

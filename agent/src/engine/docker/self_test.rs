@@ -120,6 +120,8 @@ impl Trial {
     pub(super) fn new(docker: Docker, node: NodeId, number: u32) -> Self {
         Self(Tester {
             name: format!("bramble-trial-{number}-{}", node.tail()),
+            // Setting up the network can hang too.
+            network: network::name(node, &Egress::ALL),
             ..Tester::new(docker, Some(node), FUNCTION, None)
         })
     }

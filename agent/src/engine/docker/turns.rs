@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, future::pending, time::Duration};
 
-use api::{ReplicaId, backoff::Backoff};
+use api::{ReplicaId, backoff::Backoff, memory::tuning::SETTLE};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until, timeout},
@@ -14,6 +14,9 @@ use crate::memory::turns::{Ticket, Turns};
 
 /// The time limit of one trial container. A hung one may stay hung after its cause has gone, so another follows.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// How long a trial waits for images that are being unpacked, because they can hold up every other write to the card.
+const TRANSFER_GRACE: Duration = Duration::from_secs(90);
 
 /// The pause between trials. Each one writes to the card.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(120));
@@ -59,6 +62,13 @@ impl StartQueue {
 
     pub(super) fn starts_hang(&self) -> bool {
         self.turns.borrow().starts_hang(self.epoch.elapsed())
+    }
+
+    fn is_trial_due(&self) -> bool {
+        self.turns
+            .borrow()
+            .trial_due()
+            .is_some_and(|due| self.epoch.elapsed() >= due)
     }
 
     pub(super) fn set_urgent(&self, urgent: &BTreeSet<ReplicaId>) {
@@ -113,7 +123,13 @@ impl DockerEngine {
         let mut failures = 0;
         loop {
             self.start_queue.reach(Turns::trial_due).await;
-            if self.try_start(failures % MAX_TRIALS).await {
+            let arrivals = &self.config.image_store.arrivals;
+            let deadline = Instant::now() + TRANSFER_GRACE;
+            while arrivals.is_busy() && Instant::now() < deadline {
+                sleep(SETTLE).await;
+            }
+            let is_due = self.start_queue.is_trial_due();
+            if !is_due || self.try_start(failures % MAX_TRIALS).await {
                 failures = 0;
             } else {
                 sleep(RETRY.nth(failures)).await;

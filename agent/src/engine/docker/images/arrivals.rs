@@ -82,6 +82,11 @@ impl Arrivals {
         ended.map(|()| result).map_err(failed)
     }
 
+    /// Whether a transfer or a removal is keeping the card busy.
+    pub(in super::super) fn is_busy(&self) -> bool {
+        !self.running.try_lock().is_ok_and(|running| *running == 0)
+    }
+
     /// Runs `removal`, and then removes the unused layers. No transfer runs meanwhile, because it could reuse them.
     pub(super) async fn remove<T>(
         &self,
