@@ -96,6 +96,7 @@ fn shed(ledger: &mut Ledger<'_>) {
     evict::outdated(ledger.node).for_each(|eviction| ledger.evict(eviction));
     let tolerated = overdraw::tolerated(ledger);
     evict_while(ledger, |ledger| update::evict_old(ledger, tolerated));
+    let tolerated = tolerated.saturating_add(update::overlap(ledger));
     evict_while(ledger, |ledger| evict::for_room(ledger, Memory::ZERO, tolerated));
     evict_while(ledger, evict::for_shortage);
 }

@@ -11,7 +11,7 @@ use api::{
     memory::{Residence, Wait, tuning::HANDOVER},
 };
 
-use super::{Cause, Class, Entry, Eviction, Need, Snapshot, ledger::Ledger};
+use super::{Cause, Class, Entry, Eviction, Need, Snapshot, ledger::Ledger, snapshot::total};
 
 /// Whether `new` is an update of `old` that has not failed.
 fn succeeds(new: &Entry<'_>, old: &Entry<'_>) -> bool {
@@ -97,6 +97,18 @@ pub(super) fn is_heir(node: &Snapshot<'_>, entry: &Entry<'_>) -> bool {
 /// Whether `entry` is an update that has its image. If calls could cancel its start, it might never finish.
 pub(super) fn is_under_way(node: &Snapshot<'_>, entry: &Entry<'_>) -> bool {
     !entry.is_fetching && predecessors(node, entry).next().is_some()
+}
+
+/// Returns the charges of the busy old replicas whose successors are already starting, as they are after a download. That
+/// excess ends when the old replica is next idle, so no neighbour has to go for it.
+pub(super) fn overlap(ledger: &Ledger<'_>) -> Memory {
+    let is_replaced = |old: &Entry<'_>| {
+        ledger
+            .working
+            .iter()
+            .any(|new| new.residence == Residence::Loading && succeeds(new, old))
+    };
+    total(&ledger.working, |old| old.is_superseded && is_replaced(old))
 }
 
 /// Chooses an old replica if the node exceeds its capacity by more than `allowance`, as it does once two versions no

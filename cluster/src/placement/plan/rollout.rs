@@ -286,7 +286,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let new = self.draft.new_footprint(self.function.target_spec());
         // A node never loads a cached replica into reserved memory.
         let can_overlap = |node: NodeId, memory: Memory| {
-            !self.draft.room(node).caches(&new) && self.draft.has_available(node, memory)
+            !self.draft.room(node).caches(&new)
+                && self.draft.has_available(node, memory)
+                && self.could_stay(node, &new)
         };
         let is_free = |(node, _): &&(NodeId, _)| {
             can_overlap(*node, new.charge().saturating_add(self.draft.unmeasured(*node)))
@@ -309,6 +311,16 @@ impl<'a, 'd> Rollout<'a, 'd> {
             self.drain.extend(leaving);
             self.refusals.clear();
         }
+    }
+
+    /// Whether a `new` replica could stay on `node` once the old ones have gone. Otherwise it would be found crowded, drained
+    /// and placed again.
+    fn could_stay(&self, node: NodeId, new: &Footprint<'_>) -> bool {
+        let mut room = self.draft.room(node).clone();
+        for (_, replica) in self.old.iter().filter(|(_, replica)| replica.node == node) {
+            room.remove(&self.draft.footprint(replica));
+        }
+        self.essential() > 0 || room.overfill(new) == Memory::ZERO
     }
 
     /// Returns the fewest old replicas on the node that must be drained to make room for a new one.

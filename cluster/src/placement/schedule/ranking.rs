@@ -29,7 +29,7 @@ pub(crate) enum Occasion {
     Missing,
     /// A call is waiting, so nodes that can load the replica now are preferred.
     Called,
-    /// A call is waiting on another node, so only a node that can load the replica now is of use.
+    /// A call is waiting on another node, or that node is crowded, so only a node that can load the replica now is of use.
     Blocked,
     /// The replica evens out the nodes.
     Rebalancing,

@@ -39,10 +39,8 @@ impl<'a> Rollout<'a, '_> {
             }
             if !has_minimum && may_move {
                 let counts = self.counts();
-                self.place.extend(
-                    self.draft
-                        .place(self.function, &counts, 1, 0, Occasion::Rebalancing),
-                );
+                self.place
+                    .extend(self.draft.place(self.function, &counts, 1, 0, Occasion::Blocked));
             }
             if self.fresh.len() + self.place.len() >= self.wanted() {
                 self.old.push((id, replica));
