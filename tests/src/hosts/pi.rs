@@ -38,6 +38,9 @@ pub struct Pi {
     pub drive: Drive,
     /// A limit on the memory of the containers and the node together. It needs cgroup v1.
     pub memory: Option<Memory>,
+    /// Whether a cut keeps the names of unsynced files, as it does if another file has just been synced. They are then empty.
+    /// Otherwise they are missing.
+    pub keeps_names: bool,
     /// Further options for Docker's next start.
     pub docker_options: Vec<String>,
     system: System,
@@ -57,6 +60,7 @@ impl Pi {
         Self {
             drive: Drive::mount(),
             memory: None,
+            keeps_names: true,
             docker_options: Vec::new(),
             system: System {
                 run: tempfile::tempdir_in("/dev/shm").expect("/dev/shm is writable"),
@@ -127,11 +131,13 @@ impl Pi {
             .expect("control groups are writable");
     }
 
-    /// Pulls the plug, so that all unsynced writes are lost. Files that were not synced are left empty.
+    /// Pulls the plug, so that all unsynced writes are lost.
     pub fn cut_power(&mut self, host: &mut Host) {
         host.pause(true);
         host.machine.stop_all();
-        self.drive.commit_journal();
+        if self.keeps_names {
+            self.drive.commit_journal();
+        }
         let root = self.drive.root.clone();
         self.drive.cut_power(|| self.system.kill(host, &root));
         // The host has its own mounts, which still include the old card.

@@ -60,7 +60,15 @@ impl Sweep {
     ) -> T {
         let (client, delay) = (self.site.client(), usual.mul_f64(self.random.f64()));
         let again = (self.random.f64() < SECOND_CUT.0).then(|| SECOND_CUT.1.mul_f64(self.random.f64()));
-        println!("  cut {victims:?} after {delay:.2?}, and again after {again:.2?}");
+        let keeps_names = self.random.bool();
+        self.site
+            .rack
+            .pis
+            .iter_mut()
+            .for_each(|pi| pi.keeps_names = keeps_names);
+        println!(
+            "  cut {victims:?} after {delay:.2?}, and again after {again:.2?}; keeps names: {keeps_names}"
+        );
         self.cuts += 1;
         thread::scope(|scope| {
             let work = scope.spawn(|| work(client));
@@ -205,4 +213,8 @@ fn everything_that_was_acknowledged_survives_random_cuts() {
         cuts = sweep.cuts;
     }
     println!("{cuts} cuts in {:.0?}", started.elapsed());
+    assert!(
+        cuts >= wanted || setting("BRAMBLE_CUTS").is_none(),
+        "this computer cannot run the sweep"
+    );
 }
