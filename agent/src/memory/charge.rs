@@ -1,7 +1,7 @@
 //! Charges each replica the larger of its request and its version's recent peak.
 //!
 //! Measurements can make a call wait for other work, but never for ever: a replica whose request fits the cache can
-//! always run in it alone, and a reservation starts on its request.
+//! always run in it alone, `overdraw` admits it if the work there never ends, and a reservation starts on its request.
 
 use api::Memory;
 
@@ -35,7 +35,12 @@ impl Snapshot<'_> {
             .iter_mut()
             .filter(|entry| entry.class != Class::Reserved)
         {
-            entry.charge = entry.charge.max(entry.peak.unwrap_or_default().min(cache));
+            entry.overuse = entry
+                .peak
+                .unwrap_or_default()
+                .min(cache)
+                .saturating_sub(entry.charge);
+            entry.charge = entry.charge.saturating_add(entry.overuse);
         }
         if !self.is_short && withheld == Memory::ZERO {
             update::share_charges(&mut self);

@@ -15,7 +15,9 @@ pub(super) fn allowance(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
     if entry.charge > ledger.account.cache() {
         return Memory::ZERO;
     }
-    for_nested_call(ledger, entry).max(for_update(ledger, entry))
+    for_nested_call(ledger, entry)
+        .max(for_update(ledger, entry))
+        .max(for_endless_wait(ledger, entry))
 }
 
 /// Returns the excess that need not be given back yet, because its callers may make more nested calls.
@@ -62,6 +64,25 @@ fn for_update(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
             both.saturating_sub(ledger.account.cache())
         }
         _ => Memory::ZERO,
+    }
+}
+
+/// A measurement must not keep a function from running at all. If no memory has changed hands for a long time, one called
+/// replica loads on its request.
+fn for_endless_wait(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
+    let node = ledger.node;
+    let is_same = |other: &Entry<'_>| (other.namespace, other.function) == (entry.namespace, entry.function);
+    let is_stalled = || {
+        ledger
+            .working
+            .iter()
+            .all(|other| other.residence == Residence::Busy && node.is_hung(other) && !is_same(other))
+    };
+    let is_first = ledger.account.shortfall(Memory::ZERO) == Memory::ZERO;
+    if entry.is_awaited() && node.is_hung(entry) && is_first && is_stalled() {
+        entry.overuse
+    } else {
+        Memory::ZERO
     }
 }
 

@@ -4,7 +4,7 @@
 //! had enough calls without dropping out or pausing. Two are enough on a nearly empty node, or if the same replicas keep
 //! being called. It takes more while many come and go, because some have several calls by chance.
 //!
-//! A function that runs once a minute is therefore never popular. Sixty of them would wait for sixty containers.
+//! A function that runs once a minute is therefore never popular. Sixty of them would otherwise wait for sixty containers.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ impl Rating {
 /// A cached replica that has had a call.
 pub(crate) struct Called {
     pub(crate) replica: ReplicaId,
-    pub(crate) request: Memory,
+    pub(crate) charge: Memory,
     pub(crate) is_busy: bool,
     pub(crate) used_at: Option<Duration>,
     pub(crate) activity: Activity,
@@ -45,7 +45,7 @@ pub(crate) struct Called {
 /// Returns the new rating of each replica.
 pub(crate) fn rate(mut called: Vec<Called>, cache: Memory, now: Duration) -> Vec<(ReplicaId, Rating)> {
     called.sort_by_key(|replica| (replica.is_busy, replica.used_at));
-    let mut newer: Memory = called.iter().map(|replica| replica.request).sum();
+    let mut newer: Memory = called.iter().map(|replica| replica.charge).sum();
     let passing = called.iter().filter(|replica| {
         replica.activity.started <= replica.rating.forgotten_calls + 1
             && replica.used_at.is_some_and(|at| now < at + IN_USE)
@@ -56,7 +56,7 @@ pub(crate) fn rate(mut called: Vec<Called>, cache: Memory, now: Duration) -> Vec
     let ratings = called.into_iter().map(
         |Called {
              replica,
-             request,
+             charge,
              is_busy,
              used_at,
              activity,
@@ -67,7 +67,7 @@ pub(crate) fn rate(mut called: Vec<Called>, cache: Memory, now: Duration) -> Vec
             } else if used_at.is_some_and(|at| now >= at + IN_USE) && !is_busy {
                 rating = Rating::after(activity.ended().max(rating.forgotten_calls));
             }
-            newer = newer.saturating_sub(request);
+            newer = newer.saturating_sub(charge);
             // Calls that pile up during a load count as one.
             let calls = activity.started.min(activity.ended() + 1);
             rating.is_popular |= calls >= rating.forgotten_calls + enough.max(2);

@@ -67,6 +67,8 @@ pub struct Entry<'a> {
     /// The memory that it is charged while it is loaded, including any parent interpreter in its sandbox. It is the
     /// request until [`Snapshot::with_charges`].
     pub charge: Memory,
+    /// The part of the charge that exceeds its request.
+    pub overuse: Memory,
     /// The recent peak of its version, with that parent.
     pub peak: Option<Memory>,
     /// The memory that it was last measured to use.

@@ -83,6 +83,7 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         },
         is_new: false,
         charge: Memory::from_mib(mib),
+        overuse: Memory::ZERO,
         peak: None,
         measured: None,
         kind: None,

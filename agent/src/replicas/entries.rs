@@ -153,6 +153,7 @@ impl TrackedReplica {
             need: self.need(),
             is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
             charge: request.saturating_add(parent),
+            overuse: Memory::ZERO,
             peak: self.peak.max(known_peak).map(|peak| peak.saturating_add(parent)),
             measured: self.measured,
             kind: profile.kind.as_ref(),
@@ -204,7 +205,7 @@ impl Replicas {
             .filter(|(_, tracked)| tracked.demand.activity.started > 0)
             .map(|(replica, tracked)| Called {
                 replica: *replica,
-                request: tracked.profile.request.max(tracked.peak.unwrap_or_default()),
+                charge: tracked.profile.request.max(tracked.peak.unwrap_or_default()),
                 is_busy: tracked.residence() == Residence::Busy,
                 used_at: tracked.demand.used_at,
                 activity: tracked.demand.activity,

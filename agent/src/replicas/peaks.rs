@@ -90,7 +90,7 @@ impl Replicas {
                 |tracked: &&super::TrackedReplica| !matches!(tracked.actual.listed(), Some(State::Exited(_)));
             match (&seen.state, tracked.filter(is_news)) {
                 (State::Exited(exit), Some(tracked)) => {
-                    self.ran_out_first(exit, tracked.measured.unwrap_or_default())
+                    self.ran_out_first(exit, tracked.measured.max(tracked.peak).unwrap_or_default())
                 }
                 _ => false,
             }
@@ -103,10 +103,12 @@ impl Replicas {
     /// Whether a container that had `used` this much was killed before it could have reached its own limit. Its control
     /// group has gone with it, so the kernel's counters cannot tell.
     fn ran_out_first(&self, exit: &ExitInfo, used: Memory) -> bool {
-        let is_out_of_reach = |limit| {
-            self.available
-                .is_some_and(|available| available.saturating_add(used) < limit)
-        };
+        // The readings are seconds apart, so the sum alone could blame the node for a container that grew quickly.
+        let nearly_full = self
+            .available
+            .filter(|available| available.bytes() < self.capacity.bytes() / 6);
+        let is_out_of_reach =
+            |limit| nearly_full.is_some_and(|available| available.saturating_add(used) < limit);
         exit.out_of_memory && exit.memory_limit.is_none_or(is_out_of_reach)
     }
 
