@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::memory::{
     Residence,
-    tuning::{ENGINE_HUNG, FREEZE_AFTER, HANDOVER, IN_USE, MEASURED_AFTER, PATIENCE, SLOW_STEP},
+    tuning::{ENGINE_HUNG, HANDOVER, IN_USE, MEASURED_AFTER, PATIENCE, SETTLE, SLOW_STEP},
 };
 
 use super::{Entry, ledger::Ledger, overdraw, rest};
@@ -20,10 +20,16 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
         limits.map(|limit| entry.since + *limit)
     });
     let freezes = ledger.idle.iter().filter_map(|entry| rest::freeze_time(entry));
-    let disuse = ledger
-        .idle
-        .iter()
-        .filter_map(|entry| Some(entry.last_active().filter(|_| has_queue)? + IN_USE));
+    let pauses = ledger.idle.iter().flat_map(|entry| {
+        let limits = [
+            has_queue.then_some(SETTLE),
+            (has_queue || entry.used_at.is_some()).then_some(IN_USE),
+        ];
+        limits
+            .map(|limit| Some(entry.last_active()? + limit?))
+            .into_iter()
+            .flatten()
+    });
     let recycled = node
         .sandboxes
         .vacant
@@ -33,21 +39,21 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
     let has_old_version = node
         .entries
         .iter()
-        .any(|entry| entry.is_superseded && entry.is_awaited());
+        .any(|entry| entry.is_superseded && entry.residence == Residence::Waiting);
     let handovers = node
         .entries
         .iter()
         .filter_map(|entry| Some(entry.loaded_at.filter(|_| has_old_version)? + HANDOVER));
     let others = [
         // The end of a call does not cause a plan.
-        ledger.working.first().map(|_| node.now + FREEZE_AFTER),
+        ledger.working.first().map(|_| node.now + IN_USE),
         node.unloaded_at.map(|at| at + MEASURED_AFTER),
         rest::settle_time(node).filter(|_| ledger.load.is_empty()),
         overdraw::deadlock(ledger).map(|deadlock| deadlock.deadline),
     ];
     let times = steps
         .chain(freezes)
-        .chain(disuse)
+        .chain(pauses)
         .chain(expiries)
         .chain(handovers)
         .chain(others.into_iter().flatten());
@@ -59,7 +65,7 @@ fn time_limits(entry: &Entry<'_>, has_queue: bool) -> &'static [Duration] {
     match entry.residence {
         _ if entry.is_awaited() => &[PATIENCE, SLOW_STEP, ENGINE_HUNG],
         Residence::Waiting | Residence::Loading | Residence::Unloading => &[SLOW_STEP, ENGINE_HUNG],
-        Residence::Busy if has_queue => &[PATIENCE],
+        Residence::Busy if has_queue => &[PATIENCE, ENGINE_HUNG],
         _ => &[],
     }
 }
