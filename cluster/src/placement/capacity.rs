@@ -81,17 +81,18 @@ pub fn account(state: &State, reports: &Reports, node: NodeId) -> MemoryAccount 
         .unwrap_or_default();
     // A node that reports its memory counts its draining replicas as busy.
     let counts = |replica: &Replica| !replica.is_draining() || reports.memory(node).is_none();
-    let is_measured = reports
-        .memory(node)
-        .is_some_and(|report| report.kills.is_some() || !report.peaks.is_empty());
     let placed = room(state, node, counts).account();
+    let reserved = state
+        .replicas_on(node)
+        .filter(|(_, replica)| reports.peaks.has(&replica.function) && counts(replica));
+    let overuse = reserved
+        .filter(|(_, replica)| !state.is_cached(replica))
+        .map(|(_, replica)| {
+            let peak = reports.peaks.of(&replica.function, replica.version);
+            peak.saturating_sub(footprint(state, replica).request.memory)
+        });
     MemoryAccount {
-        // Only the node knows by how much its reservations are exceeded.
-        reserved: if reported.reserved > placed.reserved && is_measured {
-            reported.reserved
-        } else {
-            placed.reserved
-        },
+        reserved: placed.reserved.saturating_add(overuse.sum()),
         busy: reported.busy,
         idle: reported.idle,
         sandboxes: reported.sandboxes,

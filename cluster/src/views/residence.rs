@@ -138,14 +138,20 @@ pub(super) fn explain(
         ),
         Wait::Memory | Wait::Reservation => {
             let account = capacity::account(state, &memory.reports, replica.node);
+            let kills = memory
+                .reports
+                .memory(replica.node)
+                .and_then(|report| report.kills);
+            let withheld = kills.unwrap_or_default().withheld;
             let mib = |amount: Memory| amount.bytes() >> 20;
             message!(
                 "status.replica-awaits-memory",
                 "Replica {id} is waiting for {wanted} of memory on {node}. Of its {capacity} MiB, apps reserve {apps}, functions that may not sleep reserve {reserved}, and busy functions hold {busy}.",
                 id,
                 node,
-                wanted = request(state, replica),
-                capacity = mib(account.capacity),
+                wanted =
+                    request(state, replica).max(memory.reports.peaks.of(&replica.function, replica.version)),
+                capacity = mib(account.capacity.saturating_sub(withheld)),
                 apps = mib(account.apps),
                 reserved = mib(account.reserved),
                 busy = mib(account.busy)
