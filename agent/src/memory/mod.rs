@@ -3,7 +3,8 @@
 //! [`plan`] is a pure function of one [`Snapshot`], and remembers nothing. [`crate::replicas`] takes the snapshots and
 //! turns the plans into steps. The constants are in [`api::memory::tuning`].
 //!
-//! Each rule only answers a question. `planner` asks them in order, and enters the answers in the `ledger`.
+//! Each rule only answers a question. `planner` asks them in order, and enters the answers in the `ledger`. The
+//! charges are already in the snapshot.
 //!
 //! | Rule | Question | Answer |
 //! | --- | --- | --- |

@@ -19,7 +19,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::{
     engine::{Engine, EngineError, EngineFacts, Progress},
@@ -208,6 +208,9 @@ impl<E: Engine> Reconciler<E> {
             let is_routine = tracked.history.is_presumed_ready() && tracked.actual.unwanted_since.is_none();
             if matches!(step, Step::Start { .. } | Step::Stop { .. }) && !is_routine {
                 info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
+            }
+            if let Some(eviction) = replicas.plan.eviction(step.replica()) {
+                debug!(replica = %eviction.replica, cause = ?eviction.cause, "unloading a replica");
             }
             self.spawn_step(step);
         }

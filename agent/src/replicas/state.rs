@@ -6,8 +6,8 @@
 //!     └──────────────── Unloading ◄─────────────────┴──────────────────────┘
 //! ```
 //!
-//! The engine's listing is an input to it, and the [`Residence`] and the phase in reports follow from it. `transitions`
-//! moves a replica from one state to the next.
+//! `Clearing` is a detour from `Unloaded`. The engine's listing is an input to it, and the [`Residence`] and the phase in reports
+//! follow from it. `transitions` moves a replica from one state to the next.
 
 use api::{Message, memory::Residence};
 

@@ -1,4 +1,4 @@
-//! Every transition of a replica's [`ReplicaState`].
+//! Moves a replica to its next [`ReplicaState`].
 //!
 //! A step causes a transition when it begins. The other transitions follow from calls, probes and listings.
 

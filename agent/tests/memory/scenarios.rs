@@ -58,7 +58,7 @@ fn six_functions_stay_loaded_on_a_nearly_empty_pi() {
     let functions = deploy(&mut script, 6, &Function::python());
     functions
         .iter()
-        .for_each(|function| script.at(3000, Act::ScaleToZero(*function)));
+        .for_each(|function| script.at(3000, Act::Scale(*function, 0)));
     call_in_turn(&mut script, &functions.repeat(15), START, 200, 10);
     script.steady = functions;
     // Each is cleaned when it is scaled to zero, and may lend its sandbox once.
@@ -71,7 +71,7 @@ fn forty_callers_reach_their_sleeping_helper() {
         let mut script = Script::new(&[PI_3]);
         let helper = script.deploy(100, Function::python());
         if is_scaled_to_zero {
-            script.at(3000, Act::ScaleToZero(helper));
+            script.at(3000, Act::Scale(helper, 0));
         }
         for caller in deploy(&mut script, 40, &Function::python()) {
             script.at(
@@ -202,7 +202,7 @@ fn mixed_functions_of_uneven_popularity_rarely_need_a_container() {
                 ..Function::python()
             },
         );
-        script.at(100, Act::ScaleToZero(function));
+        script.at(100, Act::Scale(function, 0));
         lots.extend(vec![function; 480 / rank]);
     }
     let called: Vec<_> = (0..400).map(|_| lots[rng.usize(..lots.len())]).collect();
@@ -220,10 +220,10 @@ fn second_burst_recycles_sandboxes_like_the_first() {
     let mut script = Script::new(&[PI_3]);
     let functions = deploy(&mut script, 15, &Function::python());
     for function in &functions {
-        script.at(100, Act::ScaleToZero(*function));
+        script.at(100, Act::Scale(*function, 0));
     }
-    for burst in 0..3 {
-        call_in_turn(&mut script, &functions, START + burst * 45_000, 60, 10);
+    for time in [0, 45_000, 65_000, 85_000] {
+        call_in_turn(&mut script, &functions, START + time, 60, 10);
     }
     assert_eq!(
         play(script)("container for a call"),

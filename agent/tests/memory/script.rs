@@ -62,7 +62,7 @@ impl Script {
 pub(crate) enum Act {
     /// Deploys or redeploys a function.
     Deploy(usize),
-    ScaleToZero(usize),
+    Scale(usize, u32),
     App {
         pi: usize,
         mib: u32,

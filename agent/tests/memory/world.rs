@@ -218,8 +218,10 @@ impl World {
                 }
                 self.change(self.script.functions[index].deployment(index, self.now));
             }
-            Act::ScaleToZero(index) => {
-                self.change(PlacementAction::scale(self.leader.names[index].clone(), 0, "by hand").into());
+            Act::Scale(index, replicas) => {
+                self.change(
+                    PlacementAction::scale(self.leader.names[index].clone(), replicas, "by hand").into(),
+                );
             }
             Act::App { pi, mib } => self.install_app(pi, mib),
             Act::Engine { pi, condition } => self.set_condition(pi, condition),

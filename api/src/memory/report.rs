@@ -89,7 +89,8 @@ pub struct MemoryReport {
     /// The state of each replica, apart from the unloaded ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub residences: BTreeMap<ReplicaId, Residence>,
-    /// The called replicas that this node cannot load soon. The leader moves them if another node has room.
+    /// The called replicas that this node cannot load soon, which the leader moves if another node has room. An update is
+    /// also listed if it waits for a busy old replica, which the leader then drains.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub blocked: BTreeMap<ReplicaId, Obstacle>,
     /// The planner's reason for each replica that is waiting for something other than its own start.

@@ -60,8 +60,8 @@ pub const SHEDDING_TIME: Duration = Duration::from_secs(10);
 
 // Sandboxes
 
-/// A popular function keeps its sandbox for this long after a call, and a recycled sandbox waits as long for its
-/// namespace's next function.
+/// A function stays popular for this long after a call, and a recycled sandbox waits as long for its namespace's next
+/// function.
 pub const IN_USE: Duration = Duration::from_secs(15);
 
 /// The number of calls in close succession that makes a function popular on a full node. Fewer are often a

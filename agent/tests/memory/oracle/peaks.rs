@@ -10,6 +10,9 @@ use crate::{
 /// The time within which every Pi must know of a measurement.
 const KNOWN_AFTER: Ms = 4500;
 
+/// A call that has waited this long may be served on its function's request.
+const ENDLESS_WAIT: Ms = 9000;
+
 /// The longest that a series of kills may last while the Pi could shed replicas.
 const SHED_WITHIN: Ms = 30_000;
 
@@ -76,10 +79,9 @@ impl World {
             || others
                 .iter()
                 .any(|other| other.function == index && other.version != desired.version)
-            || self
-                .calls
-                .values()
-                .any(|call| call.is_at(replica) && call.parent.is_some())
+            || self.calls.values().any(|call| {
+                call.is_at(replica) && (call.parent.is_some() || self.now >= call.since + ENDLESS_WAIT)
+            })
             || self.pis[pi].replicas.generation() != self.leader.state.generation(self.pis[pi].id);
         if known > requested && known > self.cache_mib(pi) && !is_exempt {
             let details = format!("{replica} makes {known} of {} MiB", self.cache_mib(pi));

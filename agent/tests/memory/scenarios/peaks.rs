@@ -57,3 +57,32 @@ fn pi_sheds_replicas_when_another_program_takes_its_memory() {
         );
     }
 }
+
+#[test]
+fn update_of_more_replicas_than_fit_comes_to_rest() {
+    let mut script = Script::new(&[PI_ZERO]);
+    let function = script.deploy(
+        100,
+        Function {
+            used_mib: 120,
+            ..greedy(1)
+        },
+    );
+    script.at(5000, Act::Scale(function, 4));
+    script.at(START, Act::Deploy(function));
+    call_in_turn(&mut script, &[function; 10], START + 500, 300, 10);
+    assert!(play(script)("write") < 60, "placement oscillates");
+}
+
+#[test]
+fn function_with_a_high_peak_runs_beside_one_that_is_never_idle() {
+    let mut script = pis_with_room(&[100]);
+    let (large, steady) = (
+        script.deploy(100, greedy(0)),
+        script.deploy(100, Function::image(24)),
+    );
+    call_in_turn(&mut script, &[large], 2000, 0, 10);
+    keep_calling(&mut script, steady, 2, 700, START + 60_000);
+    call_in_turn(&mut script, &[large], START + 5000, 0, 10);
+    assert!(play(script)("outer call") > 2);
+}

@@ -15,7 +15,23 @@ fn new_functions_leave_a_pi_whose_starts_hang_and_return_after_its_repair() {
     let functions = [0, 1, 0, 1, 0, 1].map(|reserved| script.deploy(START + 1000, image(reserved)));
     call_in_turn(&mut script, &functions, START + 40_000, 100, 10);
     script.at(START + 150_000, set(Condition::Healthy));
-    assert_eq!(play(script)("outer call"), 6);
+    script.at(
+        START + 160_000,
+        Act::Engine {
+            pi: 0,
+            condition: Condition::Dead,
+        },
+    );
+    let later = script.deploy(START + 161_000, image(0));
+    call_in_turn(&mut script, &[later], START + 162_000, 0, 10);
+    script.at(
+        START + 200_000,
+        Act::Engine {
+            pi: 0,
+            condition: Condition::Healthy,
+        },
+    );
+    assert_eq!(play(script)("outer call"), 7);
 }
 
 #[test]
