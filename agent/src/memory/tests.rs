@@ -11,6 +11,7 @@ use api::{
     memory::{
         EngineHealth, Obstacle,
         Residence::{self, Busy, Frozen, Idle, Unloading, Waiting},
+        tuning::FREEZE_AFTER,
     },
 };
 
@@ -387,9 +388,14 @@ fn parent_interpreter_gives_way_to_running_work() {
 #[test]
 fn idle_replica_is_frozen_and_resumes_even_without_the_engine() {
     let mut node = node(vec![entry(1, Idle, 24)]);
-    assert_eq!(plan(&node).freeze, []);
-    node.now = plan(&node).due.unwrap();
-    assert_eq!(plan(&node).freeze, [ReplicaId(1)]);
+    while let Some(due) = plan(&node).due {
+        assert_eq!(plan(&node).freeze, []);
+        node.now = due;
+    }
+    assert_eq!(
+        (node.now, plan(&node).freeze),
+        (ago(10) + FREEZE_AFTER, vec![ReplicaId(1)])
+    );
 
     node.entries[0].residence = Frozen;
     assert_eq!(plan(&node).due, None);

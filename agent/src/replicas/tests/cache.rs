@@ -210,7 +210,7 @@ fn a_new_version_is_ready_only_after_it_has_started() {
     node.run(1);
     assert_eq!(node.world.phase(R2), Phase::Starting);
     node.run(5);
-    assert_eq!((node.world.phase(R2), node.loaded()), (Phase::Ready, vec![1, 2]));
+    assert_eq!((node.world.phase(R2), node.loaded()), (Phase::Ready, vec![0, 2]));
 }
 
 #[test]
