@@ -156,6 +156,14 @@ impl World {
                 .any(|container| matches!(container.life, Life::Starting | Life::Stopping))
     }
 
+    /// Whether `pi` may still be running a step at a crawl.
+    fn has_crawled(&self, pi: usize) -> bool {
+        let pi = &self.pis[pi];
+        let has_just_recovered =
+            self.outcome.counts.contains_key("crawling engine") && self.now < pi.condition_since + 2 * PROMPT;
+        pi.engine.condition == Condition::Crawling || has_just_recovered
+    }
+
     fn has_room(&self, pi: usize, call: &Call) -> bool {
         let function = self.function(call);
         let rivals = self
@@ -167,7 +175,7 @@ impl World {
         let saved = rivals
             .filter(|other| other.parent.is_some() || self.function(other).namespace != function.namespace)
             .map(|other| self.function(other).charge_mib())
-            .filter(|mib| (function.charge_mib() + 1..=cache).contains(mib))
+            .filter(|mib| (function.mib + 1..=self.cache_mib(pi)).contains(mib))
             .max();
         let is_eligible = self.pis[pi].engine.works() && (call.work.style != Style::Item || call.is_on(pi));
         let is_loaded = call
@@ -181,7 +189,7 @@ impl World {
             self.busy_mib(pi, Function::charge_mib) + saved.unwrap_or(0) + function.charge_mib()
         };
         // On a crawling Pi, the calls that are already there may take seconds to get the memory that looks idle.
-        let is_promised = self.pis[pi].engine.condition == Condition::Crawling && self.is_changing(pi);
+        let is_promised = self.has_crawled(pi) && self.is_changing(pi);
         is_eligible && !is_promised && (is_loaded || needed <= cache)
     }
 
@@ -493,7 +501,13 @@ impl World {
             let other = &self.script.functions[call.work.function];
             let engine = &self.pis[pi].engine;
             let awaited = call.target.unwrap().replica;
-            let is_loading = engine.life(awaited).is_some();
+            let is_sandbox_coming = engine.containers.values().any(|container| {
+                let sibling = &self.script.functions[container.function];
+                let is_sibling = other.runtime.is_some()
+                    && (sibling.runtime, sibling.namespace) == (other.runtime, other.namespace);
+                is_sibling && container.creating_since().is_some() && other.runtime != function.runtime
+            });
+            let is_loading = engine.life(awaited).is_some() || is_sandbox_coming;
             let queued_at = call
                 .since
                 .max(engine.stopped_at.get(&awaited).copied().unwrap_or(0));

@@ -207,6 +207,20 @@ impl Host {
         self.node.is_some()
     }
 
+    /// Mounts the control groups, which the host's own `/sys` hides. The node can then measure its containers.
+    pub fn mount_control_groups(&self) {
+        let mounts = fs::read_to_string("/proc/mounts").expect("Linux lists its mounts");
+        for line in mounts.lines() {
+            if let [source, folder, kind, options, ..] = Vec::from_iter(line.split(' '))[..]
+                && folder.starts_with("/sys/fs/cgroup")
+            {
+                self.run(&format!(
+                    "mkdir -p {folder} && mount -t {kind} -o {options} {source} {folder}"
+                ));
+            }
+        }
+    }
+
     /// Starts a dedicated Docker Engine for this host.
     pub fn start_docker(&mut self, extra_args: &[&str]) {
         let command = self.machine.command_in_network("dockerd");

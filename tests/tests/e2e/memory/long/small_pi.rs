@@ -10,20 +10,28 @@ use std::{
 
 use api::Memory;
 use serde_json::{Value, json};
-use tests::{classroom::python, demo::STEP_TIMEOUT, hosts::Rack, process::Background};
+use tests::{
+    classroom::python,
+    demo::STEP_TIMEOUT,
+    hosts::{Host, Rack},
+    process::Background,
+};
 
 /// The index of the small Pi.
 const SMALL: usize = 1;
 
-/// Keeps as many MiB as the request says. Python's default request is 24 MiB, and its limit 128 MiB.
+/// Keeps as many MiB as the request says, in one of the replica's interpreters. Python's default request is 24 MiB, and its
+/// limit 128 MiB.
 const GREEDY: &str = r#"
-import time
-data = b""
+import contextlib, fcntl, threading, time
+data, one_thread, one_interpreter = b"", threading.Lock(), open("/tmp/lock", "w")
 
 def handle(event, context):
     global data
-    if len(data) != int(event.body) << 20:
-        data = b"x" * (int(event.body) << 20)
+    with one_thread, contextlib.suppress(BlockingIOError):
+        fcntl.flock(one_interpreter, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if len(data) != int(event.body) << 20:
+            data = b"x" * (int(event.body) << 20)
     time.sleep(0.3)
     return "done"
 "#;
@@ -33,6 +41,7 @@ fn start() -> Option<Rack> {
     rack.bramble.lan.hosts[0].memory = Memory::from_mib(2048);
     rack.bramble.lan.hosts[SMALL].memory = Memory::from_mib(512);
     rack.pis[SMALL].memory = Some(Memory::from_mib(512 - 150 + 40));
+    rack.lan.hosts.iter().for_each(Host::mount_control_groups);
     rack.start_all();
     Some(rack)
 }
@@ -49,7 +58,16 @@ fn deploy(rack: &Rack, extra: &Value) {
 
 fn call(rack: &Rack, mib: &'static str) -> bool {
     let client = rack.lan.hosts[0].client().with_timeout(STEP_TIMEOUT);
-    client.post("/function/greedy", mib).status == 200
+    let response = client.post("/function/greedy", mib);
+    if response.status != 200 {
+        println!(
+            "{} on {}: {}",
+            response.status,
+            response.header("x-bramble-node"),
+            response.text().trim()
+        );
+    }
+    response.status == 200
 }
 
 /// Runs `watch` while forty clients keep calling. It can read the number of failed calls.
