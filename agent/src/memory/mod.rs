@@ -15,7 +15,7 @@
 //! | `overdraw` | How far may it exceed the capacity? | Extra memory, or the nested call to fail |
 //! | `update` | Can the function's other version make the room? | An eviction, or a reason to wait |
 //! | `sandbox` | Where does its sandbox come from? | `Source` |
-//! | `rest` | What happens to idle replicas and the pools? | Freezes, thaws and a [`crate::engine::StartPolicy`] |
+//! | `rest` | What happens to idle replicas and the pools? | Freezes, thaws and a [`StartPolicy`] |
 //! | `waits` | What follows for a replica that has to wait? | Its obstacle, and whether it should move |
 //! | `wake` | When could an answer change? | A time |
 //!
@@ -36,6 +36,7 @@ mod rest;
 mod sandbox;
 mod snapshot;
 mod spares;
+mod stock;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod turns;
@@ -46,3 +47,4 @@ mod wake;
 pub use evict::{Cause, Eviction};
 pub use planner::{Plan, plan};
 pub use snapshot::{Class, Entry, Need, Snapshot};
+pub use stock::{SandboxStock, StartPolicy, VacantSandbox};

@@ -8,7 +8,7 @@ use api::{
 };
 
 use super::{
-    Class, Entry, Eviction, Need, Snapshot,
+    Class, Entry, Eviction, Need, Snapshot, StartPolicy,
     admit::{self, Admission, Room},
     evict,
     ledger::Ledger,
@@ -18,7 +18,6 @@ use super::{
     sandbox::{self, Source},
     update, waits, wake,
 };
-use crate::engine::StartPolicy;
 
 /// The changes to make now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,8 +11,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, Snapshot, ledger::Ledger};
-use crate::engine::StartPolicy;
+use super::{Class, Entry, Need, Snapshot, StartPolicy, ledger::Ledger};
 
 /// Returns when `entry` will have been idle for long enough to be frozen.
 pub(super) fn freeze_time(entry: &Entry<'_>) -> Option<Duration> {

@@ -8,7 +8,7 @@ use api::{
     memory::{EngineHealth, MemoryAccount, Residence},
 };
 
-use crate::engine::SandboxStock;
+use super::SandboxStock;
 
 /// A node's memory at one moment. Times are measured from the agent's start.
 #[derive(Clone, Debug)]

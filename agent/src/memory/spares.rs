@@ -14,8 +14,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, Snapshot};
-use crate::engine::VacantSandbox;
+use super::{Class, Entry, Need, Snapshot, VacantSandbox};
 
 #[derive(Clone)]
 pub(super) struct Spares<'a> {

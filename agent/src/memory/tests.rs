@@ -15,8 +15,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, Snapshot, plan};
-use crate::engine::{SandboxStock, VacantSandbox};
+use super::{Class, Entry, Need, SandboxStock, Snapshot, VacantSandbox, plan};
 
 const NOW: Duration = Duration::from_secs(1000);
 

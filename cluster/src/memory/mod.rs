@@ -4,7 +4,6 @@
 //! because the node unloads others to run it. [`crate::placement`] applies these rules.
 
 pub(crate) mod amounts;
-mod peaks;
 pub(crate) mod pools;
 mod room;
 mod spread;
@@ -12,6 +11,5 @@ mod spread;
 mod tests;
 pub(crate) mod v0_8;
 
-pub use peaks::Peaks;
 pub(crate) use room::{Footprint, Room};
 pub(crate) use spread::{Affinity, is_much_fuller, sleeping_requests};

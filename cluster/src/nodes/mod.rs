@@ -7,6 +7,7 @@ pub mod bootstrap;
 pub mod liveness;
 pub(crate) mod naming;
 mod node;
+pub mod peaks;
 pub mod power;
 pub(crate) mod replacing;
 pub mod reports;

@@ -18,7 +18,11 @@ use api::{
     updates::{UpdateId, UpdateReport},
 };
 
-use crate::{memory::Peaks, nodes::NodePhase, state::State, time::Moment};
+use crate::{
+    nodes::{NodePhase, peaks::Peaks},
+    state::State,
+    time::Moment,
+};
 
 /// How long a node is considered strained after it was undervolted or too hot, because that may recur.
 const STRAIN_PERIOD: Duration = Duration::from_secs(600);

@@ -25,7 +25,7 @@ pub use rebalance::Rebalancer;
 use crate::{
     NodeAction, PlacementAction,
     functions::{Function, Mobility, fallback::Stage},
-    memory::Peaks,
+    nodes::peaks::Peaks,
     placement::{
         Replica,
         occupancy::Occupancy,

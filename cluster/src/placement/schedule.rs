@@ -30,8 +30,8 @@ pub use reason::Reason;
 
 use crate::{
     functions::Function,
-    memory::{Footprint, Peaks, Room, v0_8},
-    nodes::{Node, NodePhase, reports::Reports},
+    memory::{Footprint, Room, v0_8},
+    nodes::{Node, NodePhase, peaks::Peaks, reports::Reports},
     placement::{
         Placement, Replica,
         capacity::{self, Amounts},

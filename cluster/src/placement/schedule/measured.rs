@@ -6,7 +6,8 @@ use api::{FunctionSpec, Memory, NodeId, memory::Residence};
 
 use super::{Draft, PlacementRequest, Reason};
 use crate::{
-    memory::{Footprint, Peaks, Room},
+    memory::{Footprint, Room},
+    nodes::peaks::Peaks,
     placement::{Replica, capacity},
 };
 

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use api::{FunctionName, Memory, NodeId, ReplicaId, leader::sync::SyncRequest, memory::Peak};
 
 use crate::{
-    functions::Function,
     state::{State, versions::Release},
     time::Moment,
 };
@@ -23,8 +22,8 @@ struct Versions {
     peaks: BTreeMap<u64, Peak>,
 }
 
-fn source(function: &Function) -> Option<u64> {
-    function.source.as_ref().map(|source| source.version)
+fn source(state: &State, name: &FunctionName) -> Option<u64> {
+    Some(state.function(name)?.source.as_ref()?.version)
 }
 
 impl Peaks {
@@ -80,7 +79,7 @@ impl Peaks {
             let has_worked =
                 request.vitals.calls.get(id) > earlier.and_then(|calls| calls.get(id)) && earlier.is_some();
             let versions = self.0.entry(replica.function.clone()).or_default();
-            versions.source = source(function);
+            versions.source = source(state, &replica.function);
             let used = report.peaks.get(id).copied().unwrap_or_default();
             versions.peaks.entry(replica.version).or_default().record(
                 used,
@@ -94,7 +93,7 @@ impl Peaks {
         self.0.retain(|name, versions| {
             let function = state
                 .function(name)
-                .filter(|function| source(function) == versions.source);
+                .filter(|_| source(state, name) == versions.source);
             let exists = |version: u64| function.is_some_and(|function| function.spec_of(version).is_some());
             versions
                 .peaks
