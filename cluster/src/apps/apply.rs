@@ -1,18 +1,18 @@
 //! State transitions of apps.
 
+mod transfers;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
 use api::{
-    Generation, Message, NodeId, Reason, Timestamp, ToMessage, apps::MAX_APPS, gateway::GatewaySettings,
-    message, queue::events::EventKind,
+    Generation, Message, NodeId, apps::MAX_APPS, gateway::GatewaySettings, message, queue::events::EventKind,
 };
 
 use super::{
-    App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
-    backup,
+    App, AppAction, AppChange, Content, Fate, Location, Place, Standby, UnusedCopy, backup,
     copies::{Label, Origin},
     plan, ports,
     update::{Update, Updates, plan::check_idle},
@@ -364,147 +364,6 @@ impl Change<'_> {
         self.emit_for_app(EventKind::AppRemoved, name, &event);
         effects.event = Some(event);
         self.store_app(name, None, effects);
-    }
-
-    fn new_transfer(&self, place: Place, is_move: bool) -> Transfer {
-        Transfer {
-            to: self.new_copy(place),
-            is_move,
-            step: Step::Preparing,
-            since: self.at,
-        }
-    }
-
-    fn begin_move(
-        &self,
-        name: &str,
-        app: &mut App,
-        place: Place,
-        effects: &mut Effects,
-    ) -> Result<(), Refusal> {
-        check_idle(name, app).map_err(refused)?;
-        if app.content != Content::Ready || app.home.place() == place {
-            return Err(changed_meanwhile(name));
-        }
-        let node = self.state.node_name(place.node);
-        effects.cancel_transfer(app);
-        (app.transfer, app.failure) = (Some(self.new_transfer(place, true)), None);
-        effects.event = Some(message!(
-            "apps.move-started",
-            "App {name} is moving to {node}.",
-            name,
-            node
-        ));
-        Ok(())
-    }
-
-    fn advance(
-        &self,
-        name: &str,
-        app: &mut App,
-        to: Generation,
-        done: Step,
-        effects: &mut Effects,
-    ) -> Result<(), Refusal> {
-        let transfer = app
-            .transfer
-            .take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
-        // The last step discards the older volume copy. Check that the target node is still up, in case it was lost
-        // after reporting the new copy.
-        let transfer = transfer.filter(|transfer| plan::is_up(self.state, transfer.to.node));
-        let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
-        let next = match done {
-            Step::Preparing if transfer.is_move => Some(Step::Stopping),
-            Step::Preparing | Step::Stopping => Some(Step::Copying),
-            Step::Copying => None,
-        };
-        if let Some(step) = next {
-            app.transfer = Some(Transfer {
-                step,
-                since: self.at,
-                ..transfer
-            });
-            return Ok(());
-        }
-        app.failure = None;
-        if !transfer.is_move {
-            let standby = app.standby.as_mut().ok_or_else(|| changed_meanwhile(name))?;
-            let older = standby.copy.replace((transfer.to, transfer.since));
-            self.retire_standby_copy(app, older, effects);
-            return Ok(());
-        }
-        let old = std::mem::replace(&mut app.home, transfer.to);
-        match &mut app.standby {
-            // The app has moved to its standby node, so the two nodes swap roles. The volumes left on the old node are
-            // up to date, and become the standby copy.
-            Some(standby) if standby.place.node == app.home.node => {
-                standby.place = old.place();
-                let older = standby.copy.replace((old, transfer.since));
-                self.retire_standby_copy(app, older, effects);
-            }
-            _ => effects.discard(Some(old)),
-        }
-        let node = self.state.node_name(app.home.node);
-        effects.event = Some(message!(
-            "apps.moved",
-            "App {name} has moved to {node}.",
-            name,
-            node
-        ));
-        Ok(())
-    }
-
-    /// Deletes a standby copy that a newer one has replaced, unless it is the only copy from before a failed update.
-    fn retire_standby_copy(&self, app: &App, older: Option<(Location, Timestamp)>, effects: &mut Effects) {
-        let lacks_copy = self.state.apps.labels_copies
-            && app.updates.is_on_trial()
-            && app.updates.earlier_copy().is_none();
-        match older {
-            Some(older) if lacks_copy && older.0.generation.number < app.version => {
-                self.keep_standby_copy(app, older, effects)
-            }
-            older => effects.discard(older.map(|(location, _)| location)),
-        }
-    }
-
-    fn cancel(
-        &self,
-        name: &str,
-        app: &mut App,
-        to: Generation,
-        failure: Option<Reason>,
-        effects: &mut Effects,
-    ) -> Result<(), Refusal> {
-        let transfer = app.transfer.take_if(|transfer| transfer.to.generation == to);
-        let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
-        let event = match failure.as_ref().map(ToMessage::message) {
-            Some(reason) if transfer.is_move => message!(
-                "apps.move-failed",
-                "App {name} was not moved: {reason}.",
-                name,
-                reason
-            ),
-            Some(reason) => message!(
-                "apps.copy-failed",
-                "The standby copy of app {name} was not updated: {reason}.",
-                name,
-                reason
-            ),
-            None => message!(
-                "apps.move-cancelled",
-                "The move of app {name} was cancelled.",
-                name
-            ),
-        };
-        // Recording the failure also prevents the move from restarting immediately if the node is being drained.
-        app.failure = Some(Failure {
-            reason: event.clone().into(),
-            at: self.at,
-            is_move: transfer.is_move,
-        });
-        effects.event = Some(event);
-        effects.discard(Some(transfer.to));
-        Ok(())
     }
 
     fn recover_app(
