@@ -156,3 +156,25 @@ async fn error_names_the_slow_step_of_a_start() {
         "pi-1 is still preparing word (creating the built-in images); try again in a moment\n"
     );
 }
+
+#[tokio::test]
+async fn node_that_has_run_out_of_memory_is_a_last_resort() {
+    let mut bramble = Bramble::start(2).await;
+    let replica = Replica::start("word").await;
+    for node in 0..2 {
+        bramble.place("word", node as u64 + 1, node, replica.address);
+    }
+    bramble.place("only", 3, 0, replica.address);
+    let gateway = &bramble.nodes[0].gateway;
+    let own = gateway.routes().functions[&name("only")].ready[&ReplicaId(3)];
+    for (path, node) in [("/function/word", "pi-1"), ("/function/only", "pi-0")].repeat(5) {
+        gateway.avoid_nodes(&[own].into());
+        let request = get(path);
+        assert_eq!(
+            fetch(bramble.nodes[0].public, request)
+                .await
+                .header("x-bramble-node"),
+            node
+        );
+    }
+}
