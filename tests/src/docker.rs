@@ -90,6 +90,15 @@ impl DockerEngine {
         String::from_utf8_lossy(&fs::read(log).expect("read above")[earlier..]).into_owned()
     }
 
+    /// Waits until dockerd responds or has exited, and returns its output in the second case.
+    pub fn failure(&mut self) -> Option<String> {
+        let has_exited = wait_for("dockerd to respond or fail", || match self.child.try_wait() {
+            Ok(None) => self.docker(&["version"]).ok().map(|_| false),
+            _ => Some(true),
+        });
+        has_exited.then(|| fs::read_to_string(self.folder.join("dockerd.log")).expect("dockerd has a log"))
+    }
+
     /// Overrides one of the SD card image's Docker options, with effect from the next start of dockerd.
     pub fn set_option(&self, name: &str, value: Value) {
         let mut options = default_options();

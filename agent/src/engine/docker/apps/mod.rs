@@ -236,13 +236,19 @@ impl DockerEngine {
             .host_config
             .iter_mut()
             .flat_map(|host| host.mounts.iter_mut().flatten());
+        let mut has_volumes = false;
         for options in mounts.filter_map(|mount| mount.volume_options.as_mut()) {
+            has_volumes = true;
             options.labels = Some(self.copy_labels(new.copy));
         }
         let name = format!("{prefix}-{}", new.name);
         self.save_logs(&name).await;
         let image = body.image.clone().unwrap_or_default();
         let created = self.create_named(&connection, &name, body).await;
+        // Docker does not sync a new volume's options, and refuses to start if a power cut has left their file empty.
+        if has_volumes && let Err(error) = images::arrivals::sync(&connection.docker).await {
+            tracing::warn!(%error, "failed to sync Docker's record of a volume");
+        }
         let created = created.inspect_err(|_| self.config.image_store.damage.suspect(&image));
         created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))
     }

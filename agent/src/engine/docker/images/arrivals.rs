@@ -190,7 +190,8 @@ async fn tags(docker: &Docker) -> Result<Tags, DockerError> {
     Ok(images.map(|image| (image.id, image.repo_tags)).collect())
 }
 
-async fn sync(docker: &Docker) -> Result<(), Failure> {
+/// Makes everything that Docker has written durable.
+pub(in super::super) async fn sync(docker: &Docker) -> Result<(), Failure> {
     let disk = ImageDisk::try_of(docker).await?;
     Ok(blocking(move || disk.sync()).await?)
 }

@@ -1,6 +1,10 @@
 //! Damages Docker's databases, and runs the card's repair script as its unit would.
 
-use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
+use std::{
+    fs,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+};
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -30,13 +34,42 @@ fn data(site: &Site) -> PathBuf {
 
 /// Runs the script after a failure with this `log`, and returns whether it has set anything aside.
 fn repair(site: &Site, log: &str) -> bool {
-    let (host, data) = (&site.rack.lan.hosts[0], data(site));
-    let folder = host.root().join("run/bramble-docker");
-    fs::create_dir_all(&folder).unwrap();
+    repair_in(
+        site,
+        0,
+        &site.rack.lan.hosts[0].root().join("run/bramble-docker"),
+        log,
+    )
+}
+
+/// Starts the Docker of a Pi again if it has failed on its records, as a card does at boot.
+pub(super) fn repair_if_failed(site: &mut Site, pi: usize) {
+    let host = &mut site.rack.bramble.lan.hosts[pi];
+    let Some(log) = host.docker.as_mut().unwrap().failure() else {
+        return;
+    };
+    println!("  Docker has failed: {}", log.lines().last().unwrap_or_default());
+    assert!(
+        repair_in(site, pi, tempfile::tempdir().unwrap().path(), &log),
+        "{log}"
+    );
+    site.rack.bramble.lan.hosts[pi]
+        .docker
+        .as_mut()
+        .unwrap()
+        .start_again();
+}
+
+fn repair_in(site: &Site, pi: usize, folder: &Path, log: &str) -> bool {
+    let (host, data) = (
+        &site.rack.lan.hosts[pi],
+        site.rack.pis[pi].drive.root.join("docker"),
+    );
+    fs::create_dir_all(folder).unwrap();
     fs::write(folder.join("failure.log"), log).unwrap();
     let run = |step: &str| {
         let mut script = std::process::Command::new("sh");
-        script.args([SCRIPT, step]).arg(&data).current_dir(&folder);
+        script.args([SCRIPT, step]).arg(&data).current_dir(folder);
         let output = host.inside(|| script.output()).unwrap();
         assert!(step == "check" || output.status.success(), "{output:?}");
         output.status.success()
@@ -106,4 +139,20 @@ fn docker_starts_again_after_its_records_were_damaged_but_not_for_ever() {
         site.activity().contains("its records were damaged")
     });
     assert!(!repair(&site, "failed to start daemon: invalid database"));
+}
+
+#[test]
+fn docker_needs_no_repair_after_a_cut_that_follows_an_app_s_start() {
+    let Some(mut site) = Site::start(1) else { return };
+    site.push(&shell_image("tools:1", ""));
+    site.rack
+        .change("PUT", "/api/v1/apps/files", &json!({"compose": APP}));
+    site.rack.wait_for_status("files", "running");
+    site.rack.cut_power(0);
+    site.rack.power_on(0);
+    assert_eq!(
+        site.rack.bramble.lan.hosts[0].docker.as_mut().unwrap().failure(),
+        None
+    );
+    site.rack.wait_for_status("files", "running");
 }

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use tests::demo::Client;
 
 use super::{
+    docker_records::repair_if_failed,
     registry::Registries,
     site::{Site, TIMEOUT, deploy},
 };
@@ -77,6 +78,9 @@ impl Sweep {
                 self.site.rack.cut_power_to(victims);
                 victims.iter().for_each(|pi| self.power_on(*pi));
             }
+            victims
+                .iter()
+                .for_each(|pi| repair_if_failed(&mut self.site, *pi));
             work.join().unwrap()
         })
     }
