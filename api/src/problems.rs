@@ -60,6 +60,7 @@ kinds! {
     AppStopped "app-stopped",
     AppCrashing "app-crashing",
     AppCopies "app-copies",
+    AppImagesDiffer "app-images-differ",
     AppNotBackedUp "app-not-backed-up",
     StandbyFailing "standby-failing",
     ScheduleFailing "schedule-failing",

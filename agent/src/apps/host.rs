@@ -14,7 +14,10 @@ use std::{
 
 use api::{
     Generation, NodeId,
-    apps::sync::{AppSyncResponse, Order, Orders, Report},
+    apps::{
+        copies::CopyLabel,
+        sync::{AppSyncResponse, Disk, Order, Orders, Report},
+    },
 };
 use bytes::Bytes;
 use futures_util::{future::BoxFuture, stream::BoxStream};
@@ -39,6 +42,15 @@ pub(super) type Io<'a, T = ()> = BoxFuture<'a, Result<T, EngineError>>;
 /// An archive of a volume copy, streamed to another disk. If the archive is incomplete, the stream ends with an error.
 pub(super) type Archive = BoxStream<'static, io::Result<Bytes>>;
 
+/// The content for a new volume copy.
+pub(super) struct Incoming {
+    pub(super) archive: Archive,
+    /// The size of the volumes, or 0 if it is unknown.
+    pub(super) bytes: u64,
+    /// The label of the source.
+    pub(super) label: Option<CopyLabel>,
+}
+
 /// The type of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -61,6 +73,9 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
 
     /// Returns the mount point of the USB disk `disk` if it is mounted, or the folder on the card if `disk` is `None`.
     fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf>;
+
+    /// Lists the USB disks.
+    fn disks(&self) -> Vec<Disk>;
 
     /// Returns the space that apps must leave free on the SD card, or `None` if the card cannot fill up.
     fn reserve(&self) -> Option<&Reserve>;
@@ -133,10 +148,9 @@ pub(super) trait Network {
     /// Whether the bramble has ever had an app.
     fn has_apps(&self) -> bool;
 
-    /// Adds the node's USB disks to the report, sends it to the leader, and returns the response.
+    /// Sends the report to the leader, and returns the response.
     fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>>;
 
-    /// Downloads the volume copy `source` from the node `from`, as the content for the local copy `copy`. Also
-    /// returns the size of the volumes, or 0 if it is unknown.
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)>;
+    /// Downloads the volume copy `source` from the node `from`, as the content for the local copy `copy`.
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Incoming>;
 }

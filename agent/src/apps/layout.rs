@@ -3,6 +3,7 @@
 //! ```text
 //! DISK/apps/BRAMBLE/APP-GENERATION/volumes/NAME   a volume
 //! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   a marker that proves the volume was created (see `sent_files`)
+//! DISK/apps/BRAMBLE/APP-GENERATION/label.json     the app, the date and the images (see `labels`)
 //! DISK/apps/BRAMBLE/APP-GENERATION.part/          a copy that is being received or deleted
 //! MEMORY/apps/GENERATION/                         read-only files of services, and the pipes of tools
 //! ```
@@ -12,6 +13,9 @@
 use std::path::{Path, PathBuf};
 
 use api::apps::{File, Files};
+
+/// The folder on a card or disk that holds the copies of every bramble.
+pub(super) const ROOT: &str = "apps";
 
 /// The folders that every complete volume copy has.
 pub(super) const FOLDERS: [&str; 2] = ["volumes", "created"];
@@ -55,7 +59,7 @@ impl Layout {
         }
     }
 
-    fn sync(&self) -> DiskOperation {
+    pub(super) fn sync(&self) -> DiskOperation {
         DiskOperation::Sync(self.disk.clone())
     }
 

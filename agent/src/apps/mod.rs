@@ -11,6 +11,7 @@
 //! | `worker`, `plan` | carries out the leader's task for one copy of an app's volumes; `plan` makes the decisions |
 //! | `services`, `steps` | starts and restarts containers; `steps` makes the decisions |
 //! | `storage`, `layout` | creates and deletes the copy's folder; `layout` makes the decisions |
+//! | `labels` | records which images ran on a copy, and finds the copies that the leader does not know |
 //! | `transfer`, `selection`, `usage` | sends, receives and measures the copy's files |
 //! | `host`, `pi`, `tools` | the traits for all I/O on copies, and their implementation on a real node |
 //! | `simulation` | tests all of the above against the leader's decisions, on fake nodes that lose power |
@@ -28,6 +29,7 @@ mod disks;
 mod file_ops;
 mod host;
 mod host_paths;
+mod labels;
 mod layout;
 mod links;
 mod node_port;
@@ -204,7 +206,9 @@ impl Apps {
                 .is_some_and(|disks| !disks.list().is_empty())
         };
         let sync = async {
-            while !has_apps() && !has_disk() {
+            // A recovered bramble may not know that it ever had an app.
+            let has_copies = !labels::find(&*shared.host, [].into_iter(), &Orders::default()).is_empty();
+            while !has_apps() && !has_disk() && !has_copies {
                 tick::next(Duration::from_secs(1)).await;
             }
             sync::run(shared).await;

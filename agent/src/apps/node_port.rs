@@ -6,6 +6,7 @@ use api::{
     Generation, Message, NodeId, Reason, ToMessage,
     apps::{
         Protocol,
+        copies::{LABEL_HEADER, LABELS_PREFIX},
         exec::EXEC_PREFIX,
         files::FILES_PREFIX,
         losses::LOSSES_PREFIX,
@@ -15,6 +16,7 @@ use api::{
         },
     },
     backup::SIZE_HEADER,
+    encoding::versioned::encode,
 };
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -27,7 +29,7 @@ use hyper_util::rt::TokioIo;
 use transport::read_value;
 
 use super::{
-    Apps, access, forbidden,
+    Apps, access, forbidden, host,
     relay::{Connection, Party, TUNNEL, Target, join},
     selection::Selection,
     storage::Storage,
@@ -70,6 +72,9 @@ impl Apps {
             _ if let Some(copy) = path.strip_prefix(LOSSES_PREFIX) => {
                 Box::pin(self.accept_losses(copy)).await
             }
+            _ if let Some(copy) = path.strip_prefix(LABELS_PREFIX) => {
+                Box::pin(self.accept_images(copy)).await
+            }
             _ if let Some(copy) = path.strip_prefix(EXEC_PREFIX) => {
                 Ok(Box::pin(access::exec(&self.0, copy, request)).await)
             }
@@ -108,6 +113,11 @@ impl Apps {
             let bytes = HeaderValue::from(sizes.fold(0, u64::saturating_add));
             response.headers_mut().insert(SIZE_HEADER, bytes);
         }
+        let storage = self.0.copies.lock().get(&copy).cloned();
+        if let Some(label) = storage.and_then(|storage| HeaderValue::try_from(encode(&storage.label()?)).ok())
+        {
+            response.headers_mut().insert(LABEL_HEADER, label);
+        }
         Ok(response)
     }
 
@@ -124,10 +134,15 @@ impl Apps {
                 body.into_data_stream()
                     .map(|chunk| chunk.map_err(io::Error::other)),
             );
+            let incoming = host::Incoming {
+                archive,
+                bytes,
+                label: None,
+            };
             tokio::select! {
                 biased;
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
-                imported = transfer::import(&self.0, &storage, archive, bytes, true) => imported.map_err(|error| error.message())?,
+                imported = transfer::import(&self.0, &storage, incoming, true) => imported.map_err(|error| error.message())?,
             }
         } else {
             // Flush the disk, because an earlier attempt may have renamed the copy's folder and then stopped before
@@ -148,6 +163,17 @@ impl Apps {
         accepted.map_err(|error| error.message())?;
         self.0
             .update(&storage, |report| (report.losses, report.reason) = (None, None));
+        Ok(Response::new(Body::empty()))
+    }
+
+    async fn accept_images(&self, copy: &str) -> Result<Response<Body>, Message> {
+        let copy = copy.parse().map_err(|_| forbidden())?;
+        let (storage, _) = self.wait_for_order(copy, |order| order.version > 0).await?;
+        let _gate = storage.gate.lock().await;
+        storage.forget_images().await.map_err(|error| error.message())?;
+        self.0.update(&storage, |report| {
+            (report.contradiction, report.reason) = (None, None)
+        });
         Ok(Response::new(Body::empty()))
     }
 

@@ -10,8 +10,9 @@ use std::{
 
 use api::{
     Generation, NodeId, Reason, ToMessage,
+    apps::copies::LABEL_HEADER,
     apps::losses::ACCEPT_HEADER,
-    apps::sync::{AppSyncResponse, COPY_PREFIX, Order, Orders, Report, SYNC_PATH},
+    apps::sync::{AppSyncResponse, COPY_PREFIX, Disk, Order, Orders, Report, SYNC_PATH},
     encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;
@@ -26,7 +27,8 @@ use super::{
     Pi, Shared, access,
     disks::Disks,
     file_ops::{Entries, Operation},
-    host::{Archive, Containers, Host, Io, Kind, Network},
+    host::{Containers, Host, Incoming, Io, Kind, Network},
+    labels,
     layout::DiskOperation,
     reserve::Reserve,
     selection::Selection,
@@ -66,6 +68,10 @@ impl Host for Pi {
             Some(id) => self.disks.as_ref()?.path(id),
             None => Some(self.config.state_dir.clone()),
         }
+    }
+
+    fn disks(&self) -> Vec<Disk> {
+        self.disks.as_ref().map(Disks::list).unwrap_or_default()
     }
 
     fn reserve(&self) -> Option<&Reserve> {
@@ -224,14 +230,13 @@ impl Network for Pi {
         Box::pin(send_report(self, report))
     }
 
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)> {
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Incoming> {
         Box::pin(download(self, from, source, copy))
     }
 }
 
-async fn send_report(pi: &Pi, mut report: Report) -> Option<AppSyncResponse> {
+async fn send_report(pi: &Pi, report: Report) -> Option<AppSyncResponse> {
     let leader = pi.peer(pi.members.leader()?)?;
-    report.disks = pi.disks.as_ref().map(Disks::list).unwrap_or_default();
     let request = Request::post(SYNC_PATH).body(Body::from(Bytes::from(encode(&report))));
     let response = pi.client.fetch(leader, request.ok()?, MAX_RESPONSE_BYTES).await?;
     decode(response.body()).ok()
@@ -242,7 +247,7 @@ async fn download(
     from: NodeId,
     source: Generation,
     copy: Generation,
-) -> Result<(Archive, u64), EngineError> {
+) -> Result<Incoming, EngineError> {
     let request = Request::get(format!("{COPY_PREFIX}{source}?{copy}"))
         .header(ACCEPT_HEADER, "true")
         .body(Body::empty())
@@ -254,8 +259,17 @@ async fn download(
     let response = response.map_err(|error| EngineError::Refused(error.message()))?;
     if response.status().is_success() {
         let bytes = announced_size(response.headers());
+        let label = response
+            .headers()
+            .get(LABEL_HEADER)
+            .and_then(|label| labels::parse(label.as_bytes()));
         let chunks = response.into_body().into_data_stream();
-        return Ok((chunks.map(|chunk| chunk.map_err(io::Error::other)).boxed(), bytes));
+        let archive = chunks.map(|chunk| chunk.map_err(io::Error::other)).boxed();
+        return Ok(Incoming {
+            archive,
+            bytes,
+            label,
+        });
     }
     let body = read_body(response.into_body(), 16 << 10).await;
     let body = body.map_err(|_| interrupted())?;

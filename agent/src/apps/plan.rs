@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use api::{
     Generation, Message, NodeId,
+    apps::copies::CopyLabel,
     apps::losses::Losses,
     apps::sync::{CopyPhase, Order, Orders, Report, Task},
     message,
@@ -30,6 +31,8 @@ pub(super) struct Facts {
     pub(super) damage: Option<Message>,
     /// The files that the copy lacks.
     pub(super) losses: Option<Losses>,
+    /// The copy's label, if the order asks to check it.
+    pub(super) label: Option<CopyLabel>,
     pub(super) has_lease: bool,
     pub(super) is_card_full: bool,
 }
@@ -39,6 +42,8 @@ pub(super) struct Facts {
 pub(super) enum Obstacle {
     Missing(Message),
     Blocked(Message),
+    /// The copy must not be deleted, because the leader does not know that the app has run on it.
+    Spared,
 }
 
 /// What a copy of an app's volumes is used for.
@@ -114,10 +119,18 @@ pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
     let leased = match (order.task, facts.damage) {
         (Task::Keep | Task::Run { .. }, Some(damage)) => return Some(Obstacle::Missing(damage)),
         (Task::Run { leased }, None) => leased,
-        _ => return None,
+        _ => {
+            return facts
+                .label
+                .filter(|label| order.spares(label))
+                .map(|_| Obstacle::Spared);
+        }
     };
     if let Some(losses) = facts.losses {
         return Some(Obstacle::Blocked(losses.obstacle()));
+    }
+    if let Some(label) = facts.label.filter(|label| label.contradicts(order)) {
+        return Some(Obstacle::Blocked(label.obstacle()));
     }
     if leased && !facts.has_lease {
         return Some(Obstacle::Blocked(message!(
@@ -150,7 +163,7 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
         (.., Some(Obstacle::Missing(reason))) => Step::Idle(CopyPhase::Missing, Some(reason.clone())),
         (.., Some(Obstacle::Blocked(reason))) => Step::Idle(CopyPhase::Present, Some(reason.clone())),
         (State::Done, Task::Prepare, None) => idle(CopyPhase::Prepared),
-        (State::Done, Task::Discard, None) => idle(CopyPhase::Gone),
+        (State::Done, Task::Discard, None) | (.., Some(Obstacle::Spared)) => idle(CopyPhase::Gone),
         (State::Done, _, None) | (_, Task::Keep, None) => idle(CopyPhase::Present),
         (_, Task::Prepare, None) => Step::FetchImages,
         (_, Task::Discard, None) => Step::Delete,
@@ -190,6 +203,7 @@ mod tests {
     const HEALTHY: Facts = Facts {
         damage: None,
         losses: None,
+        label: None,
         has_lease: true,
         is_card_full: false,
     };

@@ -1,7 +1,7 @@
 //! Keeps volumes readable after the card has become read-only.
 //!
-//! Docker then cannot start a tool, or copy files from a container that has exited. So while an app's volumes are on the
-//! card, one idle container waits for requests to run the file tool. Requests and files pass through a pipe and sockets in
+//! Docker then cannot start a tool, or copy files from a container that has exited. So while any copy of volumes is on
+//! the card, one idle container waits for requests to run the file tool. Requests and files pass through a pipe and sockets in
 //! memory, and need no help from Docker. The container outlives the agent, which might be unable to start another.
 
 use std::{
@@ -20,7 +20,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Pi, Shared, file_tool, host::Host as _, plan::Role, storage::io_failed, tools};
+use super::{Pi, Shared, file_tool, host::Host as _, storage::io_failed, tools};
 use crate::engine::{
     EngineError,
     docker::{DockerEngine, apps::Bind},
@@ -53,13 +53,11 @@ fn connect(pi: &Pi) -> Option<pipe::Sender> {
         .ok()
 }
 
-fn is_home_on_card(order: &Order) -> bool {
-    order.disk.is_none()
-        && Role::of(order) == Role::Home
-        && matches!(order.task, Task::Keep | Task::Run { .. })
+fn is_on_card(order: &Order) -> bool {
+    order.disk.is_none() && matches!(order.task, Task::Keep | Task::Run { .. })
 }
 
-/// Runs the container for as long as an app has its volumes on the card.
+/// Runs the container for as long as the card holds a complete copy.
 pub(super) async fn run(shared: &Shared) {
     let Some(engine) = shared.engine.get() else {
         return;
@@ -67,7 +65,7 @@ pub(super) async fn run(shared: &Shared) {
     let (mut updates, mut may_exist) = (shared.orders.subscribe(), true);
     loop {
         let orders = updates.borrow_and_update().clone();
-        match orders.map(|orders| orders.copies.values().any(is_home_on_card)) {
+        match orders.map(|orders| orders.copies.values().any(is_on_card)) {
             Some(true) if connect(shared).is_none() => {
                 may_exist = true;
                 if let Err(error) = Box::pin(start(shared, engine)).await {

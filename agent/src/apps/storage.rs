@@ -28,7 +28,7 @@ use tokio::sync::{Mutex, Notify};
 use super::{
     Pi,
     host::{Containers as _, Host, Kind},
-    layout::{DiskOperation, FOLDERS, Layout},
+    layout::{DiskOperation, FOLDERS, Layout, ROOT},
     reserve::{self, Reserve},
 };
 use crate::engine::{EngineError, docker::apps::Bind};
@@ -65,15 +65,20 @@ pub(super) struct Storage<H: Host = Pi> {
 
 impl<H: Host> Storage<H> {
     pub(super) fn new(host: Arc<H>, engine: Arc<H::Engine>, copy: Generation, order: &Order) -> Self {
+        let folder = order.folder(copy);
         Self {
             copy,
             engine,
             gate: Arc::default(),
             measure: Notify::new(),
             disk: order.disk.clone(),
-            relative: ["apps", host.bramble(), &format!("{}-{copy}", order.app)]
-                .iter()
-                .collect(),
+            relative: [
+                ROOT,
+                folder.bramble.as_deref().unwrap_or(host.bramble()),
+                &folder.name(),
+            ]
+            .iter()
+            .collect(),
             memory: host.memory().join("apps").join(copy.to_string()),
             was_card_full: AtomicBool::new(false),
             host,
@@ -165,13 +170,13 @@ impl<H: Host> Storage<H> {
         self.disk.is_none() && self.is_card_full()
     }
 
-    fn layout(&self) -> Result<Layout, EngineError> {
+    pub(super) fn layout(&self) -> Result<Layout, EngineError> {
         let disk = self.disk().map_err(EngineError::Refused)?;
         Ok(Layout::new(disk, &self.relative))
     }
 
     /// Applies the operations in order, and stops at the first error.
-    async fn apply(&self, operations: Vec<DiskOperation>) -> Result<(), EngineError> {
+    pub(super) async fn apply(&self, operations: Vec<DiskOperation>) -> Result<(), EngineError> {
         for operation in operations {
             H::apply(self, &operation).await?;
         }

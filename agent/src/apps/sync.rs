@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use api::apps::sync::{LEASE, MAX_WAIT};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{RETRY_DELAY, Shared, host::Host};
+use super::{RETRY_DELAY, Shared, host::Host, labels};
 use crate::publish::publish;
 
 const RESPONSE_TIMEOUT: Duration = MAX_WAIT.saturating_add(Duration::from_secs(5));
@@ -24,6 +24,12 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             renewed.is_some_and(|renewed| renewed.elapsed() < LEASE),
         );
         let mut report = reports.borrow_and_update().clone();
+        report.disks = shared.host.disks();
+        // Before the first orders, every copy would look unknown.
+        if let Some(orders) = shared.orders.borrow().as_ref() {
+            let disks = report.disks.iter().map(|disk| disk.id.as_str());
+            report.found = labels::find(&*shared.host, disks, orders);
+        }
         // If a request has the current digest, the leader delays its response (long polling), and any local change
         // cancels the request. Constant changes could then prevent the lease from being renewed. A renewal therefore
         // omits the digest, and changes do not cancel it.

@@ -18,7 +18,7 @@ use tokio::{
 
 use super::{
     Shared,
-    host::{Archive, Containers as _, Host},
+    host::{Archive, Containers as _, Host, Incoming},
     selection::Selection,
     services,
     storage::Storage,
@@ -163,17 +163,19 @@ pub(super) async fn fetch<H: Host>(
     source: Generation,
     allows_losses: bool,
 ) -> Result<(), EngineError> {
-    let (archive, bytes) = shared.host.download(from, source, storage.copy).await?;
-    import(shared, storage, archive, bytes, allows_losses).await
+    let incoming = shared.host.download(from, source, storage.copy).await?;
+    import(shared, storage, incoming, allows_losses).await
 }
 
 /// Unpacks an archive into the local volume copy. The copy is marked complete only if the stream ends without an error.
-/// `bytes` is the expected size of the volumes, or 0 if it is unknown.
 pub(super) async fn import<H: Host>(
     shared: &Shared<H>,
     storage: &Storage<H>,
-    mut archive: Archive,
-    bytes: u64,
+    Incoming {
+        mut archive,
+        bytes,
+        label,
+    }: Incoming,
     allows_losses: bool,
 ) -> Result<(), EngineError> {
     let partial = &storage.begin().await?;
@@ -206,6 +208,9 @@ pub(super) async fn import<H: Host>(
         // Empty the partial folder to free its space.
         _ = storage.begin().await;
         return Err(error);
+    }
+    if let Some(label) = label {
+        storage.label_received(partial, label).await?;
     }
     storage.complete().await
 }

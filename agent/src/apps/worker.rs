@@ -116,6 +116,7 @@ fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) ->
     let facts = Facts {
         damage: storage.intact_folder().err(),
         losses: storage.losses(),
+        label: order.checks_label.then(|| storage.label()).flatten(),
         has_lease: *shared.has_lease.borrow(),
         // `is_card_full` remembers a full card, and then requires extra free space before a restart. Call it only for
         // apps that should run, so that this applies only to apps that a full card has stopped.
@@ -231,6 +232,7 @@ impl<H: Host> Worker<'_, H> {
                     shared.update(storage, |report| {
                         (report.phase, report.reason) = (phase, problem.as_ref().map(reason));
                         report.losses = storage.losses();
+                        report.contradiction = storage.label().filter(|label| label.contradicts(order));
                     });
                     return Ok(None);
                 }
@@ -242,7 +244,7 @@ impl<H: Host> Worker<'_, H> {
     async fn serve(&mut self, order: &Order) -> Result<Duration, EngineError> {
         let (shared, storage) = (self.shared, self.storage);
         shared.update(storage, |report| {
-            (report.phase, report.losses) = (CopyPhase::Present, None)
+            (report.phase, report.losses, report.contradiction) = (CopyPhase::Present, None, None)
         });
         if self.defer_start(order).await? {
             return Ok(RETRY_DELAY);

@@ -3,6 +3,7 @@
 //! A user sends a [`Project`]. The `compose` crate turns it into a [`Model`], which the leader stores encrypted and sends
 //! to the app's node ([`sync`]).
 
+pub mod copies;
 pub mod exec;
 pub mod files;
 pub mod losses;

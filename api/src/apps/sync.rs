@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Model, Port,
+    copies::{CopyFolder, CopyLabel, FoundCopy},
     losses::Losses,
     names::{NameSettings, WebPort, web_target},
 };
@@ -72,6 +73,9 @@ pub struct Report {
     pub disks: Vec<Disk>,
     /// The published ports on which the node cannot listen.
     pub blocked_ports: BTreeSet<Port>,
+    /// The copies on the node's card and disks that its orders do not name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub found: Vec<FoundCopy>,
 }
 
 impl Versioned for Report {
@@ -106,6 +110,9 @@ pub struct CopyReport {
     /// The files that the copy lacks, until an admin accepts their loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<Losses>,
+    /// The copy's label, while it [contradicts](CopyLabel::contradicts) the order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contradiction: Option<CopyLabel>,
 }
 
 /// A node's progress on its task for a volume copy.
@@ -258,6 +265,29 @@ pub struct Order {
     /// Whether [`Task::Receive`] may end with an incomplete copy. A leader before 0.10 would take it for a complete one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allows_losses: bool,
+    /// The copy's folder, unless it is named after the copy's id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub folder: Option<CopyFolder>,
+    /// Whether the order rests on a state from before a recovery, so that the copy's label has the last word.
+    /// [`Task::Run`] then refuses other images, and [`Task::Discard`] spares a copy on which the app has run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub checks_label: bool,
+}
+
+impl Order {
+    /// Returns the folder of the copy `id`, which this order is about.
+    pub fn folder(&self, id: Generation) -> CopyFolder {
+        self.folder.clone().unwrap_or_else(|| CopyFolder {
+            bramble: None,
+            app: self.app.clone(),
+            generation: id,
+        })
+    }
+
+    /// Whether a copy with this label must be left on its disk, and only be reported as deleted. It is then found again.
+    pub fn spares(&self, label: &CopyLabel) -> bool {
+        self.task == Task::Discard && self.checks_label && label.has_run
+    }
 }
 
 /// What a node must do with a copy of an app's volumes.

@@ -79,6 +79,10 @@ pub struct App {
     /// app does not run until an admin starts it and confirms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses: Option<crate::apps::losses::Losses>,
+    /// The images that last ran on the app's data, by service, if a recovery of the bramble has brought back other ones.
+    /// The app does not run until an admin changes its images, uses an earlier copy, or starts it and confirms.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_images: BTreeMap<String, String>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
 }
@@ -231,6 +235,9 @@ pub struct KeptVolumes {
     /// Why the copy cannot be used at the moment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cannot_use: Option<Reason>,
+    /// Whether the copy's Compose file and variables are unknown. To use it, deploy the app with this id as `copy`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_project: bool,
 }
 
 /// Body of PUT `/api/v1/apps/{name}`.
@@ -255,6 +262,10 @@ pub struct PutApp {
     /// Keeps the exact images that the app uses, even if their tags now refer to newer ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_images: bool,
+    /// The id of an earlier copy with `needs_project`, which the app is to run on. An existing app's data becomes an
+    /// earlier copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<String>,
     /// The choices that apply if the deployment changes an image.
     #[serde(flatten)]
     pub update: super::UpdateApp,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use api::{
     Cpu, Generation, Memory, NodeId,
+    apps::copies::{CopyFolder, CopyLabel, FoundCopy, LabelImage},
     apps::{
         Build, Condition, Definition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Project,
         Protocol, Restart, Service, Volume,
@@ -193,6 +194,33 @@ fn report_of_crashes_matches_its_golden_file() {
 }
 
 #[test]
+fn label_and_found_copy_match_their_golden_files() {
+    let image = LabelImage {
+        name: "mariadb:11".to_owned(),
+        id: "sha256:0a1b".to_owned(),
+    };
+    let label = CopyLabel {
+        app: "shop".to_owned(),
+        at: api::Timestamp::from_millis(1_800_000_000_000),
+        has_run: true,
+        images: [("db".to_owned(), image)].into(),
+    };
+    matches_golden("app-copy-label", &label);
+    let found = FoundCopy {
+        disk: Some("usb-1".to_owned()),
+        folder: CopyFolder::parse(Some("0a1b"), "shop-1.25").unwrap(),
+        label: Some(label),
+    };
+    matches_golden(
+        "app-report-found",
+        &Report {
+            found: vec![found],
+            ..Report::default()
+        },
+    );
+}
+
+#[test]
 fn app_messages_match_their_golden_files() {
     let reason = Some(message!("example.full", "the card is full").into());
     let service = ServiceReport {
@@ -234,6 +262,7 @@ fn app_messages_match_their_golden_files() {
         copies: (1..).map(copy).zip([home].into_iter().chain(others)).collect(),
         disks: vec![disk],
         blocked_ports: [PORT].into(),
+        found: Vec::new(),
     };
     matches_golden("app-report", &report);
     matches_golden("app-answer", &sync_response());

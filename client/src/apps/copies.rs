@@ -86,7 +86,11 @@ pub(super) fn describe<'a>(copies: impl IntoIterator<Item = &'a KeptVolumes>, ou
     out.note(tabulate(copies).render(None, false).trim_end());
 }
 
-fn find<'a>(copies: &'a [KeptVolumes], name: Option<&str>, id: &str) -> Result<&'a KeptVolumes, Failure> {
+pub(super) fn find<'a>(
+    copies: &'a [KeptVolumes],
+    name: Option<&str>,
+    id: &str,
+) -> Result<&'a KeptVolumes, Failure> {
     let copy = copies.iter().find(|copy| copy.id == id).ok_or_else(|| {
         Failure::not_found(format!(
             "no earlier copy has the id {id:?}; use an id that `bramble app copies` lists"

@@ -95,7 +95,7 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
     Start {
         #[command(flatten)]
         app: Named,
-        /// Do not ask for confirmation if volumes were restored empty or lack unreadable files
+        /// Do not ask for confirmation if volumes were restored empty, lack unreadable files, or last ran with other images
         #[arg(short, long)]
         yes: bool,
     },

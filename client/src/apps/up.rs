@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use api::{
     apps::{Build, sync::ServicePhase},
-    v1::{App, AppPhase, PutApp, UpdateApp},
+    v1::{App, AppPhase, Apps, PutApp, UpdateApp},
 };
 use clap::Args;
 use http::Method;
@@ -47,6 +47,10 @@ pub(crate) struct UpArgs {
     #[command(flatten)]
     place: Place,
 
+    /// Run the app on this found copy, as listed by `bramble app copies`
+    #[arg(long, value_name = "ID")]
+    copy: Option<String>,
+
     /// Do not wait until the app is running
     #[arg(long)]
     no_wait: bool,
@@ -63,8 +67,16 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     loaded.findings().for_each(|line| out.note(line));
     loaded.accepted()?;
     let api = args.target.connect(None).await?;
-    let apps = api.get(show::APPS).await?;
-    if args.source.name.is_none()
+    let apps: Apps = api.get(show::APPS).await?;
+    let copy = args
+        .copy
+        .as_deref()
+        .map(|id| copies::find(&apps.kept, args.source.name.as_deref(), id))
+        .transpose()?;
+    if let Some(copy) = copy {
+        args.source.name = Some(copy.app.clone());
+        loaded = args.source.load(out)?;
+    } else if args.source.name.is_none()
         && let Some(name) = previous::earlier_name(&api, &apps, &loaded).await?
     {
         out.note(format!(
@@ -87,6 +99,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         place: args.place.into(),
         create_only: false,
         keep_images: false,
+        copy: args.copy.clone(),
         keep_volumes: args.consent.is_needed(),
         update: UpdateApp {
             ask: args.consent.is_needed(),
@@ -120,6 +133,15 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     }
     if args.no_wait {
         return out.line(format!("Deployed app {name}."));
+    }
+    if let Some(copy) = copy.filter(|_| {
+        deployed
+            .updates
+            .progress
+            .as_ref()
+            .is_some_and(|progress| progress.is_rollback)
+    }) {
+        return copies::wait(&api, copy, out).await;
     }
     if deployed.updates.progress.is_some() || deployed.updates.on_trial {
         return update::wait(&api, &name, out).await;

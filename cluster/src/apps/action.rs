@@ -5,10 +5,17 @@ use std::{
     fmt,
 };
 
-use api::{Generation, Reason, apps::names::NameSettings};
+use api::{
+    Generation, NodeId, Reason,
+    apps::{copies::FoundCopy, names::NameSettings},
+};
 use serde::{Deserialize, Serialize};
 
-use super::{Images, Outline, Place, Step, update::Update};
+use super::{
+    Images, Outline, Place, Step,
+    copies::rescue::RescueStep,
+    update::{Edition, Update},
+};
 use crate::{
     roles::{Permission, Requirement},
     sealed::Sealed,
@@ -66,6 +73,22 @@ pub enum AppAction {
         /// Whether the app is stopped.
         stopped: bool,
     },
+    /// List a copy that a node has found as an earlier copy.
+    FindCopy {
+        /// The node that has the copy.
+        node: NodeId,
+        /// The node's report on it.
+        copy: Box<FoundCopy>,
+    },
+    /// Give an earlier copy the edition that an admin has supplied for it.
+    DescribeCopy {
+        /// The earlier copy.
+        copy: Generation,
+        /// The edition to run on it.
+        edition: Box<Edition>,
+    },
+    /// Take a step in moving an earlier copy off a card that is being replaced.
+    RescueCopy(RescueStep),
     /// Remove the records of volume copies that their nodes have deleted.
     ForgetCopies {
         /// The deleted volume copies.
@@ -173,7 +196,13 @@ impl FeatureAction for AppAction {
         match self {
             Self::PutApp { .. } | Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
             Self::LabelCopies | Self::AgeCopies { .. } | Self::RecreateApp { .. } => Release::V0_9,
+            Self::FindCopy { .. } | Self::DescribeCopy { .. } | Self::RescueCopy(_) => Release::V0_10,
             Self::ChangeApp { change, .. } => match change {
+                AppChange::FinishIncompleteMove { .. }
+                | AppChange::Update(Update::Begin {
+                    keeps_standby_copy: true,
+                    ..
+                }) => Release::V0_10,
                 AppChange::Stop
                 | AppChange::Start
                 | AppChange::Allow(_)
@@ -196,7 +225,6 @@ impl FeatureAction for AppAction {
                     ..
                 }) if !give_up.is_empty() || !long_running.is_empty() => Release::V0_9,
                 AppChange::Update(_) => Release::V0_8,
-                AppChange::FinishIncompleteMove { .. } => Release::V0_10,
             },
         }
     }
@@ -205,6 +233,7 @@ impl FeatureAction for AppAction {
         matches!(
             self,
             Self::PutApp { .. }
+                | Self::DescribeCopy { .. }
                 | Self::ChangeApp {
                     change: AppChange::Update(Update::Begin { .. }),
                     ..
@@ -230,6 +259,9 @@ impl fmt::Display for AppAction {
             Self::LabelCopies => write!(f, "start labelling earlier copies"),
             Self::AgeCopies { seconds } => write!(f, "store the ages of {} earlier copies", seconds.len()),
             Self::RecreateApp { copy, .. } => write!(f, "recreate an app from the copy {copy}"),
+            Self::FindCopy { copy, .. } => write!(f, "list the found copy {}", copy.folder.name()),
+            Self::DescribeCopy { copy, .. } => write!(f, "store a definition for the copy {copy}"),
+            Self::RescueCopy(step) => write!(f, "rescue an earlier copy: {step:?}"),
             Self::ForgetCopies { generations } => write!(f, "forget {} deleted copies", generations.len()),
         }
     }

@@ -13,7 +13,7 @@ use api::{
 
 use super::{
     App, AppAction, AppChange, Content, Fate, Location, Place, Standby, UnusedCopy, backup,
-    copies::{Label, Origin},
+    copies::{Label, Origin, giving_up::Cause},
     plan, ports,
     update::{Update, Updates, plan::check_idle},
 };
@@ -38,34 +38,35 @@ pub(super) struct Effects {
     pub(super) event: Option<Message>,
     /// Further events, which are recorded before `event`.
     pub(super) notices: Vec<Message>,
-    unused: Vec<(Location, Fate, Option<Label>)>,
+    /// The copies that the app no longer uses.
+    pub(super) unused: Vec<SetAside>,
     /// The earlier copies whose origin changes.
     pub(super) origins: Vec<(Generation, Origin)>,
     /// The earlier copy that is now kept until an admin deletes it.
     pub(super) permanent: Option<Generation>,
 }
 
-impl Effects {
-    pub(super) fn discard(&mut self, location: Option<Location>) {
-        self.unused
-            .extend(location.map(|location| (location, Fate::Discarded, None)));
-    }
+/// A copy that a change sets aside, and what becomes of it.
+pub(super) struct SetAside {
+    pub(super) location: Location,
+    pub(super) fate: Fate,
+    pub(super) label: Option<Label>,
+    pub(super) is_spared_if_used: bool,
+}
 
+impl Effects {
     /// Turns `location` into an earlier copy.
     pub(super) fn keep(&mut self, location: Location, label: Option<Label>) {
-        self.unused.push((location, Fate::Superseded, label));
+        self.keep_as(Fate::Superseded, location, label);
     }
 
-    pub(super) fn cancel_transfer(&mut self, app: &mut App) {
-        self.discard(app.transfer.take().map(|transfer| transfer.to));
-    }
-
-    fn end_standby(&mut self, app: &mut App) {
-        if app.moving().is_none() {
-            self.cancel_transfer(app);
-        }
-        let copy = app.standby.take().and_then(|standby| standby.copy);
-        self.discard(copy.map(|(location, _)| location));
+    fn keep_as(&mut self, fate: Fate, location: Location, label: Option<Label>) {
+        self.unused.push(SetAside {
+            location,
+            fate,
+            label,
+            is_spared_if_used: false,
+        });
     }
 }
 
@@ -112,6 +113,7 @@ impl Change<'_> {
                     updates: Updates::default(),
                     failure: None,
                     standby: None,
+                    predates_recovery: false,
                 };
                 self.put_app(&name, new)
             }
@@ -122,20 +124,15 @@ impl Change<'_> {
                 if let Some(name) = self.state.apps.rolls_back_to(generation).map(str::to_owned) {
                     return self.change_app(&name, AppChange::Update(Update::Forget));
                 }
-                let copy = self.state.apps.unused.get_mut(&generation);
-                let Some(copy) = copy.filter(|copy| copy.fate != Fate::Discarded) else {
-                    return Err(refused(message!(
-                        "apps.volumes-not-found",
-                        "these volumes are in use or have already been deleted"
-                    )));
-                };
-                (copy.fate, copy.label) = (Fate::Discarded, None);
-                let text = message!(
+                let copy = self.state.apps.earlier_copy(generation).map_err(refused)?.clone();
+                let mut effects = Effects::default();
+                self.give_up(copy.location, Cause::Admin, &mut effects);
+                effects.event = Some(message!(
                     "apps.volumes-deleted",
                     "An earlier copy of app {name} was deleted.",
                     name = copy.app
-                );
-                self.record(None, None, text);
+                ));
+                self.store_effects(&copy.app, None, effects);
                 Ok(())
             }
             AppAction::LabelCopies => {
@@ -147,6 +144,9 @@ impl Change<'_> {
                 Ok(())
             }
             AppAction::RecreateApp { copy, stopped } => self.recreate_app(copy, stopped),
+            AppAction::FindCopy { node, copy } => self.find_copy(node, *copy),
+            AppAction::DescribeCopy { copy, edition } => self.describe_copy(copy, *edition),
+            AppAction::RescueCopy(step) => self.rescue_copy(step),
             AppAction::ForgetCopies { generations } => {
                 let unused = &mut self.state.apps.unused;
                 unused.retain(|id, copy| copy.fate != Fate::Discarded || !generations.contains(id));
@@ -164,6 +164,29 @@ impl Change<'_> {
             generation,
             node,
             disk,
+            folder: None,
+        }
+    }
+
+    pub(super) fn cancel_transfer(&self, app: &mut App, effects: &mut Effects) {
+        if let Some(transfer) = app.transfer.take() {
+            self.give_up(transfer.to, Cause::Unfinished, effects);
+        }
+    }
+
+    fn end_standby(&self, app: &mut App, effects: &mut Effects) {
+        if app.moving().is_none() {
+            self.cancel_transfer(app, effects);
+        }
+        if let Some((copy, _)) = app.standby.take().and_then(|standby| standby.copy) {
+            self.give_up(copy, Cause::StandbyEnded, effects);
+        }
+    }
+
+    /// Records that the bramble has had an app.
+    pub(super) fn note_first_app(&mut self) {
+        if !std::mem::replace(&mut self.state.apps.have_existed, true) {
+            self.routes_changed();
         }
     }
 
@@ -209,9 +232,7 @@ impl Change<'_> {
                 .filter(|copy| copy.app == name && copy.fate == Fate::Kept);
             kept.for_each(|copy| copy.fate = Fate::Superseded);
         }
-        if !std::mem::replace(&mut apps.have_existed, true) {
-            self.routes_changed();
-        }
+        self.note_first_app();
         let event = message!("apps.deployed", "App {name} was deployed on {node}.", name, node);
         self.emit_for_app(EventKind::AppDeployed, name, &event);
         let effects = Effects {
@@ -277,7 +298,7 @@ impl Change<'_> {
                 let node = self.state.node(place.node);
                 let node = node.ok_or(Refusal::NoSuchNode(place.node))?.facts.name.clone();
                 if app.standby.as_ref().is_some_and(|standby| standby.place != place) {
-                    effects.end_standby(&mut app);
+                    self.end_standby(&mut app, &mut effects);
                 }
                 let copy = app.standby.take().and_then(|standby| standby.copy);
                 (app.standby, app.failure) = (
@@ -296,7 +317,7 @@ impl Change<'_> {
                 ));
             }
             AppChange::NoStandby => {
-                effects.end_standby(&mut app);
+                self.end_standby(&mut app, &mut effects);
                 app.failure = None;
                 effects.event = Some(message!(
                     "apps.standby-ended",
@@ -320,17 +341,17 @@ impl Change<'_> {
 
     fn remove_app(&mut self, name: &str, mut app: App, volumes: bool) {
         let mut effects = Effects::default();
-        effects.cancel_transfer(&mut app);
-        effects.cancel_update(&mut app);
+        self.cancel_transfer(&mut app, &mut effects);
+        self.cancel_update(&mut app, &mut effects);
         if volumes {
             self.forget_earlier(&mut app, &mut effects);
         }
         // Automatic copies are deleted with the volumes, or else kept with them until an admin deletes them.
-        let copies = self.state.apps.unused.values_mut();
-        for copy in copies.filter(|copy| copy.app == name && copy.is_automatic()) {
+        let copies = self.state.apps.automatic_copies(name).into_iter();
+        for copy in Vec::from_iter(copies.map(|copy| copy.location.clone())) {
             if volumes {
-                effects.discard(Some(copy.location.clone()));
-            } else if let Some(label) = &mut copy.label {
+                self.give_up(copy, Cause::Admin, &mut effects);
+            } else if let Some(label) = self.copy_label_mut(copy.generation) {
                 label.age_seconds = None;
             }
         }
@@ -339,28 +360,23 @@ impl Change<'_> {
         if is_kept && let Some(copy) = app.standby.take().and_then(|standby| standby.copy) {
             self.keep_standby_copy(&app, copy, &mut effects);
         }
-        effects.end_standby(&mut app);
-        let (fate, event) = if is_kept {
-            (
-                Fate::Kept,
-                message!(
-                    "apps.removed",
-                    "App {name} was removed. Its volumes were kept.",
-                    name
-                ),
+        self.end_standby(&mut app, &mut effects);
+        let event = if is_kept {
+            let label = self.copy_label(Origin::Removed, app.edition());
+            effects.keep_as(Fate::Kept, app.home, label);
+            message!(
+                "apps.removed",
+                "App {name} was removed. Its volumes were kept.",
+                name
             )
         } else {
-            (
-                Fate::Discarded,
-                message!(
-                    "apps.removed-with-volumes",
-                    "App {name} and its volumes were removed.",
-                    name
-                ),
+            self.give_up(app.home, Cause::Admin, &mut effects);
+            message!(
+                "apps.removed-with-volumes",
+                "App {name} and its volumes were removed.",
+                name
             )
         };
-        let label = self.copy_label(Origin::Removed, app.edition());
-        effects.unused.push((app.home, fate, label.filter(|_| is_kept)));
         self.emit_for_app(EventKind::AppRemoved, name, &event);
         effects.event = Some(event);
         self.store_app(name, None, effects);
@@ -379,8 +395,8 @@ impl Change<'_> {
         let (copy, _) = copy
             .filter(|_| is_still_lost)
             .ok_or_else(|| changed_meanwhile(name))?;
-        effects.cancel_transfer(app);
-        effects.cancel_update(app);
+        self.cancel_transfer(app, effects);
+        self.cancel_update(app, effects);
         let label = self.copy_label(Origin::Recovery, app.edition());
         effects.keep(std::mem::replace(&mut app.home, copy), label);
         app.failure = None;
@@ -396,7 +412,10 @@ impl Change<'_> {
 
     /// Stores or removes an app. A function replica receives the apps' host names only when it starts, so replicas that
     /// need a new name or address are replaced.
-    fn store_app(&mut self, name: &str, app: Option<App>, effects: Effects) {
+    fn store_app(&mut self, name: &str, mut app: Option<App>, effects: Effects) {
+        if let Some((app, old)) = app.as_mut().zip(self.state.apps.get(name)) {
+            app.predates_recovery &= app.edition().image_ids() == old.edition().image_ids();
+        }
         let namespaces = app.iter().flat_map(|app| &app.namespaces);
         let before: BTreeMap<_, _> = namespaces
             .map(|namespace| (namespace.clone(), ports::hosts(self.state, namespace)))
@@ -410,28 +429,6 @@ impl Change<'_> {
             Some(app) => apps.apps.insert(name.to_owned(), Arc::new(app)),
             None => apps.apps.remove(name),
         };
-        for (location, fate, label) in effects.unused {
-            let (generation, app) = (location.generation, name.to_owned());
-            apps.unused.insert(
-                generation,
-                UnusedCopy {
-                    app,
-                    location,
-                    fate,
-                    label,
-                },
-            );
-        }
-        if let Some(copy) = effects.permanent
-            && let Some(label) = self.copy_label_mut(copy)
-        {
-            label.age_seconds = None;
-        }
-        for (generation, origin) in effects.origins {
-            if let Some(label) = self.copy_label_mut(generation) {
-                label.mark(origin);
-            }
-        }
         for (namespace, known) in before {
             if ports::hosts(self.state, &namespace).is_subset(&known) {
                 continue;
@@ -446,8 +443,47 @@ impl Change<'_> {
                 .collect();
             self.state.functions.extend(renewed);
         }
+        self.store_effects(name, node, effects);
+    }
+
+    /// Applies the effects of a change to the app `name`, which is on `node`.
+    pub(super) fn store_effects(&mut self, name: &str, node: Option<NodeId>, effects: Effects) {
+        for SetAside {
+            location,
+            fate,
+            label,
+            is_spared_if_used,
+        } in effects.unused
+        {
+            let copy = UnusedCopy {
+                app: name.to_owned(),
+                location,
+                fate,
+                label,
+                is_spared_if_used,
+                rescue_failure: None,
+            };
+            self.state.apps.unused.insert(copy.location.generation, copy);
+        }
+        if let Some(copy) = effects.permanent
+            && let Some(label) = self.copy_label_mut(copy)
+        {
+            label.age_seconds = None;
+        }
+        for (generation, origin) in effects.origins {
+            if let Some(label) = self.copy_label_mut(generation) {
+                label.mark(origin);
+            }
+        }
         for event in effects.notices.into_iter().chain(effects.event) {
             self.record(None, node.filter(|node| self.state.node(*node).is_some()), event);
+        }
+    }
+
+    /// Records that the bramble has been recovered, so that apps may have been updated without its knowledge.
+    pub(crate) fn doubt_apps(&mut self) {
+        for app in self.state.apps.apps.values_mut() {
+            Arc::make_mut(app).predates_recovery = true;
         }
     }
 

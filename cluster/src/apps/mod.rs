@@ -8,7 +8,7 @@
 //! | `action`, `apply` | the changes, and their transitions |
 //! | [`availability`] | when a standby copy keeps an app from running |
 //! | [`backup`] | the volumes that backups exclude |
-//! | [`copies`] | earlier copies, and how long they are kept |
+//! | [`copies`] | earlier copies: how they are found, how long they are kept, and when they may go |
 //! | [`lease`] | apps whose node cannot reach a leader |
 //! | [`losses`] | copies that lack unreadable files |
 //! | `crashes` | which apps keep crashing |
@@ -50,6 +50,7 @@ use api::{
     Devices, Generation, Memory, NodeId, Platform, Reason, Timestamp,
     apps::{
         Model, Port,
+        copies::{CopyFolder, FoundCopy},
         names::NameSettings,
         sync::{CopyReport, Disk, Report},
     },
@@ -81,6 +82,9 @@ pub struct Apps {
     /// Every extra name that an app has or had. None is ever removed, because browsers may keep the app's scripts.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     extra_names: BTreeSet<String>,
+    /// The earlier copy that is moving off a card that is being replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rescue: Option<copies::rescue::Rescue>,
 }
 
 impl Apps {
@@ -128,10 +132,8 @@ impl Apps {
             Release::V0_8.when(has_updates || has_exclusions),
             Release::V0_9.when(self.has_name_settings()),
             Release::V0_9.when(self.labels_copies),
-            Release::V0_10.when(
-                self.unused()
-                    .any(|copy| copy.origin() == Some(copies::Origin::IncompleteMove)),
-            ),
+            Release::V0_10.when(self.rescue.is_some() || self.unused().any(UnusedCopy::needs_v0_10)),
+            Release::V0_10.when(self.apps.values().any(|app| app.needs_v0_10())),
         ])
     }
 
@@ -235,9 +237,20 @@ pub struct App {
     pub failure: Option<Failure>,
     /// The standby copy of the app's volumes on another node, if one is configured.
     pub standby: Option<Standby>,
+    /// Whether the app's images were chosen before the bramble was last recovered. Newer ones may have run since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub predates_recovery: bool,
 }
 
 impl App {
+    fn needs_v0_10(&self) -> bool {
+        let standby = self.standby.as_ref().and_then(|standby| standby.copy.as_ref());
+        let mut copies = standby.map(|(copy, _)| copy).into_iter().chain([&self.home]);
+        let incoming = self.updates.incoming();
+        copies.any(|copy| copy.folder.is_some())
+            || incoming.is_some_and(|(incoming, _)| incoming.keeps_standby_copy)
+    }
+
     /// The move in progress.
     pub fn moving(&self) -> Option<&Transfer> {
         self.transfer.as_ref().filter(|transfer| transfer.is_move)
@@ -327,9 +340,21 @@ pub struct Location {
     pub node: NodeId,
     /// The USB disk, or `None` for the SD card.
     pub disk: Option<String>,
+    /// The copy's folder, unless it is named after `generation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<CopyFolder>,
 }
 
 impl Location {
+    /// Returns the folder of this copy, which belongs to the app `name`.
+    fn folder(&self, name: &str) -> CopyFolder {
+        self.folder.clone().unwrap_or_else(|| CopyFolder {
+            bramble: None,
+            app: name.to_owned(),
+            generation: self.generation,
+        })
+    }
+
     /// Returns the node and disk that store the copy.
     pub fn place(&self) -> Place {
         Place {
@@ -414,6 +439,12 @@ pub struct UnusedCopy {
     /// The copy's metadata, unless it dates from 0.8 or is being deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<copies::Label>,
+    /// For a copy that is being deleted, whether its node must spare it if the app has run on it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_spared_if_used: bool,
+    /// The last failure to move the copy off a card that is being replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rescue_failure: Option<Failure>,
 }
 
 /// Whether an [`UnusedCopy`] is kept or deleted.
@@ -492,6 +523,13 @@ impl AppReports {
     /// The USB disks of `node`.
     pub fn disks(&self, node: NodeId) -> &[Disk] {
         self.reports.get(&node).map_or(&[], |report| &report.disks)
+    }
+
+    /// The copies that nodes have found on their cards and disks.
+    fn found(&self) -> impl Iterator<Item = (NodeId, &FoundCopy)> {
+        self.reports
+            .iter()
+            .flat_map(|(id, report)| report.found.iter().map(|copy| (*id, copy)))
     }
 
     /// The published ports on which nodes cannot listen.

@@ -7,7 +7,7 @@ use api::{
 };
 use sha2::{Digest as _, Sha256};
 
-use super::{App, Content, Fate, Location, Step, ports};
+use super::{App, Content, Fate, Location, Step, copies::rescue::Rescue, ports};
 use crate::state::{
     State,
     versions::{Release, controllers_before},
@@ -19,8 +19,15 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
     let mut orders = Orders::default();
     let mut add = |location: &Location, order: Order| {
         if location.node == node {
-            let disk = location.disk.clone();
-            orders.copies.insert(location.generation, Order { disk, ..order });
+            let (disk, folder) = (location.disk.clone(), location.folder.clone());
+            orders.copies.insert(
+                location.generation,
+                Order {
+                    disk,
+                    folder,
+                    ..order
+                },
+            );
         }
     };
     for (name, app) in state.apps.iter() {
@@ -58,6 +65,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             Order {
                 reader,
                 version: app.version,
+                checks_label: app.predates_recovery,
                 ..order(home_task(state, app))
             },
         );
@@ -85,7 +93,24 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             add(copy, order(Task::Keep));
         }
     }
+    let rescue = state.apps.rescue().map(|(rescue, _)| rescue);
+    if let Some(Rescue { app, from, to, .. }) = rescue {
+        let task = Task::Receive {
+            from: from.node,
+            source: from.generation,
+        };
+        add(
+            to,
+            Order {
+                app: app.clone(),
+                task,
+                allows_losses: true,
+                ..Order::default()
+            },
+        );
+    }
     for copy in state.apps.unused() {
+        let rescue = rescue.filter(|rescue| rescue.from == copy.location);
         let task = match copy.fate {
             Fate::Kept | Fate::Superseded => Task::Keep,
             Fate::Discarded => Task::Discard,
@@ -96,6 +121,8 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             Order {
                 app,
                 task,
+                reader: rescue.map(|rescue| (rescue.to.node, rescue.to.generation)),
+                checks_label: copy.is_spared_if_used,
                 ..Order::default()
             },
         );

@@ -91,6 +91,18 @@ pub fn assign(state: &State, name: &str, outline: &mut Outline) {
     fill(state, name, outline, |_, _| AUTOMATIC_PORTS);
 }
 
+/// Chooses other numbers for the ports that have been taken since the app `name` was removed.
+pub(super) fn replace_taken(state: &State, name: &str, outline: &mut Outline) {
+    let ports = outline
+        .services
+        .values_mut()
+        .flat_map(|service| &mut service.ports);
+    for port in ports.filter(|port| check_port(state, name, **port).is_err()) {
+        port.published = 0;
+    }
+    assign(state, name, outline);
+}
+
 /// Gives unassigned ports the numbers that they had `before`, if those are free.
 pub fn reclaim(state: &State, name: &str, outline: &mut Outline, before: &Published) {
     // First reuse each service's own previous ports. Then try the other services' previous ports, in case a service was

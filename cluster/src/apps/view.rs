@@ -10,8 +10,13 @@ use api::{
 };
 
 use super::{
-    App, Content, Place, Step, Transfer, copies, losses, orders::home_task, place::Nodes, plan, ports,
-    update, volumes::unused,
+    App, Content, Place, Step, Transfer,
+    copies::{self, found},
+    losses,
+    orders::home_task,
+    place::Nodes,
+    plan, ports, update,
+    volumes::unused,
 };
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 
@@ -121,6 +126,9 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         standby_warning,
         targets: targets(nodes, app),
         losses: losses::of(nodes, &app.home).cloned(),
+        last_images: found::contradiction(nodes, app)
+            .map(found::images)
+            .unwrap_or_default(),
     }
 }
 
@@ -302,6 +310,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
     let mut warnings = Vec::from_iter(app.exclusions.warning(name));
     let losses = losses::of(nodes, &app.home);
     warnings.extend(losses.map(|losses| losses::question(name, losses)));
+    warnings.extend(found::contradiction(nodes, app).map(|label| found::choice(name, label)));
     let crashes = nodes.apps.crashes(name).filter(|crashes| crashes.is_recurring());
     warnings.extend(crashes.map(|crashes| crashes.sentence.clone()));
     let writes = volumes

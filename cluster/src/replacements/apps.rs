@@ -1,6 +1,6 @@
 //! Decides how each app of a replaced node can be saved.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message, NodeId, Reason, Timestamp, message,
@@ -9,9 +9,12 @@ use api::{
 
 use super::Replacement;
 use crate::{
-    apps::{App, Content, Fate, Location, place::Nodes, plan, view},
+    apps::{App, Content, Location, UnusedCopy, copies::rescue, place::Nodes, plan, view},
     nodes::NodePhase,
-    state::State,
+    state::{
+        State,
+        versions::{Release, controllers_before},
+    },
     time::Moment,
 };
 
@@ -188,7 +191,8 @@ fn backups(state: &State, name: &str, app: &App) -> Vec<(Message, Timestamp)> {
 }
 
 /// Returns warnings about the data that is given up together with the card of the node `old`.
-pub(super) fn losses(state: &State, old: NodeId) -> Vec<Message> {
+pub(super) fn losses(nodes: Nodes<'_>, old: NodeId, now: Timestamp) -> Vec<Message> {
+    let state = nodes.state;
     let is_on_card = |copy: &Location| copy.node == old && copy.disk.is_none() && state.node(old).is_some();
     let list = |names: BTreeSet<&str>| (!names.is_empty()).then(|| Vec::from_iter(names).join(", "));
     let current = state.apps().iter().filter(|(_, app)| {
@@ -203,16 +207,47 @@ pub(super) fn losses(state: &State, old: NodeId) -> Vec<Message> {
             apps
         )
     });
-    let earlier = state
-        .apps()
-        .unused()
-        .filter(|copy| copy.fate != Fate::Discarded && is_on_card(&copy.location));
-    let earlier = list(earlier.map(|copy| copy.app.as_str()).collect()).map(|apps| {
+    let copies = rescue::copies_on_card(state, old).into_iter();
+    let mut stuck = BTreeMap::new();
+    for copy in copies.filter(|copy| is_on_card(&copy.location)) {
+        if let Err(reason) = check_rescue(nodes, copy, now) {
+            stuck.entry(copy.app.as_str()).or_insert(reason);
+        }
+    }
+    let advice = stuck.iter().filter(|_| is_up(state, old)).map(|(name, reason)| {
+        message!(
+            "replace.copy-stuck",
+            "An earlier copy of app {name} cannot move ({reason}). To save it, select Files beside it under Apps, and download its volumes.",
+            name,
+            reason
+        )
+    });
+    let earlier = list(stuck.keys().copied().collect()).map(|apps| {
         message!(
             "replace.loses-copies",
             "Earlier copies of these apps will be lost with the old card: {apps}.",
             apps
         )
     });
-    current.into_iter().chain(earlier).collect()
+    current.into_iter().chain(earlier).chain(advice).collect()
+}
+
+/// Checks that the replacement will move an earlier copy.
+fn check_rescue(nodes: Nodes<'_>, copy: &UnusedCopy, now: Timestamp) -> Result<(), Message> {
+    if !controllers_before(nodes.state, Release::V0_10).is_empty() {
+        return Err(message!(
+            "replace.rescue-needs-update",
+            "that needs Bramble 0.10 on every controller"
+        ));
+    }
+    if nodes.state.apps().is_being_rescued(copy) {
+        return Ok(());
+    }
+    rescue::target(nodes, copy, now).map(drop)
+}
+
+/// Whether the card of the node `old` has earlier copies that are going to move.
+pub(super) fn has_movable_copies(nodes: Nodes<'_>, old: NodeId, now: Timestamp) -> bool {
+    let mut copies = rescue::copies_on_card(nodes.state, old).into_iter();
+    copies.any(|copy| check_rescue(nodes, copy, now).is_ok())
 }

@@ -71,9 +71,10 @@ pub fn describe(
         .iter()
         .filter_map(|name| function(state, name))
         .collect();
-    let (step, sentence) = step(state, record, &apps, &functions);
+    let has_copies = apps::has_movable_copies(nodes, record.old, time.1);
+    let (step, sentence) = step(state, record, &apps, &functions, has_copies);
     let old = state.node(record.old);
-    let mut warnings = apps::losses(state, record.old);
+    let mut warnings = apps::losses(nodes, record.old, time.1);
     let unprotected = apps.iter().filter(|app| app.renew_standby.is_some());
     warnings.extend(unprotected.map(|app| {
         message!(
@@ -119,6 +120,7 @@ fn step(
     record: &Replacement,
     apps: &[v1::ReplacedApp],
     functions: &[v1::ReplacedFunction],
+    has_movable_copies: bool,
 ) -> (Step, Message) {
     let name = record.name(state);
     let has = |status: RescueStatus| apps.iter().any(|app| app.status == status);
@@ -166,6 +168,14 @@ fn step(
             message!(
                 "replace.rescuing",
                 "Apps are moving to other Pis. Leave {name} switched on.",
+                name
+            ),
+        ),
+        None if has_movable_copies => (
+            Step::Rescue,
+            message!(
+                "replace.rescuing-copies",
+                "Earlier copies of apps are moving to other Pis. Leave {name} switched on.",
                 name
             ),
         ),

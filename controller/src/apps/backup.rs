@@ -15,6 +15,7 @@ use cluster::{
     apps::{
         App, AppChange, Content, Images,
         backup::{check_exclusion, is_lost, stranded_advice},
+        copies::found::contradiction,
         plan::check_source,
         ports,
         standby::check_engines,
@@ -71,7 +72,8 @@ impl Apps {
                 version: app.version,
                 definition: self.open(&state, name, app)?,
                 namespaces: app.namespaces.clone(),
-                stopped: app.stopped,
+                // A restored copy has no label that would keep other images from running on it.
+                stopped: app.stopped || contradiction(self.bramble.memory().nodes(&state), app).is_some(),
                 ports: ports::published(app),
                 bytes: bytes.unwrap_or_default(),
                 on_disk: app.home.disk.is_some(),
@@ -243,6 +245,7 @@ impl Apps {
                 restored_bytes: Some(bytes),
                 choices: v1::UpdateApp::default(),
                 stopped,
+                copy: None,
             };
             Box::pin(self.deploy(user, deployment))
         };

@@ -1,20 +1,26 @@
-//! The routes that use and delete earlier copies. `cluster::apps::copies` makes the decisions.
+//! The routes that read, use and delete earlier copies. `cluster::apps::copies` makes the decisions.
 
-use api::{Generation, message};
+use api::{Generation, apps::Project, message};
 use axum::{
-    Extension,
+    Extension, Json,
     extract::{Path, State},
 };
 use cluster::{
     AppAction,
     access::permissions::Permission::ChangeNodes,
-    apps::{Images, Outline, copies},
+    apps::{
+        copies::{
+            self,
+            giving_up::{Reuse, reuse},
+        },
+        update::Edition,
+    },
     state::versions::Release,
 };
 use http::StatusCode;
 
 use super::Apps;
-use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, delete, post};
+use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post};
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
     vec![
@@ -24,6 +30,10 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
                 "Run an app on an earlier copy, and keep its current data",
             )
             .describe(|op| op.status(StatusCode::ACCEPTED)),
+        get("/api/v1/app-volumes/{id}/project", ChangeNodes, project).doc(
+            Tag::Apps,
+            "Get an earlier copy's Compose file, variables and files",
+        ),
         delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_copy).doc(Tag::Apps, "Delete an earlier copy"),
     ]
 }
@@ -41,27 +51,57 @@ impl Apps {
         Ok(())
     }
 
-    /// Recreates a removed app whose volumes are about to meet other images, so that the deployment becomes an update
-    /// and copies them first. Returns the app's version if it did.
-    pub(super) async fn recreate_for_update(
+    /// Prepares for a new app to run on the `chosen` copy, or on the one that is kept for its name. If an ordinary
+    /// deployment would not do, recreates the app from that copy, and returns its version and whether to update it.
+    pub(super) async fn reuse_copy(
         &self,
         user: &str,
         name: &str,
-        outline: &Outline,
-        images: &Images,
-    ) -> Option<u64> {
-        let copy = {
+        chosen: Option<Generation>,
+        (edition, project): (&Edition, &Project),
+    ) -> Result<Option<(u64, bool)>, ApiError> {
+        let reuse = {
             let state = self.bramble.state();
-            let copy = state.apps().kept_for(name)?.generation;
-            let edition = state.apps().earlier_copy(copy).ok()?.edition()?;
-            (!edition.has_images_of(outline, images)).then_some(copy)?
+            let is_same = |old: &Edition| {
+                let old = self.unseal(&state, name, &old.definition);
+                old.is_ok_and(|old| old.project == *project)
+            };
+            reuse(&state, name, chosen, edition, is_same)
         };
-        let recreate = AppAction::RecreateApp { copy, stopped: true };
-        Some(self.bramble.change(user, recreate).await.ok()?.0)
+        let Some(Reuse { recreate, is_update }) = reuse else {
+            return Ok(None);
+        };
+        let version = self.bramble.change(user, recreate).await?;
+        Ok(Some((version.0, is_update)))
+    }
+
+    /// Switches an app to an earlier copy, or recreates it from one.
+    pub(super) async fn use_copy(&self, user: &str, copy: Generation) -> Result<(), ApiError> {
+        let action = {
+            let (state, memory) = (self.bramble.state(), self.bramble.memory());
+            copies::use_copy(memory.nodes(&state), copy).map_err(ApiError::conflict)?
+        };
+        self.label_copies(user).await?;
+        self.bramble.change(user, action).await.map(drop)
     }
 }
 
-fn parse_id(id: &str) -> Result<Generation, ApiError> {
+async fn project(State(apps): State<Apps>, Path(id): Path<String>) -> Result<Json<Project>, V1Error> {
+    let state = apps.bramble.state();
+    let copy = state
+        .apps()
+        .earlier_copy(parse_id(&id)?)
+        .map_err(ApiError::not_found)?;
+    let edition = copy.edition().ok_or_else(|| {
+        ApiError::not_found(message!(
+            "apps.copy-without-project",
+            "this copy's Compose file and variables are unknown"
+        ))
+    })?;
+    Ok(Json(apps.unseal(&state, &copy.app, &edition.definition)?.project))
+}
+
+pub(super) fn parse_id(id: &str) -> Result<Generation, ApiError> {
     id.parse().map_err(|_| {
         ApiError::not_found(message!(
             "apps.no-such-volumes",
@@ -76,12 +116,7 @@ async fn use_copy(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(id): Path<String>,
 ) -> Result<StatusCode, V1Error> {
-    let action = {
-        let (state, memory) = (apps.bramble.state(), apps.bramble.memory());
-        copies::use_copy(memory.nodes(&state), parse_id(&id)?).map_err(ApiError::conflict)?
-    };
-    apps.label_copies(&user).await?;
-    apps.bramble.change(&user, action).await?;
+    apps.use_copy(&user, parse_id(&id)?).await?;
     Ok(StatusCode::ACCEPTED)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::{
-    Message, ToMessage,
+    Generation, Message, ToMessage,
     apps::{Definition, MAX_PROJECT_BYTES, Model, Project, Protocol, PullPolicy},
     ids::{IdError, is_dns_label},
     message,
@@ -20,9 +20,10 @@ use cluster::{
     apps::{
         AppChange, Images, Outline, Place,
         backup::is_lost,
+        copies::found::undescribed,
         place::{Needs, Nodes},
         ports,
-        update::begin::Decision,
+        update::{Edition, begin::Decision},
     },
     state::versions::Release,
 };
@@ -30,7 +31,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Apps, update::pull_policy};
+use super::{Apps, copies::parse_id, update::pull_policy};
 use crate::{
     functions::refresh_images,
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, put, read_json},
@@ -68,7 +69,13 @@ async fn check(
     Query(Named { name }): Query<Named>,
     body: Bytes,
 ) -> Result<Json<v1::AppCheck>, V1Error> {
-    let (reading, _) = read(&apps, name.filter(|name| !name.is_empty()), read_json(&body)?).await?;
+    let (reading, _) = read(
+        &apps,
+        name.filter(|name| !name.is_empty()),
+        None,
+        read_json(&body)?,
+    )
+    .await?;
     Ok(Json(reading.check))
 }
 
@@ -76,11 +83,12 @@ async fn check(
 pub(super) async fn read(
     apps: &Apps,
     name: Option<String>,
+    copy: Option<Generation>,
     project: Project,
 ) -> Result<(compose::Reading, Project), ApiError> {
     let volumes = name
         .as_deref()
-        .map(|name| apps.volumes_in_use(name))
+        .map(|name| apps.volumes_in_use(name, copy))
         .unwrap_or_default();
     let reading = tokio::task::spawn_blocking(move || {
         (
@@ -125,6 +133,7 @@ async fn deploy(
         .get(&name)
         .map(|app| app.latest_images().clone());
     let exists = images.is_some();
+    let copy = request.copy.as_deref().map(parse_id).transpose()?;
     if exists && request.create_only {
         return Err(ApiError::conflict(message!(
             "apps.already-exists",
@@ -134,10 +143,10 @@ async fn deploy(
         .into());
     }
     check_name(&name)?;
-    let (reading, project) = read(&apps, Some(name.clone()), request.project).await?;
+    let (reading, project) = read(&apps, Some(name.clone()), copy, request.project).await?;
     let model = reading.model.ok_or_else(|| refusal(reading.check))?;
     if request.keep_volumes {
-        apps.check_volumes_stay(&name, &model)?;
+        apps.check_volumes_stay(&name, copy, &model)?;
     }
     let reminder = apps.names_reminder(&name, &model);
     let mut images = images.unwrap_or_default();
@@ -152,6 +161,7 @@ async fn deploy(
         restored_bytes: None,
         choices: request.update,
         stopped: false,
+        copy,
     };
     let (notes, question) = Box::pin(apps.deploy(&user, deployment)).await?;
     let status = if exists {
@@ -197,6 +207,8 @@ pub(super) struct Deployment<'a> {
     /// When restoring a backup, the size of the volume data that is about to be uploaded.
     pub(super) restored_bytes: Option<u64>,
     pub(super) stopped: bool,
+    /// The earlier copy to run on, whose definition this deployment supplies.
+    pub(super) copy: Option<Generation>,
     /// The choices that apply if the deployment is an update.
     pub(super) choices: v1::UpdateApp,
 }
@@ -254,7 +266,13 @@ impl Apps {
                 .apps()
                 .kept_for(name)
                 .filter(|_| deployment.restored_bytes.is_none());
-            let place = match old.map(|old| &old.home).or(kept) {
+            let chosen = deployment.copy.map(|copy| undescribed(state.apps(), name, copy));
+            let chosen = chosen.transpose().map_err(ApiError::conflict)?;
+            let place = match chosen
+                .map(|copy| &copy.location)
+                .or(old.map(|old| &old.home))
+                .or(kept)
+            {
                 Some(home) => keep_place(nodes, needs, home.place(), &deployment.place)?,
                 None => choose(nodes, needs, &deployment.place, None)?,
             };
@@ -280,22 +298,58 @@ impl Apps {
             let remove = AppAction::change(name, AppChange::Remove { volumes: false });
             bramble.change(user, remove).await?;
         }
-        let mut choices = deployment.choices;
+        let (mut choices, mut is_update) = (deployment.choices, false);
         if let AppAction::PutApp {
             replaces,
+            definition,
             outline,
             images,
+            namespaces,
             restoring: false,
             ..
         } = &mut action
-            && replaces.is_none()
         {
-            *replaces = self.recreate_for_update(user, name, outline, images).await;
-            // A question promises that nothing has changed yet.
-            choices.ask = false;
+            let edition = Edition {
+                definition: definition.clone(),
+                outline: outline.clone(),
+                images: images.clone(),
+            };
+            if let Some(copy) = deployment.copy {
+                let edition = Box::new(edition.clone());
+                bramble
+                    .change(user, AppAction::DescribeCopy { copy, edition })
+                    .await?;
+                if replaces.is_some() {
+                    let allow = AppChange::Allow(namespaces.clone());
+                    bramble.change(user, AppAction::change(name, allow)).await?;
+                    self.use_copy(user, copy).await?;
+                    return Ok((notes, None));
+                }
+            }
+            if replaces.is_none() {
+                let new = (&edition, &deployment.definition.project);
+                let reused = self.reuse_copy(user, name, deployment.copy, new).await?;
+                (*replaces, is_update) =
+                    reused.map_or((None, false), |(version, is_update)| (Some(version), is_update));
+                // A question promises that nothing has changed yet.
+                choices.ask = false;
+            }
+        }
+        if is_update {
+            notes.push(message!(
+                "apps.reused-by-update",
+                "The app's data last ran with other images or settings, so this deployment is an update that you can roll back."
+            ));
         }
         match self
-            .as_update(user, &action, &deployment.definition.model, &choices, &mut notes)
+            .as_update(
+                user,
+                &action,
+                &deployment.definition.model,
+                &choices,
+                is_update,
+                &mut notes,
+            )
             .await?
         {
             Some(Decision::Ask(question)) => return Ok((Vec::new(), Some(question))),

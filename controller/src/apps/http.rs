@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use api::{
     Message,
-    apps::{Project, losses::LOSSES_PREFIX, sync::FORMAT_PREFIX},
+    apps::{Project, copies::LABELS_PREFIX, losses::LOSSES_PREFIX, sync::FORMAT_PREFIX},
     message, v1,
 };
 use axum::{
@@ -15,7 +15,7 @@ use axum::{
 use cluster::{
     AppAction, BackupAction,
     access::permissions::Permission::ChangeNodes,
-    apps::{App, AppChange, Content, losses, orders::orders, place::Nodes, plan, view},
+    apps::{App, AppChange, Content, copies::found, losses, orders::orders, place::Nodes, plan, view},
 };
 use http::{Request, StatusCode};
 use schemars::JsonSchema;
@@ -161,8 +161,8 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
 /// The query for starting an app.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct Starting {
-    /// Confirms starting an app whose volumes were restored empty or lack unreadable files. Without this
-    /// confirmation, the response is 428.
+    /// Confirms starting an app whose volumes were restored empty, lack unreadable files, or last ran with other images
+    /// before a recovery. Without this confirmation, the response is 428.
     #[serde(default)]
     confirmed: bool,
 }
@@ -173,18 +173,25 @@ async fn start(
     Path(name): Path<String>,
     Query(Starting { confirmed }): Query<Starting>,
 ) -> StatusResult {
-    let (action, incomplete) = apps.inspect(&name, |nodes, app| {
+    let (action, home, is_incomplete, has_other_images) = apps.inspect(&name, |nodes, app| {
         let losses = losses::of(nodes, &app.home);
         let emptied = app.exclusions.warning(&name).into_iter();
-        let questions = Vec::from_iter(emptied.chain(losses.map(|losses| losses::question(&name, losses))));
+        let mut questions =
+            Vec::from_iter(emptied.chain(losses.map(|losses| losses::question(&name, losses))));
+        let label = found::contradiction(nodes, app);
+        questions.extend(label.map(|label| found::choice(&name, label)));
         if !questions.is_empty() && !confirmed {
             let question = Message::join(" ", questions);
             return Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question));
         }
         let action = plan::start(nodes, &name, app).map_err(ApiError::conflict)?;
-        Ok((action, losses.map(|_| app.home.clone())))
+        Ok((action, app.home.clone(), losses.is_some(), label.is_some()))
     })?;
-    if let Some(home) = incomplete {
+    if has_other_images {
+        let request = Request::delete(format!("{LABELS_PREFIX}{}", home.generation));
+        drop(apps.call_node(home.node, request, Body::empty()).await?);
+    }
+    if is_incomplete {
         let request = Request::delete(format!("{LOSSES_PREFIX}{}", home.generation));
         drop(apps.call_node(home.node, request, Body::empty()).await?);
         let event = message!(

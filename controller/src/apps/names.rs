@@ -96,7 +96,7 @@ impl Apps {
             let state = self.bramble.state();
             self.open(&state, name, find(&state, name)?)?.project
         };
-        let (reading, _) = deploy::read(self, Some(name.to_owned()), project).await?;
+        let (reading, _) = deploy::read(self, Some(name.to_owned()), None, project).await?;
         Ok(reading.loopback_ports)
     }
 

@@ -110,14 +110,15 @@ impl Apps {
         plan::check_version(&state, app)
     }
 
-    /// Converts a deployment to an app update if the deployment changes an image, or if an update is already in
-    /// progress. Adds messages for the user to `notes`.
+    /// Converts a deployment to an app update if the deployment changes an image, if an update is already in
+    /// progress, or if it `is_required`. Adds messages for the user to `notes`.
     pub(super) async fn as_update(
         &self,
         user: &str,
         deployment: &AppAction,
         model: &Model,
         choices: &v1::UpdateApp,
+        is_required: bool,
         notes: &mut Vec<Message>,
     ) -> Result<Option<Decision>, ApiError> {
         let AppAction::PutApp {
@@ -148,7 +149,7 @@ impl Apps {
             image_changes(&state, app, &edition),
             app.updates.incoming().is_some(),
         );
-        if changes.is_empty() && !is_updating {
+        if changes.is_empty() && !is_updating && !is_required {
             return Ok(None);
         }
         notes.extend(changes.into_iter().map(|v1::ImageChange { service, from, to }| {
@@ -196,6 +197,15 @@ impl Apps {
             )
             .map_err(ApiError::conflict)?
         };
+        if let Decision::Begin(
+            Update::Begin {
+                keeps_standby_copy, ..
+            },
+            _,
+        ) = &mut decision
+        {
+            *keeps_standby_copy &= self.bramble.all_controllers_have(Release::V0_10);
+        }
         // Use only commands that 0.8 can read while a controller runs it, or may return to it.
         if let Decision::Begin(
             Update::Begin {

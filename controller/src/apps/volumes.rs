@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::{
+    Generation,
     apps::{Model, sync::UNUSED_VOLUME_PREFIX},
     message,
 };
@@ -25,23 +26,31 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Returns the app's volumes in use that `model` would not mount.
-    fn volumes_left_by(&self, name: &str, model: &Model) -> BTreeSet<String> {
+    /// Returns the app's volumes in use, or those of the earlier copy `copy`, that `model` would not mount.
+    fn volumes_left_by(&self, name: &str, copy: Option<Generation>, model: &Model) -> BTreeSet<String> {
         let (state, memory) = (self.bramble.state(), self.bramble.memory());
-        let old = state.apps().get(name);
-        let home = old.map(|old| &old.home).or(state.apps().kept_for(name));
+        let chosen = copy.and_then(|copy| Some(&state.apps().earlier_copy(copy).ok()?.location));
+        let old = state.apps().get(name).filter(|_| chosen.is_none());
+        let home = chosen
+            .or(old.map(|old| &old.home))
+            .or(state.apps().kept_for(name));
         let report = home.and_then(|home| memory.apps.copy(home));
         volumes::left_behind(old.map(|old| &old.outline), report, model)
     }
 
     /// Returns the volumes that an app uses, or that were kept when it was removed.
-    pub(super) fn volumes_in_use(&self, name: &str) -> BTreeSet<String> {
-        self.volumes_left_by(name, &Model::default())
+    pub(super) fn volumes_in_use(&self, name: &str, copy: Option<Generation>) -> BTreeSet<String> {
+        self.volumes_left_by(name, copy, &Model::default())
     }
 
     /// Fails with 428, which asks for confirmation, if deploying `model` would leave existing volumes unused.
-    pub(super) fn check_volumes_stay(&self, name: &str, model: &Model) -> Result<(), ApiError> {
-        let left = self.volumes_left_by(name, model);
+    pub(super) fn check_volumes_stay(
+        &self,
+        name: &str,
+        copy: Option<Generation>,
+        model: &Model,
+    ) -> Result<(), ApiError> {
+        let left = self.volumes_left_by(name, copy, model);
         if left.is_empty() {
             return Ok(());
         }

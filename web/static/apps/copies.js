@@ -11,7 +11,7 @@ import { byId, confirmFirst, draw } from "./view.js";
 
 const dates = new Intl.DateTimeFormat(LANGUAGE, { dateStyle: "medium", timeStyle: "medium" });
 
-const routeOf = (/** @type {Kept} */ { id }) => `/api/v1/app-volumes/${encodeURIComponent(id)}`;
+export const routeOf = (/** @type {Kept} */ { id }) => `/api/v1/app-volumes/${encodeURIComponent(id)}`;
 const titleOf = (/** @type {Kept} */ { app, made_at: time }) => `${app} · ${time ? dates.format(Date.parse(time)) : t("app_copies.no_date")}`;
 
 /**
@@ -64,9 +64,10 @@ function copyRow({ copy, hasApp, isMatching }, refresh) {
       isMatching && h("b", { class: "small" }, t("app_copies.matching")),
       !copy.automatic && hint(t("app_copies.permanent")),
       copy.reusable && hint(t("app_copies.reusable", { name })),
-      obstacle && hint(t("app_copies.cannot_use", { reason: obstacle.text }))),
+      copy.needs_project ? hint(t("app_copies.needs_project")) : obstacle && hint(t("app_copies.cannot_use", { reason: obstacle.text }))),
     h("span", { class: "line" },
       !obstacle && control("button", t("app_copies.use"), { type: "button", class: isMatching ? "use primary" : "use", onclick: use }),
+      copy.needs_project && control("a", t("app_copies.use"), { class: "button use", href: `${hasApp ? `${pageOf(name)}/edit` : "/ui/new-app"}?copy=${id}` }),
       control("a", t("app_access.files"), { class: "button", href: `${pageOf(id)}/files` }),
       control("button", t("apps.delete"), { type: "button", class: "risky", onclick: remove })));
 }

@@ -1,7 +1,6 @@
 // The form that creates or changes an app. The bramble checks the Compose file while it is being typed.
 
 import { Refusal, get, json, send } from "../api.js";
-import { say } from "../dom.js";
 import { attempt } from "../form.js";
 import { t } from "../texts.js";
 import { chosenNamespaces, chosenPlace, offerNamespaces, offerPlaces, placesOn } from "./choices.js";
@@ -10,6 +9,7 @@ import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
 import { saveNotes } from "./notes.js";
 import { withQuestions } from "./questions.js";
+import { chosenCopy, reuseHelper } from "./reuse.js";
 import { QUESTIONS, shortenForm } from "./setup.js";
 import { variableFields } from "./variables.js";
 import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
@@ -62,7 +62,8 @@ function receiveFiles(add) {
 async function edit({ compose, variables = {}, files = {}, empty_folders: folders }, kept, isReadyMade) {
   const [form, text, name] = ["editor", "compose", "name"].map(byId);
   const isNew = !form.dataset.name;
-  const nameHint = byId("name-hint").textContent;
+  const copy = chosenCopy(kept);
+  const fillIn = reuseHelper(isNew && !copy ? kept : [], variables);
   const project = () => ({ compose: text.value, variables, files, empty_folders: folders });
   const list = fileList(files, changed);
   const showVariables = variableFields(variables, changed, isReadyMade ? QUESTIONS : undefined);
@@ -73,13 +74,20 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
   async function check() {
     checks += 1;
     const own = checks;
+    const earlier = await fillIn(name.value.trim());
+    if (earlier && !text.value.trim()) {
+      text.value = earlier.compose;
+      folders = earlier.empty_folders;
+      Object.assign(files, earlier.files);
+    }
     const path = `/api/v1/app-check?name=${encodeURIComponent(name.value.trim())}`;
     const result = text.value.trim() ? await json(await send("POST", path, project())) : undefined;
     if (own !== checks) return Boolean(result?.accepted);
     if (await list.take(result?.paths ?? [])) return check();
-    if (!name.value && !("edited" in name.dataset) && result?.name) name.value = result.name;
-    const reused = kept.find((it) => it.reusable && it.app === name.value.trim());
-    say(byId("name-hint"), reused ? t("apps.name_reuses", { node: reused.node }) : nameHint);
+    if (!name.value && !("edited" in name.dataset) && result?.name) {
+      name.value = result.name;
+      return check();
+    }
     showFindings(result);
     showVariables(result?.variables ?? []);
     return Boolean(result?.accepted);
@@ -100,7 +108,7 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
   submits(form, async () => {
     clearTimeout(timer);
     if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
-    const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew, keep_images: !byId("update-images").checked };
+    const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew, copy: copy?.id, keep_images: !byId("update-images").checked };
     const deploy = (/** @type {boolean} */ keepVolumes) => withQuestions(
       async (choices) => json(await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, ...choices, keep_volumes: keepVolumes })),
       (app) => {

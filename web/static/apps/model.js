@@ -18,14 +18,14 @@ import { t } from "../texts.js";
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,
- *   losses?: { count: number, files: string[] },
+ *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>,
  *   names?: { port: WebPort | null, extra: string[] }, urls?: string[],
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */
 /**
  * An earlier copy.
  * @typedef {{ id: string, app: string, node: string, disk?: string, reusable: boolean, for_rollback?: boolean, bytes: number | null,
- *   made_at?: string, images?: Record<string, string>, reason?: Reason, automatic?: boolean, cannot_use?: Reason }} Kept
+ *   made_at?: string, images?: Record<string, string>, reason?: Reason, automatic?: boolean, cannot_use?: Reason, needs_project?: boolean }} Kept
  */
 /** @typedef {{ id: string, model: string, bytes: number, free_bytes: number | null }} Disk */
 /** @typedef {Record<string, Disk[]>} Disks */

@@ -53,7 +53,7 @@ function volumeRow({ name, bytes: size, daily_write_bytes: writes, unused }) {
   return h("tr", null, h("td", null, name), cell(size), unused ? h("td", { class: "number" }, deleteButton(name)) : cell(writes));
 }
 
-const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status) || Boolean(app.losses);
+const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status) || Boolean(app.losses ?? app.last_images);
 
 /**
  * @param {import("./model.js").App} app
@@ -109,7 +109,7 @@ export function start() {
   byId("power").addEventListener("click", () => attempt(async () => {
     await send("POST", `${path}/${app && isStopped(app) ? "start" : "stop"}`).catch((error) => {
       if (error.status !== 428) throw error;
-      confirmFirst({ title: t("backup.start_empty"), text: error.message, action: t("backup.start_anyway") }, async () => {
+      confirmFirst({ title: app?.last_images ? t("app_copies.start_title") : t("backup.start_empty"), text: error.message, action: t("backup.start_anyway") }, async () => {
         await send("POST", `${path}/start?confirmed=true`);
         await refresh();
       });

@@ -11,7 +11,7 @@ use std::{
 
 use api::{
     Generation, NodeId,
-    apps::sync::{AppSyncResponse, Order, Orders, Report},
+    apps::sync::{AppSyncResponse, Disk, Order, Orders, Report},
     text::hex,
 };
 use bytes::Bytes;
@@ -33,7 +33,7 @@ use crate::{
     apps::{
         Shared,
         file_ops::{Entries, Entry, Operation},
-        host::{Archive, Containers, Host, Io, Kind, Network},
+        host::{Containers, Host, Incoming, Io, Kind, Network},
         layout::{DiskOperation, FOLDERS},
         reserve::Reserve,
         selection::Selection,
@@ -162,6 +162,10 @@ impl Host for Fake {
             Some(_) => self.machine.lock().has_usb.then(|| USB.into()),
             None => Some(CARD.into()),
         }
+    }
+
+    fn disks(&self) -> Vec<Disk> {
+        Vec::new()
     }
 
     fn reserve(&self) -> Option<&Reserve> {
@@ -406,7 +410,7 @@ impl Network for Fake {
         Box::pin(async move { response.await.ok() })
     }
 
-    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, (Archive, u64)> {
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Incoming> {
         Box::pin(download(self.clone(), from, source, copy))
     }
 }
@@ -417,7 +421,7 @@ async fn download(
     from: NodeId,
     source: Generation,
     copy: Generation,
-) -> Result<(Archive, u64), EngineError> {
+) -> Result<Incoming, EngineError> {
     host.delay(QUICK).await;
     let (id, sender) = {
         let processes = host.world.processes.lock();
@@ -433,6 +437,11 @@ async fn download(
     let sender = sender.filter(|sender| sender.host.is_reachable() && host.is_reachable());
     let (id, sender) = id.zip(sender).ok_or_else(interrupted)?;
     let ends = [host, Fake::clone(&sender.host)];
+    let label = sender
+        .copies
+        .lock()
+        .get(&source)
+        .and_then(|storage| storage.label());
     let archive = transfer::export(sender, source, Some((id, copy)), Selection::default()).await;
     let chunks = archive.map_err(EngineError::Refused)?.then(move |chunk| {
         let ends = ends.clone();
@@ -443,7 +452,11 @@ async fn download(
             chunk
         }
     });
-    Ok((chunks.boxed(), 0))
+    Ok(Incoming {
+        archive: chunks.boxed(),
+        bytes: 0,
+        label,
+    })
 }
 
 fn is_cut_off(end: &Fake) -> bool {

@@ -51,6 +51,7 @@ impl Simulation {
             starts: false,
             give_up: [].into(),
             long_running: [].into(),
+            keeps_standby_copy: false,
         };
         let update = match roll {
             0..3 => Some(begin(Copying::Required)),

@@ -1,10 +1,13 @@
 //! State transitions of an app's move or standby copy.
 
-use api::{Generation, Reason, Timestamp, ToMessage, message};
+use api::{Generation, Reason, ToMessage, message};
 
 use super::{Effects, changed_meanwhile, refused};
 use crate::{
-    apps::{App, Content, Failure, Location, Place, Step, Transfer, plan, update::plan::check_idle},
+    apps::{
+        App, Content, Failure, Place, Step, Transfer, copies::giving_up::Cause, plan,
+        update::plan::check_idle,
+    },
     state::{apply::Change, outcome::Refusal},
 };
 
@@ -30,7 +33,7 @@ impl Change<'_> {
             return Err(changed_meanwhile(name));
         }
         let node = self.state.node_name(place.node);
-        effects.cancel_transfer(app);
+        self.cancel_transfer(app, effects);
         (app.transfer, app.failure) = (Some(self.new_transfer(place, true)), None);
         effects.event = Some(message!(
             "apps.move-started",
@@ -72,8 +75,9 @@ impl Change<'_> {
         app.failure = None;
         if !transfer.is_move {
             let standby = app.standby.as_mut().ok_or_else(|| changed_meanwhile(name))?;
-            let older = standby.copy.replace((transfer.to, transfer.since));
-            self.retire_standby_copy(app, older, effects);
+            if let Some((older, at)) = standby.copy.replace((transfer.to, transfer.since)) {
+                self.give_up(older, Cause::StandbyRenewed(app, at), effects);
+            }
             return Ok(());
         }
         let old = std::mem::replace(&mut app.home, transfer.to);
@@ -82,10 +86,11 @@ impl Change<'_> {
             // up to date, and become the standby copy.
             Some(standby) if standby.place.node == app.home.node => {
                 standby.place = old.place();
-                let older = standby.copy.replace((old, transfer.since));
-                self.retire_standby_copy(app, older, effects);
+                if let Some((older, at)) = standby.copy.replace((old, transfer.since)) {
+                    self.give_up(older, Cause::StandbyRenewed(app, at), effects);
+                }
             }
-            _ => effects.discard(Some(old)),
+            _ => self.give_up(old, Cause::Moved, effects),
         }
         let node = self.state.node_name(app.home.node);
         effects.event = Some(message!(
@@ -95,19 +100,6 @@ impl Change<'_> {
             node
         ));
         Ok(())
-    }
-
-    /// Deletes a standby copy that a newer one has replaced, unless it is the only copy from before a failed update.
-    fn retire_standby_copy(&self, app: &App, older: Option<(Location, Timestamp)>, effects: &mut Effects) {
-        let lacks_copy = self.state.apps.labels_copies
-            && app.updates.is_on_trial()
-            && app.updates.earlier_copy().is_none();
-        match older {
-            Some(older) if lacks_copy && older.0.generation.number < app.version => {
-                self.keep_standby_copy(app, older, effects)
-            }
-            older => effects.discard(older.map(|(location, _)| location)),
-        }
     }
 
     pub(super) fn cancel(
@@ -146,7 +138,7 @@ impl Change<'_> {
             is_move: transfer.is_move,
         });
         effects.event = Some(event);
-        effects.discard(Some(transfer.to));
+        self.give_up(transfer.to, Cause::Unfinished, effects);
         Ok(())
     }
 }

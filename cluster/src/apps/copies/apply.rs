@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use api::{Generation, Timestamp, message};
+use api::{Generation, Timestamp};
 
-use super::{Label, Origin, view::title};
+use super::{Label, Origin, giving_up::Cause};
 use crate::{
     apps::{
         App, AppAction, Fate, Location,
@@ -26,6 +26,7 @@ impl Change<'_> {
             origin,
             edition: Some(Arc::new(edition)),
             age_seconds: (origin == Origin::Update).then_some(0),
+            on_disk: None,
         })
     }
 
@@ -36,6 +37,12 @@ impl Change<'_> {
         (copy, at): (Location, Timestamp),
         effects: &mut Effects,
     ) {
+        let label = self.standby_label(app, &copy, at);
+        effects.keep(copy, label);
+    }
+
+    /// Returns the label for the app's standby copy from the time `at`.
+    pub(super) fn standby_label(&self, app: &App, copy: &Location, at: Timestamp) -> Option<Label> {
         let edition = match &app.updates.earlier {
             Some(earlier) if copy.generation.number < app.version && at <= earlier.replaced_at => {
                 earlier.edition.clone()
@@ -43,7 +50,7 @@ impl Change<'_> {
             _ => app.edition(),
         };
         let label = self.copy_label(Origin::Standby, edition);
-        effects.keep(copy, label.map(|label| Label { at, ..label }));
+        label.map(|label| Label { at, ..label })
     }
 
     /// Starts labelling copies, beginning with the only ones that 0.8 described: those for a rollback.
@@ -58,6 +65,7 @@ impl Change<'_> {
                     origin: Origin::Update,
                     edition: Some(Arc::new(earlier.edition.clone())),
                     age_seconds: Some(0),
+                    on_disk: None,
                 });
             }
         }
@@ -89,13 +97,7 @@ impl Change<'_> {
             .iter()
             .find(|other| is_current && other.location.generation == copy);
         let copy = copy.ok_or_else(|| changed_meanwhile(name))?;
-        effects.discard(Some(copy.location.clone()));
-        effects.event = Some(message!(
-            "apps.copy-thinned",
-            "The earlier copy {copy} of app {name} was deleted, because newer copies have taken its place.",
-            copy = title(copy),
-            name
-        ));
+        self.give_up(copy.location.clone(), Cause::Thinned(copy), effects);
         Ok(())
     }
 
@@ -115,8 +117,7 @@ impl Change<'_> {
             app.updates
                 .earlier
                 .take_if(|earlier| earlier.copy == Some(*generation));
-            effects.discard(Some(copy.location.clone()));
-            effects.notices.push(super::room::given_up(copy));
+            self.give_up(copy.location.clone(), Cause::Room(copy), effects);
         }
         Ok(())
     }

@@ -1,16 +1,20 @@
-//! An app's earlier copies: the data that an update, a rollback, a recovery or a removal has left behind.
+//! An app's earlier copies: the data that an update, a rollback, a recovery or a removal has left behind, or
+//! that was found on a disk.
 //!
 //! Every [`UnusedCopy`] that is not being deleted is an earlier copy. Its [`Label`] says what it holds. Copies from 0.8
 //! have no label, and are kept until an admin deletes them.
 
 mod apply;
+pub mod found;
+pub mod giving_up;
+pub mod rescue;
 pub mod room;
 pub mod thinning;
 pub(super) mod view;
 
 use std::{cmp::Reverse, sync::Arc};
 
-use api::{Generation, Message, Timestamp, message};
+use api::{Generation, Message, Timestamp, apps::copies::CopyLabel, message};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -34,6 +38,9 @@ pub struct Label {
     pub edition: Option<Arc<Edition>>,
     /// The age that [`thinning::Ages`] has counted, or `None` if the copy is kept until an admin deletes it.
     pub age_seconds: Option<u64>,
+    /// What a found copy says about itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_disk: Option<Arc<CopyLabel>>,
 }
 
 /// Why an earlier copy exists.
@@ -56,6 +63,8 @@ pub enum Origin {
     Standby,
     /// The app has moved away from it, but some files could not be read.
     IncompleteMove,
+    /// A node found it on its card or a disk.
+    Found,
 }
 
 impl UnusedCopy {
@@ -67,6 +76,20 @@ impl UnusedCopy {
     /// The edition that last ran on the copy, if it is known.
     pub fn edition(&self) -> Option<&Edition> {
         self.label.as_ref()?.edition.as_deref()
+    }
+
+    fn on_disk(&self) -> Option<&CopyLabel> {
+        self.label.as_ref()?.on_disk.as_deref()
+    }
+
+    pub(super) fn needs_v0_10(&self) -> bool {
+        self.location.folder.is_some()
+            || matches!(self.origin(), Some(Origin::IncompleteMove | Origin::Found))
+    }
+
+    /// Whether an admin must supply a definition before the copy can be used. One from 0.8 can run its app's current one.
+    fn needs_project(&self, apps: &Apps) -> bool {
+        self.edition().is_none() && (self.origin() == Some(Origin::Found) || apps.get(&self.app).is_none())
     }
 
     fn age_seconds(&self) -> Option<u64> {
@@ -167,6 +190,11 @@ impl Apps {
     }
 }
 
+/// Returns the next action that lists a found copy or rescues an earlier one. Every controller needs 0.10 for these.
+pub fn next(nodes: Nodes<'_>, now: Timestamp) -> Option<AppAction> {
+    found::next(nodes).or_else(|| rescue::next(nodes, now))
+}
+
 /// Returns the action that puts an earlier copy back in use.
 ///
 /// # Errors
@@ -174,6 +202,17 @@ impl Apps {
 pub fn use_copy(nodes: Nodes<'_>, generation: Generation) -> Result<AppAction, Message> {
     let copy = nodes.state.apps.earlier_copy(generation)?;
     let name = copy.app.as_str();
+    let lacks_project = || {
+        message!(
+            "apps.copy-needs-project",
+            "this copy has no Compose file or passwords; supply them under Apps, or with `bramble app up --name {name} --copy {generation}`",
+            name,
+            generation
+        )
+    };
+    if copy.needs_project(&nodes.state.apps) {
+        return Err(lacks_project());
+    }
     if let Some(app) = nodes.state.apps.get(name) {
         // Older controllers can read a rollback, which has the same effect.
         let update = if app.updates.earlier_copy() == Some(generation) {
@@ -195,13 +234,7 @@ pub fn use_copy(nodes: Nodes<'_>, generation: Generation) -> Result<AppAction, M
         };
         return Ok(AppAction::change(name, AppChange::Update(update)));
     }
-    let edition = copy.edition().ok_or_else(|| {
-        message!(
-            "apps.copy-lacks-definition",
-            "this copy has no Compose file; deploy app {name} again first",
-            name
-        )
-    })?;
+    let edition = copy.edition().ok_or_else(lacks_project)?;
     plan::check_available(nodes, &copy.location)?;
     ports::check(nodes.state, name, &edition.outline)?;
     let needs = Needs {

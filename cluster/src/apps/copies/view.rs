@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use api::{Message, Timestamp, message, v1};
+use api::{Message, Timestamp, apps::copies::CopyLabel, message, v1};
 
-use super::{Origin, use_copy};
+use super::{Origin, found, use_copy};
 use crate::apps::{Fate, UnusedCopy, losses, place::Nodes, update::describe};
 
 pub(in crate::apps) fn list(nodes: Nodes<'_>, copies: &[&UnusedCopy]) -> Vec<v1::KeptVolumes> {
@@ -19,7 +19,10 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
         .and_then(|app| app.updates.earlier.as_ref());
     let rollback = rollback.filter(|earlier| earlier.copy == Some(generation));
     // A copy from 0.8 has no label, but its use may reveal the same facts.
-    let at = copy.label.as_ref().map(|label| label.at);
+    let at = match copy.origin() {
+        Some(Origin::Found) => copy.on_disk().map(|label| label.at),
+        _ => copy.label.as_ref().map(|label| label.at),
+    };
     let edition = copy.edition().or(rollback.map(|earlier| &earlier.edition));
     let origin = copy.origin().or(rollback.map(|_| Origin::Update));
     let origin = origin.or((copy.fate == Fate::Kept).then_some(Origin::Removed));
@@ -27,7 +30,7 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
         let services = edition.outline.services.iter();
         services.map(|(name, service)| (name.clone(), describe(&service.image, &edition.images)))
     });
-    let mut reason = reason(origin);
+    let mut reason = reason(origin, copy.on_disk());
     if let Some(losses) = losses::of(nodes, &copy.location) {
         reason = message!(
             "apps.origin-incomplete",
@@ -47,15 +50,23 @@ fn entry(nodes: Nodes<'_>, copy: &UnusedCopy) -> v1::KeptVolumes {
         made_at: at
             .or(rollback.map(|earlier| earlier.replaced_at))
             .map(Timestamp::to_rfc3339),
-        images: images.collect(),
+        images: copy.on_disk().map_or_else(|| images.collect(), found::images),
         reason: Some(reason.into()),
         automatic: copy.is_automatic() || rollback.is_some(),
         cannot_use: use_copy(nodes, generation).err().map(Into::into),
+        needs_project: copy.needs_project(&state.apps),
     }
 }
 
-fn reason(origin: Option<Origin>) -> Message {
+fn reason(origin: Option<Origin>, on_disk: Option<&CopyLabel>) -> Message {
     match origin {
+        Some(Origin::Found) if on_disk.is_some_and(|label| label.has_run) => {
+            message!(
+                "apps.origin-found-used",
+                "Found, with the changes since this date"
+            )
+        }
+        Some(Origin::Found) => message!("apps.origin-found", "Found on the card or disk"),
         Some(Origin::Update) => message!("apps.origin-update", "Before an update"),
         Some(Origin::FailedUpdate) => message!(
             "apps.origin-failed-update",

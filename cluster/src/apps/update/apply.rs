@@ -12,7 +12,7 @@ use crate::{
     apps::{
         App, Content, Step,
         apply::{Effects, changed_meanwhile, refused},
-        copies::Origin,
+        copies::{Origin, giving_up::Cause},
         plan::is_up,
         ports,
     },
@@ -27,14 +27,15 @@ impl Effects {
         self.origins
             .extend(copies.into_iter().map(|copy| (copy, Origin::RevertedUpdate)));
     }
-
-    pub(in crate::apps) fn cancel_update(&mut self, app: &mut App) {
-        let update = app.updates.pending.take().and_then(|pending| pending.update);
-        self.discard(update.map(|incoming| incoming.copy));
-    }
 }
 
 impl Change<'_> {
+    pub(in crate::apps) fn cancel_update(&self, app: &mut App, effects: &mut Effects) {
+        if let Some(incoming) = app.updates.pending.take().and_then(|pending| pending.update) {
+            self.give_up(incoming.copy, Cause::Unfinished, effects);
+        }
+    }
+
     pub(in crate::apps) fn update_app(
         &self,
         name: &str,
@@ -58,6 +59,7 @@ impl Change<'_> {
                 starts,
                 give_up,
                 long_running,
+                keeps_standby_copy,
             } if replaces == app.version && app.content == Content::Ready => {
                 crate::apps::backup::check_not_emptied(name, app).map_err(refused)?;
                 self.give_up_copies(name, app, &give_up, effects)?;
@@ -67,6 +69,7 @@ impl Change<'_> {
                     is_copy_required: copying == Copying::Required,
                     retention,
                     long_running,
+                    keeps_standby_copy,
                 };
                 self.begin_update(name, app, incoming, copying, effects)?;
                 app.stopped &= !starts;
@@ -129,10 +132,13 @@ impl Change<'_> {
             Update::SkipCopy { id, reason } if is_pending(id) => {
                 let incoming = app.updates.pending.take().and_then(|pending| pending.update);
                 let incoming = incoming.ok_or_else(|| changed_meanwhile(name))?;
-                effects.discard(Some(incoming.copy.clone()));
+                self.give_up(incoming.copy.clone(), Cause::Unfinished, effects);
                 self.finish_update(name, app, incoming, Err(Some(reason)), effects)?;
             }
-            Update::Cancel { id, failure } if is_pending(id) => cancel(name, app, failure, effects),
+            Update::Cancel { id, failure } if is_pending(id) => {
+                record_cancellation(name, app, failure, effects);
+                self.cancel_update(app, effects);
+            }
             Update::Healthy { version } if version == app.version && app.updates.is_on_trial() => {
                 if let Some(earlier) = &mut app.updates.earlier {
                     earlier.is_on_trial = false;
@@ -178,7 +184,7 @@ impl Change<'_> {
         if let Copying::Skipped(reason) = copying {
             return self.finish_update(name, app, new, Err(reason), effects);
         }
-        effects.cancel_transfer(app);
+        self.cancel_transfer(app, effects);
         app.updates.pending = Some(Pending {
             id: self.revision,
             // A stopped app skips `Preparing`, so that its old edition does not start while the images are fetched.
@@ -207,6 +213,7 @@ impl Change<'_> {
             copy,
             retention,
             long_running,
+            keeps_standby_copy,
             ..
         }: Incoming,
         copied: CopyResult,
@@ -223,6 +230,13 @@ impl Change<'_> {
         let matching = apps.matching_copy(name, &app.edition(), &edition);
         effects.mark_reverted(matching.map(|copy| apps.undone_by(copy)).unwrap_or_default());
         let matching_copy = matching.map(|copy| copy.location.generation);
+        if copied.is_err() && keeps_standby_copy {
+            // A renewal in progress might finish on either side of the update.
+            self.cancel_transfer(app, effects);
+            if let Some((copy, at)) = app.standby.as_mut().and_then(|standby| standby.copy.take()) {
+                self.give_up(copy, Cause::UpdatedWithoutCopy(name, app, at), effects);
+            }
+        }
         let old = self.switch_edition(name, app, edition)?;
         if copied.is_ok() {
             effects.keep(copy.clone(), self.copy_label(Origin::Update, old.clone()));
@@ -285,7 +299,7 @@ impl Change<'_> {
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         check_idle(name, app).map_err(refused)?;
-        effects.cancel_transfer(app);
+        self.cancel_transfer(app, effects);
         app.updates.failure = None;
         app.updates.pending = Some(Pending {
             id: self.revision,
@@ -344,7 +358,8 @@ impl Change<'_> {
                 .take_if(|(copy, _)| is_at_home || chosen.is_some() || copy.generation > app.home.generation);
             match outdated {
                 Some(outdated) if apps.labels_copies() => self.keep_standby_copy(&before, outdated, effects),
-                outdated => effects.discard(outdated.map(|(copy, _)| copy)),
+                Some((copy, _)) => self.give_up(copy, Cause::StandbyEnded, effects),
+                None => {}
             }
         }
         effects.event = Some(match chosen {
@@ -380,11 +395,13 @@ impl Change<'_> {
     /// Deletes the app's rollback version and that version's volume copy.
     pub(in crate::apps) fn forget_earlier(&self, app: &mut App, effects: &mut Effects) {
         let copy = app.updates.earlier.take().and_then(|earlier| earlier.copy);
-        effects.discard(copy.and_then(|copy| self.state.apps.unused_copy(copy)).cloned());
+        if let Some(copy) = copy.and_then(|copy| self.state.apps.unused_copy(copy)) {
+            self.give_up(copy.clone(), Cause::Admin, effects);
+        }
     }
 }
 
-fn cancel(name: &str, app: &mut App, failure: Option<Reason>, effects: &mut Effects) {
+fn record_cancellation(name: &str, app: &mut App, failure: Option<Reason>, effects: &mut Effects) {
     let reason = failure.map_or_else(
         || message!("apps.update-cancelled", "an admin cancelled that"),
         |reason| reason.message(),
@@ -403,7 +420,6 @@ fn cancel(name: &str, app: &mut App, failure: Option<Reason>, effects: &mut Effe
             reason
         ),
     };
-    effects.cancel_update(app);
     app.updates.failure = Some(event.clone().into());
     effects.event = Some(event);
 }

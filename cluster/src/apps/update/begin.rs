@@ -19,6 +19,7 @@ use crate::apps::{
     },
     place::{Needs, Nodes},
 };
+use crate::state::versions::{Release, controllers_before};
 
 /// A request to update an app.
 #[derive(Debug)]
@@ -154,6 +155,8 @@ pub fn decide(
         retention,
         give_up: give_up.iter().map(|copy| copy.location.generation).collect(),
         long_running: long_running(nodes, app, request.model),
+        keeps_standby_copy: app.standby.is_some()
+            && controllers_before(nodes.state, Release::V0_10).is_empty(),
         starts: request.deployment.is_some(),
         namespaces: request.deployment,
         edition: Box::new(request.edition),

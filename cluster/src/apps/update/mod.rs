@@ -115,8 +115,18 @@ impl Edition {
         Image::of(service, &self.outline, &self.images)
     }
 
+    /// Returns the id of each service's image.
+    pub(super) fn image_ids(&self) -> Vec<&str> {
+        let images = self
+            .outline
+            .services
+            .keys()
+            .filter_map(|service| self.image(service));
+        images.map(|image| image.id).collect()
+    }
+
     /// Whether every service of `outline` has the same image in this edition.
-    pub fn has_images_of(&self, outline: &Outline, images: &Images) -> bool {
+    pub(super) fn has_images_of(&self, outline: &Outline, images: &Images) -> bool {
         outline.services.keys().all(|service| {
             let both = self.image(service).zip(Image::of(service, outline, images));
             both.is_some_and(|(own, other)| own.id == other.id)
@@ -152,6 +162,9 @@ pub struct Incoming {
     /// The services that must not exit after the update.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub long_running: BTreeSet<String>,
+    /// Whether the standby copy becomes an earlier copy if the volumes are not copied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_standby_copy: bool,
 }
 
 /// How an update treats the existing rollback version.
@@ -226,6 +239,9 @@ pub enum Update {
         /// The services that must not exit after the update.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         long_running: BTreeSet<String>,
+        /// Whether the standby copy becomes an earlier copy if the volumes are not copied.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_standby_copy: bool,
     },
     /// Start a rollback.
     RollBack {

@@ -62,6 +62,7 @@ impl Change<'_> {
         if self.state.keyring.serves(on) {
             self.state.keyring.keys.retain(|id, _| *id == on);
         }
+        self.doubt_apps();
         let name = self.state.node_name(on);
         self.routes_changed();
         let text = message!(

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use api::{Message, message, nodes::sensors::Severity, problems::ProblemKind, v1::AppPhase};
+use api::{
+    Message, apps::copies::CopyLabel, message, nodes::sensors::Severity, problems::ProblemKind, v1::AppPhase,
+};
 
 use super::{BACKUP_PAGE, Evidence, RECOVERY_TIME, cards};
 use crate::{
@@ -26,7 +28,9 @@ const FIRST_USB_BACKUP: Duration = Duration::from_hours(25);
 
 pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
     for (name, app) in evidence.state.apps().iter() {
-        if !app.stopped {
+        if let Some(label) = apps::copies::found::contradiction(evidence.memory.nodes(evidence.state), app) {
+            survey.add(other_images(name, label), Onset::After(Duration::ZERO));
+        } else if !app.stopped {
             check_running(evidence, name, app, survey);
         }
         check_standby(evidence, name, app, survey);
@@ -37,6 +41,27 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
 
 fn page(name: &str) -> String {
     format!("/ui/apps/{name}")
+}
+
+fn other_images(name: &str, label: &CopyLabel) -> Problem {
+    let texts = [
+        message!(
+            "problems.app-images-differ",
+            "The app {name} stays stopped after the recovery",
+            name
+        ),
+        message!(
+            "problems.app-images-differ-text",
+            "Its data last ran with {images}, but the recovered bramble names other images. Older images can damage data that newer ones have converted.",
+            images = label.image_list()
+        ),
+        message!(
+            "problems.app-images-differ-fix",
+            "On its page, select Edit to use those images again, choose an earlier copy, or select Start to keep both the data and the current images."
+        ),
+    ];
+    let id = ProblemKind::AppImagesDiffer.id(name);
+    Problem::new(&id, Severity::Serious, &page(name), texts)
 }
 
 fn check_running(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Survey) {

@@ -8,7 +8,7 @@ use api::{
 use cluster::{
     Action, AppAction, NodeAction,
     apps::{
-        App, AppChange,
+        App, AppChange, copies,
         orders::{digest, orders},
         plan, view,
     },
@@ -129,7 +129,8 @@ impl Leader {
     /// Completes the pending orders and applies the leader's next actions. Returns whether there were any actions.
     pub(super) fn step(&mut self) -> bool {
         self.complete_orders();
-        let actions = self.planned();
+        let mut actions = self.planned();
+        actions.extend(copies::next(self.nodes(), self.wall()));
         actions.iter().for_each(|action| self.does(action.clone()));
         !actions.is_empty()
     }

@@ -3,6 +3,7 @@
 
 mod availability;
 mod decisions;
+mod found;
 mod harness;
 mod lease;
 mod losses;
@@ -10,6 +11,7 @@ mod model;
 mod names;
 mod problems;
 mod replacements;
+mod rescue;
 mod standby_copies;
 mod updates;
 mod views;

@@ -242,6 +242,7 @@ impl World {
             starts: false,
             give_up: [].into(),
             long_running: [].into(),
+            keeps_standby_copy: false,
         };
         AppAction::change("shop", AppChange::Update(begin))
     }

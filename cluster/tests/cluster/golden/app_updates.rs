@@ -51,6 +51,7 @@ fn app_updates_match_their_golden_files() {
         starts: true,
         give_up: [].into(),
         long_running: [].into(),
+        keeps_standby_copy: false,
     };
     let advance = |done| Update::Advance { id: 5, done };
     let full = || Reason::from(message!("example.full", "the card is full"));
@@ -109,6 +110,7 @@ fn earlier_copies_match_their_golden_files(mut state: State, edition: &Edition) 
         starts: false,
         give_up: [copy(5)].into(),
         long_running: ["db".to_owned()].into(),
+        keeps_standby_copy: false,
     };
     let actions = [
         (Some("label"), AppAction::LabelCopies),

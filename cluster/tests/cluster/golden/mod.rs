@@ -14,6 +14,7 @@ mod earlier_files;
 mod events;
 mod exclusions;
 mod fallback;
+mod found_copies;
 mod mqtt_grants;
 mod packages;
 mod people;

@@ -40,7 +40,7 @@ volumes:
 const FILL: &str = "cd /data; echo hello >note; head -c 3000000 /dev/urandom >large; chown 999:998 large; chmod 600 large; ln -s note link";
 const DESCRIBE: &str = "cd /data; sha256sum *; stat -c '%N %u %g %a' *";
 
-const UUID: &str = "5e1f-77";
+pub(super) const UUID: &str = "5e1f-77";
 
 fn client(bramble: &Bramble, host: usize) -> Client {
     bramble.lan.hosts[host]
@@ -129,7 +129,7 @@ pub(super) fn start_with_disk() -> Option<Bramble> {
     })
 }
 
-fn set_mounted(root: &Path, is_mounted: bool) {
+pub(super) fn set_mounted(root: &Path, is_mounted: bool) {
     let mount = format!("4 2 8:0 / /run/bramble-disks/mounted/{UUID} rw - ext4 /dev/sda rw\n");
     write(root, "proc/self/mountinfo", if is_mounted { &mount } else { "" });
 }
@@ -138,7 +138,7 @@ fn disk(bramble: &Bramble) -> Value {
     bramble.send("GET", "/api/v1/apps", &Value::Null).json()["disks"][bramble.name(0)][0].clone()
 }
 
-fn format_disk(bramble: &Bramble) {
+pub(super) fn format_disk(bramble: &Bramble) {
     let root = bramble.lan.hosts[0].root();
     let id = bramble.wait("the disk to be listed", || {
         disk(bramble)["id"].as_str().map(str::to_owned)

@@ -4,6 +4,7 @@ mod access;
 mod advice;
 mod backup;
 mod comparison;
+mod found;
 mod long;
 mod names;
 mod servers;

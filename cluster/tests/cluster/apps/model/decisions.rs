@@ -28,6 +28,7 @@ impl Timers {
     pub(super) fn observe(&mut self, leader: &Leader) -> Vec<AppAction> {
         let mut actions = self.0.observe(leader.nodes(), leader.now());
         actions.extend(self.1.observe(&leader.state, leader.now()));
+        actions.extend(copies::next(leader.nodes(), leader.wall()));
         actions.extend((!leader.state.apps().labels_copies()).then_some(AppAction::LabelCopies));
         actions
     }

@@ -20,7 +20,7 @@ use self::{
 fn random_step(rng: &mut Rng, good_run: u32) -> Step {
     let bad = rng.choice([Kind::LooksHealthy, Kind::Crashes, Kind::ExitsWithZero]);
     let kind = bad.filter(|_| rng.u32(..good_run) == 0).unwrap_or(Kind::Good);
-    match rng.u32(..100) {
+    match rng.u32(..120) {
         0..40 => Step::Update(kind),
         40..43 => Step::UpdateWithoutCopy(kind),
         43..49 => Step::RevertTag,
@@ -35,6 +35,12 @@ fn random_step(rng: &mut Rng, good_run: u32) -> Step {
         70..74 => Step::SetClock(rng.u64(..3000) * DAY),
         74..77 => Step::ElectLeader,
         77..82 => Step::Write(rng.u32(1..5)),
+        100..102 => Step::ReinstallWithNewPassword,
+        102..107 => Step::Standby(rng.u128(1..=3)),
+        107..110 => Step::UpdateWithoutCopy(kind),
+        110..115 => Step::FallBehind,
+        115..119 => Step::Recover,
+        119 => Step::Reflash,
         _ => Step::Wait(rng.choice([3600, DAY, DAY, 2 * DAY, 5 * DAY, 13 * DAY]).unwrap()),
     }
 }
@@ -88,4 +94,52 @@ fn failed_update_is_remembered_after_a_redeployment_or_a_rollback_without_data()
         run(1, &[good, uncopied, crashes, Step::RollBack, good, good, good]),
         Ok(0)
     );
+}
+
+#[test]
+fn renewing_the_standby_copy_keeps_the_data_from_before_an_update_without_a_copy() {
+    let update = Step::UpdateWithoutCopy(Kind::LooksHealthy);
+    let steps = [
+        Step::Write(500),
+        Step::Standby(3),
+        update,
+        Step::Wait(DAY),
+        Step::Wait(DAY),
+    ];
+    assert_eq!(run(1, &steps), Ok(0));
+}
+
+#[test]
+fn removed_app_s_password_survives_a_new_one() {
+    assert_eq!(run(1, &[Step::ReinstallWithNewPassword]), Ok(0));
+}
+
+#[test]
+fn what_the_state_forgets_is_found_on_the_disks() {
+    let (write, update) = (Step::Write(5), Step::Update(Kind::Good));
+    for missed in [update, Step::Move(3), Step::Restore] {
+        assert_eq!(run(1, &[Step::FallBehind, missed, write, Step::Recover]), Ok(0));
+    }
+    assert_eq!(
+        run(1, &[write, update, Step::Reflash, write, Step::Reflash]),
+        Ok(0)
+    );
+}
+
+#[test]
+fn standby_copy_that_became_the_app_s_data_survives_its_renewal_after_a_recovery() {
+    // The rollback turns the standby copy into the first or second earlier copy.
+    for index in [0, 1] {
+        let steps = [
+            Step::Update(Kind::Good),
+            Step::Standby(3),
+            Step::FallBehind,
+            Step::RollBack,
+            Step::UseCopy(index),
+            Step::Write(5),
+            Step::Recover,
+            Step::Wait(DAY),
+        ];
+        assert_eq!(run(1, &steps), Ok(0));
+    }
 }

@@ -10,6 +10,7 @@ pub(super) const DAY: u64 = 86_400;
 pub(super) type Copies = BTreeMap<Generation, BTreeSet<u32>>;
 
 /// A copy that was made before an update.
+#[derive(Clone)]
 pub(super) struct Automatic {
     pub(super) second: u64,
     pub(super) has_failed_or_was_reverted: bool,
@@ -73,10 +74,12 @@ impl Oracle {
     }
 
     /// Judges the copies that have disappeared, and fails if a row is lost. `copies` includes `home`, the copy in use.
+    /// A row that is only in the `standby` copy is still owed.
     pub(super) fn check(
         &mut self,
         mut copies: Copies,
         home: Generation,
+        standby: &BTreeSet<u32>,
         now: u64,
         was_told: impl Fn(Generation) -> bool,
     ) -> Result<(), String> {
@@ -94,7 +97,11 @@ impl Oracle {
         let is_present = |row: &u32| copies.values().any(|rows| rows.contains(row));
         let excused = std::mem::take(&mut self.excused);
         self.owed.retain(|row| !excused.contains(row) || is_present(row));
-        let lost = self.owed.iter().filter(|row| !is_present(row)).count();
+        let lost = self
+            .owed
+            .difference(standby)
+            .filter(|row| !is_present(row))
+            .count();
         copies.remove(&home);
         self.earlier = copies;
         match lost {

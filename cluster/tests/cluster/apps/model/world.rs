@@ -1,17 +1,19 @@
 //! Applies the owner's steps to the real leader, and shows the results to the oracle.
 
+mod forgetting;
+
 use std::sync::Arc;
 
 use api::{
     Generation, Timestamp,
-    apps::sync::{Report, ServicePhase},
+    apps::sync::ServicePhase,
     functions::images::{ImageFacts, ImageSource, ImageVariant},
 };
 use cluster::{
     AppAction, LeaderMemory,
     apps::{
         AppChange,
-        orders::{digest, orders},
+        orders::orders,
         update::{Edition, plan},
         view,
     },
@@ -23,7 +25,7 @@ use super::{
     super::{Leader, card, facts, outline, pi},
     decisions::{self, Timers},
     oracle::{Automatic, Oracle},
-    pis::{Kind, Pis, phase},
+    pis::{Data, Kind, Pis, phase},
 };
 
 const CARD_MIB: u64 = 4000;
@@ -43,6 +45,16 @@ pub(super) enum Step {
     Redeploy,
     /// Removes the app without its volumes, and deploys it again.
     Reinstall,
+    /// The same with another password, after which the old one must still be stored.
+    ReinstallWithNewPassword,
+    /// Keeps a standby copy on this Pi, which is renewed every hour.
+    Standby(u128),
+    /// Switches a controller off, so that it misses what follows.
+    FallBehind,
+    /// Recovers the bramble from that controller.
+    Recover,
+    /// Loses the state, but not the disks.
+    Reflash,
     BackUp,
     /// Removes the app without its volumes, and restores the last backup.
     Restore,
@@ -53,7 +65,10 @@ pub(super) enum Step {
 }
 
 fn edition(kind: Kind, number: u64) -> Edition {
-    let name = format!("db:{number}-{kind:?}");
+    edition_of(format!("db:{number}-{kind:?}"))
+}
+
+fn edition_of(name: String) -> Edition {
     let variant = ImageVariant {
         ids: [name.clone()].into(),
         ..ImageVariant::default()
@@ -88,6 +103,7 @@ pub(super) struct World {
     previous: Option<(Edition, Option<Generation>)>,
     /// Whether the service has been seen to keep running on this data.
     is_long_running: bool,
+    behind: Option<forgetting::Snapshot>,
 }
 
 impl World {
@@ -100,6 +116,7 @@ impl World {
             backed_up: edition(Kind::Good, 0),
             previous: None,
             is_long_running: false,
+            behind: None,
         };
         world.pis.copy_bytes = copy_bytes;
         (1..=3).for_each(|number| world.leader.admit(number, facts(number), CARD_MIB));
@@ -132,11 +149,14 @@ impl World {
             Step::RollBack => {
                 if let Ok(update) = plan::roll_back(self.leader.nodes(), "shop", &before) {
                     self.switch(AppAction::change("shop", AppChange::Update(update)));
+                    self.answer_question();
                 }
             }
             Step::UseCopy(index) => {
                 if let Some(copy) = pick(index) {
+                    self.supply_definition(copy);
                     self.switch(decisions::use_copy(&self.leader, copy));
+                    self.answer_question();
                     assert_eq!(self.home(), copy);
                 }
             }
@@ -152,8 +172,17 @@ impl World {
             Step::Move(number) => self.leader.change(AppChange::Move(card(number))),
             Step::Redeploy => self.deploy(before.edition(), false),
             Step::Reinstall => self.replace(before.edition(), false),
+            Step::ReinstallWithNewPassword => self.reinstall_with_new_password()?,
+            Step::Standby(number) if before.home.node == pi(number) => {}
+            Step::Standby(number) => self.leader.change(AppChange::Standby {
+                place: card(number),
+                every_minutes: 60,
+            }),
+            Step::FallBehind => self.fall_behind(),
+            Step::Recover => self.recover()?,
+            Step::Reflash => self.reflash()?,
             Step::BackUp => {
-                (self.backed_up, self.pis.backup) = (before.edition(), self.pis.disks[&self.home()].clone())
+                (self.backed_up, self.pis.backup) = (before.edition(), self.data(self.home()).clone())
             }
             Step::Restore => self.replace(self.backed_up.clone(), true),
             Step::SetClock(skew) => self.leader.skew = skew,
@@ -169,6 +198,10 @@ impl World {
 
     fn home(&self) -> Generation {
         self.leader.shop().home.generation
+    }
+
+    fn data(&self, copy: Generation) -> &Data {
+        self.pis.data(&self.leader.state, copy).unwrap()
     }
 
     fn phase(&self) -> ServicePhase {
@@ -215,8 +248,15 @@ impl World {
                 self.oracle.drop_for_room(copy);
             }
         }
+        let (mut standby, mut saved) = (None, None);
         if no_copy || notes.iter().any(|note| note.contains("not copied")) {
-            let rows = &self.pis.disks[&self.home()].rows;
+            let app = self.leader.shop();
+            standby = app
+                .standby
+                .as_ref()
+                .and_then(|standby| Some(standby.copy.as_ref()?.0.generation));
+            saved = standby.and_then(|copy| Some(self.pis.data(&self.leader.state, copy)?.rows.clone()));
+            let rows = &self.data(self.home()).rows - &saved.clone().unwrap_or_default();
             self.oracle.excused.extend(rows);
         }
         self.leader.change(change);
@@ -238,6 +278,16 @@ impl World {
             has_failed_or_was_reverted: has_failed,
         };
         self.oracle.automatic.extend(copy.map(|copy| (copy, automatic)));
+        if let Some(copy) = standby {
+            self.oracle.automatic.insert(
+                copy,
+                Automatic {
+                    second,
+                    has_failed_or_was_reverted: false,
+                },
+            );
+            self.oracle.earlier.extend(saved.map(|rows| (copy, rows)));
+        }
         self.previous = Some((old, copy));
     }
 
@@ -256,16 +306,7 @@ impl World {
         let leader = &mut self.leader;
         leader.second += plan::TRIAL.as_secs();
         for node in (1..=3).map(pi) {
-            let orders = orders(&leader.state, node);
-            let copies = orders
-                .copies
-                .iter()
-                .map(|(copy, order)| (*copy, self.pis.work(*copy, order)));
-            let report = Report {
-                copies: copies.collect(),
-                digest: digest(&leader.state, node),
-                ..Report::default()
-            };
+            let report = self.pis.report(&leader.state, node);
             leader.memory.apps.record(&leader.state, node, report);
         }
         let mut actions = leader.planned();
@@ -275,7 +316,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        assert!((0..50).any(|_| !self.tick()), "planning does not terminate");
+        assert!((0..100).any(|_| !self.tick()), "planning does not terminate");
         // An update's trial ends one tick after the app has started.
         if self.leader.shop().updates.is_on_trial() && self.tick() {
             self.settle();
@@ -287,14 +328,26 @@ impl World {
         let listed = view::list(leader.nodes(), leader.wall()).kept;
         let reachable = listed.iter().map(|copy| copy.id.parse().unwrap()).chain([home]);
         let copies = reachable
-            .map(|copy: Generation| (copy, self.pis.disks[&copy].rows.clone()))
+            .filter_map(|copy: Generation| Some((copy, self.pis.data(&leader.state, copy)?.rows.clone())))
             .collect();
+        let ordered = (1..=3).flat_map(|number| orders(&leader.state, pi(number)).copies.into_keys());
+        let named = Vec::from_iter(ordered.filter_map(|copy| self.pis.folder(&leader.state, copy)));
+        if let Some(folder) = self.pis.disks.keys().find(|folder| !named.contains(folder)) {
+            return Err(format!("the copy {folder:?} is in no list"));
+        }
         let was_told = |copy| {
             views::events(&leader.state)
                 .iter()
                 .any(|event| names(event.text.as_str(), copy) && event.text.as_str().contains("deleted"))
         };
+        let standby = leader
+            .shop()
+            .standby
+            .as_ref()
+            .and_then(|standby| standby.copy.as_ref());
+        let standby = standby.and_then(|(copy, _)| self.pis.data(&leader.state, copy.generation));
+        let standby = standby.map(|data| data.rows.clone()).unwrap_or_default();
         self.oracle.owed.append(&mut self.pis.acknowledged);
-        self.oracle.check(copies, home, leader.second, was_told)
+        self.oracle.check(copies, home, &standby, leader.second, was_told)
     }
 }

@@ -1,12 +1,13 @@
 //! Apps that fail, and apps whose data is at risk.
 
-use std::fs;
+use std::{collections::BTreeSet, fs, time::Duration};
 
+use api::problems::ProblemKind;
 use serde_json::{Value, json};
 use tests::{
     advice::{Cleared, Owner, Row},
     apps::Bramble,
-    hosts::Software,
+    hosts::{Host, Software},
 };
 
 use super::leave_free;
@@ -128,5 +129,61 @@ pub(super) fn app_name_in_use(row: Row) -> Option<Cleared> {
     deploy(&owner.pis, "files", &files_with("ports: ['8000:80']"), 0);
     owner.sees_problem();
     owner.request("PUT", "/api/v1/local-name", &json!({"name": "shed"}));
+    Some(owner.sees_it_clear())
+}
+
+pub(super) fn update_lost_in_recovery(row: Row) -> Option<Cleared> {
+    let mut bramble = crate::apps::start(3)?;
+    bramble.push("tools");
+    bramble.push("postgres");
+    deploy(&bramble, "files", FILES, 0);
+    bramble.wait("the third Pi to know the app", || {
+        bramble.lan.hosts[2].client().get(APP).status == 200
+    });
+    bramble.lan.hosts[2].cut_power();
+    deploy(
+        &bramble,
+        "files",
+        &FILES.replace("debian-tools", "debian-postgres"),
+        0,
+    );
+    deploy(&bramble, "later", FILES, 0);
+    bramble.lan.hosts[..2].iter_mut().for_each(Host::cut_power);
+    bramble.lan.hosts[2].restore_power();
+    let name = json!({"bramble": api::settings::file::DEFAULT_NAME});
+    bramble.wait("the recovery", || {
+        bramble.send("POST", "/api/v1/recover", &name).status.is_success()
+    });
+    bramble.lan.hosts[..2].iter_mut().for_each(Host::restore_power);
+    bramble.lan.wait_for_one_bramble(Duration::from_mins(4));
+
+    let mut owner = Owner::new(row, bramble);
+    owner.unrelated.extend([
+        ProblemKind::NodeLost,
+        ProblemKind::ControllerLost,
+        ProblemKind::AppStopped,
+    ]);
+    assert!(
+        owner.sees_problem()["text"]
+            .to_string()
+            .contains("debian-postgres:test")
+    );
+    assert_eq!(owner.pis.containers("files"), []);
+    let listed = owner.request("GET", "/api/v1/apps", &Value::Null);
+    let found = listed["kept"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|copy| copy["app"].as_str());
+    assert_eq!(BTreeSet::from_iter(found.flatten()), ["files", "later"].into());
+    assert_eq!(
+        owner
+            .pis
+            .send("POST", &format!("{APP}/start"), &Value::Null)
+            .status,
+        428
+    );
+    owner.request("POST", &format!("{APP}/start?confirmed=true"), &Value::Null);
+    owner.pis.wait_for_status("files", "running");
     Some(owner.sees_it_clear())
 }

@@ -3,7 +3,7 @@
 
 use std::{fs, os::unix::fs::symlink, process::Command, time::Duration};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::{
     apps::{Bramble, test_images},
     browser::Browser,
@@ -12,8 +12,9 @@ use tests::{
 
 use super::Mounted;
 use crate::apps::{
+    FILES,
     backup::{PASSPHRASE, back_up_to_stick, start_with_disk},
-    has_docker, start,
+    deploy, has_docker, start,
 };
 
 const APP: &str = "ledger";
@@ -123,6 +124,15 @@ fn rows_are_rescued_from_a_read_only_card() {
     let [card, _state] = mounts;
     let (browser, rows) = set_up(&bramble, 1);
     let name = bramble.name(1);
+    deploy(
+        &bramble,
+        "files",
+        &FILES.replace("debian-tools", "debian-postgres"),
+        1,
+    );
+    bramble.exec("files", "echo hello >/data/note; sync");
+    bramble.change("DELETE", "/api/v1/apps/files", &Value::Null);
+    bramble.wait("the removal", || bramble.containers("files").is_empty());
 
     // ext4 reacts as it does to a failed write, so even open files become read-only.
     bramble.lan.hosts[1].run(&format!("mount -o remount,abort {}", card.0));
@@ -145,6 +155,11 @@ fn rows_are_rescued_from_a_read_only_card() {
     browser.select(&format!("Use as {name}"));
     finish(&browser, &name);
     assert_eq!(query(&bramble, CHECKSUM), rows);
+    browser.select("Apps");
+    browser.select("Use this copy");
+    browser.select("Use this copy");
+    browser.read("Running on");
+    assert_eq!(bramble.exec("files", "cat /data/note"), "hello");
 }
 
 #[test]
