@@ -10,7 +10,7 @@ use api::{
 };
 use sha2::{Digest, Sha256};
 
-use crate::{paths, reader::Reader, yaml::Node};
+use crate::{optional, paths, reader::Reader, yaml::Node};
 
 /// The maximum number of mounts in an app.
 const MAX_MOUNTS: usize = 512;
@@ -294,6 +294,7 @@ fn is_allowed(reader: &mut Reader, request: &Request, path: &str, is_written: bo
                 "this file is not available; mount /etc/localtime or set the variable TZ"
             ),
         ),
+        _ if let Some(loss) = optional::folder(path) => reader.ignore(at, loss),
         _ if ["docker.sock", "podman.sock", "containerd.sock"]
             .iter()
             .any(|name| path.ends_with(name)) =>

@@ -6,6 +6,7 @@
 //!   extends              merges services
 //!   app, service/        convert the tree to a model
 //!   folders              converts host folders to volumes
+//!   optional             says what an app loses with the lines that are accepted but never granted
 //!   differences          lists differences from Docker Compose that concern no single line
 //!   reader, values       collect findings, and parse typed values
 //! ```
@@ -22,6 +23,7 @@ mod extends;
 mod folders;
 #[doc(hidden)]
 pub mod fuzz;
+mod optional;
 mod paths;
 mod reader;
 mod service;

@@ -17,7 +17,7 @@ use api::{
 
 use crate::{
     folders::Volumes,
-    paths,
+    optional, paths,
     reader::Reader,
     values::words,
     yaml::{Node, Value},
@@ -110,7 +110,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "sysctls" => security::sysctls(reader, node, s),
             "privileged" => {
                 if reader.flag(node) {
-                    reader.refuse(node, message!("compose.privileged", "privileged mode would give the service full control of the Pi; remove it, and list any hardware under `devices`"));
+                    reader.ignore(node, optional::privileged());
                 }
             }
             "pid" | "ipc" | "uts" | "userns_mode" | "cgroup" => match reader.text(node) {

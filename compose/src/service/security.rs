@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{Devices, apps::Service, message, nodes::devices::Device};
 
-use crate::{paths, reader::Reader, yaml::Node};
+use crate::{optional, paths, reader::Reader, yaml::Node};
 
 /// The Linux capabilities that affect only the container or, in the case of `NET_RAW`, only the app's network.
 const CONTAINED: [&str; 16] = [
@@ -38,6 +38,7 @@ pub(super) fn added_capabilities(reader: &mut Reader, at: &Node) -> BTreeSet<Str
     for item in reader.list(at) {
         match reader.text(item).map(capability) {
             Some(name) if CONTAINED.contains(&name.as_str()) => _ = added.insert(name),
+            Some(name) if let Some(loss) = optional::capability(&name) => reader.ignore(item, loss),
             Some(name) if WITHHELD.contains(&name.as_str()) => reader.ignore(
                 item,
                 message!(

@@ -10,7 +10,6 @@ fn each_problem_is_reported_on_its_line() {
         (
             Refused,
             &[
-                "privileged: true",
                 "network_mode: host",
                 "network_mode: container:x",
                 "pid: host",
@@ -18,7 +17,6 @@ fn each_problem_is_reported_on_its_line() {
                 "uts: host",
                 "userns_mode: host",
                 "cgroup: host",
-                "cap_add: [NET_ADMIN]",
                 "cap_add: [all]",
                 "cap_add: [cap_sys_admin]",
                 "security_opt: [seccomp:unconfined]",
@@ -100,6 +98,13 @@ fn each_problem_is_reported_on_its_line() {
                 "cpus: 1\n    deploy: {resources: {limits: {cpus: 2}}}",
                 "logging: {driver: none}",
                 "cap_add: [MKNOD]",
+                "cap_add: [NET_ADMIN]",
+                "cap_add: [SYS_TIME]",
+                "cap_add: [sys_module]",
+                "privileged: true",
+                "volumes: ['/run/udev:/run/udev:ro']",
+                "volumes: ['/run/dbus:/run/dbus:ro']",
+                "volumes: ['/lib/modules:/lib/modules:ro']",
                 "security_opt: [apparmor=docker-default]",
                 "environment: [UNSET]",
             ],
@@ -135,7 +140,7 @@ fn each_problem_is_reported_on_its_line() {
 
 #[test]
 fn reading_continues_after_a_problem() {
-    let compose = web("user: $A$B\n    privileged: true\n    labels: {}");
+    let compose = web("user: $A$B\n    pid: host\n    labels: {}");
     assert_eq!(
         verdicts(&project(&compose, &[])),
         [(4, Missing), (4, Missing), (5, Refused), (6, Ignored)]

@@ -54,8 +54,8 @@ fn app_check_reports_missing_variables_and_files_with_line_numbers() {
             .success()
     );
 
-    operator.write_file("compose.yaml", &format!("{COMPOSE}    privileged: true\n"));
-    assert!(fails("app check").contains("compose.yaml:8: refused: services.db.privileged"));
+    operator.write_file("compose.yaml", &format!("{COMPOSE}    pid: host\n"));
+    assert!(fails("app check").contains("compose.yaml:8: refused: services.db.pid"));
     operator.succeeds("app check --store grafana -e GRAFANA_PASSWORD=a -e BRAMBLE_LOGIN=b");
 }
 

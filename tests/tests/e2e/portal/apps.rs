@@ -18,7 +18,7 @@ const COMPOSE: &str = r#"name: diary
 services:
   writer:
     image: bramble/mosquitto:latest
-    privileged: true
+    pid: host
     command:
       - /bin/sh
       - -c
@@ -95,7 +95,7 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     assert_eq!(browser.position("#deploy"), button, "the check moved Deploy");
     wait_for_text(browser, "#findings li", "Refused");
     assert_accessible(browser);
-    paste(browser, &COMPOSE.replace("    privileged: true\n", ""));
+    paste(browser, &COMPOSE.replace("    pid: host\n", ""));
     wait_for_text(browser, "#findings", "settings.conf");
     browser.run(
         "const dataTransfer = new DataTransfer();
@@ -297,9 +297,7 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
     visit.open("/ui/apps/diary/edit");
     paste(
         browser,
-        &COMPOSE
-            .replace("    privileged: true\n", "")
-            .replace("data:", "fresh:"),
+        &COMPOSE.replace("    pid: host\n", "").replace("data:", "fresh:"),
     );
     browser.click("#deploy");
     wait_for_text(browser, "dialog", "would stop using these volumes: data.");
