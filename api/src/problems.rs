@@ -60,6 +60,7 @@ kinds! {
     AppStopped "app-stopped",
     AppCrashing "app-crashing",
     AppCopies "app-copies",
+    AppExposed "app-exposed",
     AppImagesDiffer "app-images-differ",
     AppNotBackedUp "app-not-backed-up",
     StandbyFailing "standby-failing",

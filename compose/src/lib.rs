@@ -37,6 +37,8 @@ mod yaml;
 use std::collections::BTreeSet;
 
 use api::{
+    Message,
+    access::namespaces::Network,
     apps::{Model, Project, names::WebPort},
     v1::AppCheck,
 };
@@ -51,8 +53,10 @@ pub struct Reading {
     pub check: AppCheck,
     /// The parsed app, or `None` if `check.accepted` is false.
     pub model: Option<Model>,
-    /// The TCP ports that the file binds to a loopback address. They are not part of the model.
+    /// The TCP ports that the file binds to a loopback or private address. They are not part of the model.
     pub loopback_ports: BTreeSet<WebPort>,
+    /// The findings that depend on the bramble, which its deployment must therefore repeat.
+    pub notes: Vec<Message>,
 }
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
@@ -60,10 +64,19 @@ pub fn read(name: Option<&str>, project: &Project) -> Reading {
     read_with(reader::Reader::new(project), name)
 }
 
-/// Like [`read`], for an app that already uses `volumes`. Mounts keep the volumes that earlier releases gave them.
-pub fn read_for_volumes(name: Option<&str>, project: &Project, volumes: BTreeSet<String>) -> Reading {
+/// What a bramble knows when it reads a project.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    /// The volumes that the app already uses. Mounts keep the volumes that earlier releases gave them.
+    pub volumes: BTreeSet<String>,
+    /// The subnets of the Pis' Ethernet and Wi-Fi interfaces.
+    pub subnets: BTreeSet<Network>,
+}
+
+/// Like [`read`], for an app on a bramble.
+pub fn read_for_bramble(name: Option<&str>, project: &Project, surroundings: Surroundings) -> Reading {
     let mut reader = reader::Reader::new(project);
-    reader.existing_volumes = volumes;
+    (reader.existing_volumes, reader.subnets) = (surroundings.volumes, Some(surroundings.subnets));
     read_with(reader, name)
 }
 
@@ -82,6 +95,7 @@ pub fn read_from_folder(
 fn read_with(mut reader: reader::Reader, name: Option<&str>) -> Reading {
     let model = app::read(&mut reader, name);
     let loopback_ports = std::mem::take(&mut reader.loopback_ports);
+    let notes = std::mem::take(&mut reader.notes);
     let mut check = reader.finish();
     let model = model.filter(|_| check.accepted);
     check.differences = model.as_ref().map(differences::of).unwrap_or_default();
@@ -89,6 +103,7 @@ fn read_with(mut reader: reader::Reader, name: Option<&str>) -> Reading {
         check,
         model,
         loopback_ports,
+        notes,
     }
 }
 

@@ -40,6 +40,9 @@ pub(crate) struct Reader<'a> {
     pub(crate) leads_outside: &'a dyn Fn(&str) -> bool,
     /// The volumes that the app already uses.
     pub(crate) existing_volumes: BTreeSet<String>,
+    /// The subnets of the bramble's Pis, unless the project is read without a bramble.
+    pub(crate) subnets: Option<BTreeSet<api::access::namespaces::Network>>,
+    pub(crate) notes: Vec<Message>,
     spent: usize,
     counts: BTreeMap<Verdict, usize>,
 }
@@ -56,6 +59,8 @@ impl<'a> Reader<'a> {
             used: BTreeSet::new(),
             leads_outside: &|_| false,
             existing_volumes: BTreeSet::new(),
+            subnets: None,
+            notes: Vec::new(),
             spent: 0,
             counts: BTreeMap::new(),
         }

@@ -50,6 +50,23 @@ impl Node {
         }
     }
 
+    /// Returns the entries of a map, and none for any other value.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&str, &Self)> {
+        let map = match &self.value {
+            Value::Map(map) => Some(map),
+            _ => None,
+        };
+        map.into_iter().flatten().map(|(key, node)| (key.as_str(), node))
+    }
+
+    /// Returns the items of a list. A single value counts as a list of one.
+    pub(crate) fn items(&self) -> &[Self] {
+        match &self.value {
+            Value::List(items) => items,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
     pub(crate) fn is_map(&self) -> bool {
         matches!(self.value, Value::Map(_))
     }

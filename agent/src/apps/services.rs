@@ -122,6 +122,12 @@ impl Resolved {
             self.aliases(name),
             shared,
         ));
+        // Every service joins the internal network, if there is one.
+        let settings = if self.model.has_internal_services() {
+            format!("{settings}-internal")
+        } else {
+            settings
+        };
         // Bramble 0.7 cannot confine a container that has `NET_RAW`. After a rollback to 0.7, the suffix makes the
         // fingerprint differ, so the container is replaced.
         if service.cap_add.contains(NET_RAW) {

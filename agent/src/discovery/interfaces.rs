@@ -67,6 +67,53 @@ fn is_private_bridge(interface: &str) -> bool {
     sysfs_path(interface, "bridge").exists() && ports.all(|port| port.starts_with(VETH) || is_tunnel(&port))
 }
 
+/// Returns whether an interface is Ethernet or Wi-Fi, or is a bridge, bond or VLAN on top of one.
+fn is_lan(interface: &str) -> bool {
+    if interface.starts_with(VETH) || interface.starts_with("docker") || is_tunnel(interface) {
+        return false;
+    }
+    ["eth", "en", "wl"]
+        .iter()
+        .any(|prefix| interface.starts_with(prefix))
+        || sysfs_path(interface, "device").exists()
+        || names_in(&sysfs_path(interface, "")).any(|name| name.strip_prefix("lower_").is_some_and(is_lan))
+}
+
+/// A subnet of an Ethernet or Wi-Fi interface.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Subnet {
+    pub(crate) interface: String,
+    pub(crate) index: u32,
+    /// This machine's address there.
+    pub(crate) address: IpAddr,
+    pub(crate) network: api::access::namespaces::Network,
+}
+
+/// Returns the subnets of this machine's Ethernet and Wi-Fi interfaces, the best first.
+pub(crate) fn subnets() -> Vec<Subnet> {
+    let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    interfaces.retain(|interface| is_lan(&interface.name));
+    interfaces.sort_by_cached_key(preference);
+    let subnets = interfaces.into_iter().filter_map(|interface| {
+        Some(Subnet {
+            index: interface.index?,
+            address: interface.ip(),
+            network: format!("{}/{}", interface.ip(), prefix_length(&interface))
+                .parse()
+                .ok()?,
+            interface: interface.name,
+        })
+    });
+    subnets.collect()
+}
+
+fn prefix_length(interface: &Interface) -> u8 {
+    match &interface.addr {
+        IfAddr::V4(address) => address.prefixlen,
+        IfAddr::V6(address) => address.prefixlen,
+    }
+}
+
 fn is_up(interface: &Interface) -> bool {
     // Treat an unknown state as up. Some drivers report no state, and an interface that has an address is probably up.
     matches!(interface.oper_status, IfOperStatus::Up | IfOperStatus::Unknown)
@@ -122,10 +169,7 @@ impl Interfaces {
             else {
                 continue;
             };
-            let prefix = match &interface.addr {
-                IfAddr::V4(address) => address.prefixlen,
-                IfAddr::V6(address) => address.prefixlen,
-            };
+            let prefix = prefix_length(&interface);
             let address = interface.ip();
             match networks.iter_mut().find(|network| network.index == index) {
                 Some(network) => _ = network.addresses.insert(address, prefix),

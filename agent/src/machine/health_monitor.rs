@@ -27,6 +27,7 @@ use tracing::{info, warn};
 
 use crate::{
     config::AgentConfig,
+    discovery::interfaces::subnets,
     engine::cpu_group::CpuGroup,
     machine::{
         shortage::{MemoryMonitor, MemoryReading},
@@ -102,6 +103,7 @@ impl HealthMonitor {
             disk_total_bytes: readings.disk_total_bytes,
             disk_free_bytes: readings.disk_free_bytes,
             temperature_c: readings.temperature_c,
+            subnets: subnets().into_iter().map(|subnet| subnet.network).collect(),
             ..NodeVitals::default()
         };
         if self.config.has_own_hardware() {

@@ -22,6 +22,13 @@ pub struct Model {
     pub volumes: BTreeMap<String, Volume>,
 }
 
+impl Model {
+    /// Whether the app needs a second network, from which nothing else can be reached.
+    pub fn has_internal_services(&self) -> bool {
+        self.services.values().any(|service| service.is_internal)
+    }
+}
+
 impl fmt::Debug for Model {
     /// Omits the services' settings, which may include passwords.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -56,6 +63,9 @@ pub struct Service {
     pub network_of: Option<String>,
     /// Whether the service has `network_mode: none`.
     pub no_network: bool,
+    /// Whether all of the service's networks are `internal`, so that it can reach only the app's other services.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_internal: bool,
     /// The service's published ports. They are reachable on every node.
     pub ports: Vec<Port>,
     /// Entries of the form `NAME:ADDRESS`.

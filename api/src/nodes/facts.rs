@@ -253,6 +253,9 @@ pub struct NodeVitals {
     /// The status of the bramble's `.local` name on this node's networks. Versions before 0.8 omit this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<crate::names::NameReport>,
+    /// The subnets of the node's Ethernet and Wi-Fi interfaces. Versions before 0.10 omit this field.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub subnets: BTreeSet<crate::access::namespaces::Network>,
 }
 
 #[cfg(test)]

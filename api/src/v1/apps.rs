@@ -83,6 +83,9 @@ pub struct App {
     /// The app does not run until an admin changes its images, uses an earlier copy, or starts it and confirms.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_images: BTreeMap<String, String>,
+    /// Set if the app has more access than its Compose file allows. POST `/api/v1/apps/{name}/close` ends that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<Reason>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
 }
@@ -106,7 +109,7 @@ pub struct AppNames {
     pub settings: NameSettings,
     /// The published ports that can be chosen.
     pub published_ports: BTreeSet<WebPort>,
-    /// The other ports that can be chosen. The Compose file binds them only to a loopback address.
+    /// The other ports that can be chosen. The Compose file binds them only to a loopback or private address.
     pub loopback_ports: BTreeSet<WebPort>,
 }
 

@@ -150,6 +150,7 @@ fn sync_requests_match_their_golden_files() {
             uptime_s: 60,
             calls: BTreeMap::new(),
             name: None,
+            subnets: BTreeSet::new(),
             load: 0.25,
             memory_available: Memory::from_mib(700),
             shortage: Shortage::None,

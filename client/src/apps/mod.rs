@@ -132,6 +132,9 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
         #[arg(long, conflicts_with = "namespaces")]
         none: bool,
     },
+    /// End any access that an app has although its Compose file rules it out
+    #[command(after_help = "Examples:\n  bramble app close shop")]
+    Close(Named),
     /// Show or change an app's names, and the port that they lead to
     #[command(after_help = "Examples:
   bramble app names shop
@@ -254,6 +257,13 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
             app.send(Method::PUT, "/access", &access).await?;
             out.line(format!(
                 "Changed the namespaces that may connect to app {}.",
+                app.name
+            ))
+        }
+        AppCommand::Close(app) => {
+            app.send(Method::POST, "/close", &()).await?;
+            out.line(format!(
+                "App {} now has only the access that its Compose file allows.",
                 app.name
             ))
         }

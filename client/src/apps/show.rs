@@ -84,7 +84,12 @@ pub(super) fn size(bytes: Option<u64>) -> String {
 }
 
 pub(super) fn warn(app: &App, out: &Out) {
-    for warning in app.warnings.iter().chain(&app.transfer_error) {
+    for warning in app
+        .warnings
+        .iter()
+        .chain(&app.transfer_error)
+        .chain(&app.exposure)
+    {
         out.note(table::plain(&format!(
             "Warning for {}: {}",
             app.name, warning.text

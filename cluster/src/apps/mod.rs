@@ -9,6 +9,7 @@
 //! | [`availability`] | when a standby copy keeps an app from running |
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`copies`] | earlier copies: how they are found, how long they are kept, and when they may go |
+//! | [`exposure`] | apps that have more access than their files allow |
 //! | [`lease`] | apps whose node cannot reach a leader |
 //! | [`losses`] | copies that lack unreadable files |
 //! | `crashes` | which apps keep crashing |
@@ -28,6 +29,7 @@ pub mod availability;
 pub mod backup;
 pub mod copies;
 mod crashes;
+pub mod exposure;
 pub mod lease;
 pub mod losses;
 pub mod names;
@@ -471,6 +473,7 @@ pub struct AppReports {
     /// removing a node does not end its lease.
     leases: BTreeMap<NodeId, Moment>,
     crashes: BTreeMap<String, crashes::CrashHistory>,
+    exposures: BTreeMap<String, exposure::Exposure>,
     /// Set during a loss of quorum, when reports may be missing.
     pub no_leader: Option<lease::NoLeader>,
 }
@@ -482,6 +485,7 @@ impl AppReports {
             elected_at: now,
             leases: BTreeMap::new(),
             crashes: BTreeMap::new(),
+            exposures: BTreeMap::new(),
             no_leader: None,
         }
     }

@@ -74,7 +74,10 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "links" => network::links(reader, scope, node, s),
             "networks" => network::memberships(reader, scope, node, s),
             "network_mode" => network::mode(reader, scope, node, s),
-            "ports" => s.ports = ports::read(reader, scope, name, node),
+            "ports" => {
+                let address = network::default_address(scope.root, at);
+                s.ports = ports::read(reader, scope, name, &address, node);
+            }
             // `expose` has no effect, because an app's services can already reach all of each other's ports.
             "expose" => _ = reader.strings(node),
 
@@ -135,6 +138,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             _ => reader.unknown(node),
         }
     }
+    network::limit(reader, scope.root, at, s);
     image::read(reader, scope.app, name, at, s);
     if at.get("container_name").is_none() {
         // Add the container names that Compose 1 and 2 would generate as aliases, because some Compose files use them

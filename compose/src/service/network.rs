@@ -1,4 +1,4 @@
-//! Networks and host names. All services of an app share one network.
+//! Networks and host names. All services of an app can reach each other, and those on `internal` networks nothing else.
 
 use std::net::IpAddr;
 
@@ -37,9 +37,76 @@ pub(crate) fn declarations(reader: &mut Reader, at: &Node) {
             driver.filter(|driver| !matches!(driver.as_str(), Some("bridge" | "overlay")))
         {
             reader.unsupported(driver);
+        } else if is_internal(network) {
+            reader.change(network, message!(
+                "compose.internal-network",
+                "a service that is only on internal networks can reach all of the app's services, but not your network, the Internet or functions"
+            ));
         } else {
             reader.change(network, one_network());
         }
+        for (name, option) in options(network).filter(|(name, _)| *name != BINDING_OPTION) {
+            reader.ignore(option, message!(
+                "compose.network-option",
+                "the option {name} has no effect, so it does not limit access; use `internal: true` to cut services off",
+                name
+            ));
+        }
+    }
+}
+
+/// The option that binds a network's published ports to an address.
+const BINDING_OPTION: &str = "com.docker.network.bridge.host_binding_ipv4";
+
+fn options(network: &Node) -> impl Iterator<Item = (&str, &Node)> {
+    network.get("driver_opts").into_iter().flat_map(Node::fields)
+}
+
+/// Any value but a clear "no" counts, because 0.9 accepted them all, and a typing error must not open the network.
+fn is_internal(network: &Node) -> bool {
+    let value = network.get("internal").and_then(Node::as_str);
+    value.is_some_and(|value| !["false", "no", "n", "off", ""].contains(&value.to_ascii_lowercase().as_str()))
+}
+
+/// Returns the declaration, if any, of each network that `service` is on.
+fn joined<'n>(root: &'n Node, service: &'n Node) -> Vec<Option<&'n Node>> {
+    let listed = service.get("networks").into_iter().flat_map(|networks| {
+        let items = networks.items().iter().filter_map(Node::as_str);
+        items.chain(networks.fields().map(|(name, _)| name))
+    });
+    let mut names = Vec::from_iter(listed);
+    if names.is_empty() && service.get("network_mode").is_none_or(Node::is_null) {
+        names.push("default");
+    }
+    names
+        .into_iter()
+        .map(|name| root.get("networks")?.get(name))
+        .collect()
+}
+
+/// Returns the address for the service's ports that name none.
+pub(super) fn default_address(root: &Node, service: &Node) -> String {
+    let mut options = joined(root, service).into_iter().flatten().flat_map(options);
+    let address = options.find(|(name, _)| *name == BINDING_OPTION);
+    let address = address.and_then(|(_, node)| node.as_str()?.parse::<IpAddr>().ok());
+    address.map_or_else(|| "0.0.0.0".to_owned(), |address| address.to_string())
+}
+
+/// Cuts a service off if all its networks are internal.
+pub(super) fn limit(reader: &mut Reader, root: &Node, at: &Node, service: &mut Service) {
+    let networks = joined(root, at);
+    service.is_internal = !networks.is_empty()
+        && networks.iter().all(|network| network.is_some_and(is_internal))
+        && !service.no_network
+        && service.network_of.is_none();
+    if let Some(ports) = at
+        .get("ports")
+        .filter(|_| service.is_internal && !service.ports.is_empty())
+    {
+        reader.change(ports, message!(
+            "compose.internal-ports",
+            "these ports are published although the service is only on internal networks; remove them if your network must not reach it"
+        ));
     }
 }
 

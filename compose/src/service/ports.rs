@@ -1,15 +1,19 @@
 //! Parses a service's `ports`.
 
-use std::{net::IpAddr, ops::RangeInclusive};
+use std::{collections::BTreeSet, net::IpAddr, ops::RangeInclusive};
 
 use api::{
     Message,
+    access::namespaces::Network,
     apps::{MAX_PORTS, Port, Protocol, names::WebPort},
     message,
 };
 
 use super::Scope;
 use crate::{reader::Reader, yaml::Node};
+
+/// The maximum number of unpublished ports that a deployment explains.
+const MAX_NOTES: usize = 10;
 
 pub(crate) fn too_many() -> Message {
     message!(
@@ -28,7 +32,14 @@ struct Entry<'a> {
     protocol: &'a str,
 }
 
-pub(super) fn read(reader: &mut Reader, scope: &mut Scope, service: &str, at: &Node) -> Vec<Port> {
+/// Reads the ports of `service`. Those without an address are bound to `default_address`.
+pub(super) fn read(
+    reader: &mut Reader,
+    scope: &mut Scope,
+    service: &str,
+    default_address: &str,
+    at: &Node,
+) -> Vec<Port> {
     let mut ports = Vec::new();
     for item in reader.list(at) {
         let entry = if item.is_map() {
@@ -37,7 +48,7 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, service: &str, at: &N
             reader.parsed(item, "8000:80", |text| Some(parse_short_syntax(text)))
         };
         for mut port in entry
-            .and_then(|entry| expand(reader, service, item, &entry))
+            .and_then(|entry| expand(reader, service, default_address, item, &entry))
             .unwrap_or_default()
         {
             if port.is_reserved() {
@@ -100,14 +111,66 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
     Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
 }
 
-fn expand(reader: &mut Reader, service: &str, at: &Node, entry: &Entry) -> Option<Vec<Port>> {
+/// Returns whether a port on `address` is published, and reports how that differs from the file.
+fn is_published(reader: &mut Reader, service: &str, at: &Node, address: IpAddr, target: &str) -> bool {
+    let is_on_lan =
+        |subnets: &BTreeSet<Network>| subnets.iter().any(|subnet| subnet.contains(address.into()));
+    let (is_published, reason) = match reader.subnets.as_ref().map(is_on_lan) {
+        _ if address.is_unspecified() => return true,
+        _ if address.is_loopback() => (
+            false,
+            message!(
+                "compose.loopback-port",
+                "a port on the loopback address is not published; remove the address to publish it on every Pi, or, for a web interface, choose the port under Names in the app's settings or with `bramble app names`"
+            ),
+        ),
+        Some(true) => (
+            true,
+            message!(
+                "compose.port-address",
+                "the port is published on every address of every Pi"
+            ),
+        ),
+        Some(false) => {
+            let reason = message!(
+                "compose.private-port",
+                "port {target} of service {service} is not published, because {address} is not on a Pi's Ethernet or Wi-Fi network. The app's services can still reach it, and so can functions that you allow. To open it to your whole network, remove the address, or choose the port under Names",
+                target,
+                service,
+                address
+            );
+            if reader.notes.len() < MAX_NOTES {
+                reader.notes.push(reason.clone().sentence());
+            }
+            (false, reason)
+        }
+        None => (
+            false,
+            message!(
+                "compose.port-address-rule",
+                "if {address} is on a Pi's Ethernet or Wi-Fi network, the port is published on every address of every Pi; for any other address, such as a VPN's or Docker's, it is not published",
+                address
+            ),
+        ),
+    };
+    reader.change(at, reason);
+    is_published
+}
+
+fn expand<'a>(
+    reader: &mut Reader,
+    service: &str,
+    default_address: &'a str,
+    at: &Node,
+    entry: &Entry<'a>,
+) -> Option<Vec<Port>> {
     let or = |text, default| if str::is_empty(text) { default } else { text };
     let protocol = match entry.protocol.to_ascii_lowercase().as_str() {
         "" | "tcp" => Some(Protocol::Tcp),
         "udp" => Some(Protocol::Udp),
         _ => None,
     };
-    let address = or(entry.address, "0.0.0.0")
+    let address = or(entry.address, default_address)
         .trim_matches(['[', ']'])
         .parse::<IpAddr>();
     let targets = range(entry.target).filter(|targets| !targets.contains(&0));
@@ -116,8 +179,7 @@ fn expand(reader: &mut Reader, service: &str, at: &Node, entry: &Entry) -> Optio
     else {
         return reader.invalid(at, "8000:80/udp");
     };
-    if address.to_canonical().is_loopback() {
-        reader.change(at, message!("compose.loopback-port", "a port on the loopback address is not published; remove the address to publish it on every Pi, or, for a web interface, choose the port under Names in the app's settings or with `bramble app names`"));
+    if !is_published(reader, service, at, address.to_canonical(), entry.target) {
         if protocol == Protocol::Tcp {
             let room = MAX_PORTS.saturating_sub(reader.loopback_ports.len());
             reader
@@ -132,15 +194,6 @@ fn expand(reader: &mut Reader, service: &str, at: &Node, entry: &Entry) -> Optio
     if targets.len() > MAX_PORTS {
         reader.refuse(at, too_many());
         return None;
-    }
-    if !address.is_unspecified() {
-        reader.change(
-            at,
-            message!(
-                "compose.port-address",
-                "the port is published on every address of every Pi"
-            ),
-        );
     }
     if targets.len() == 1 && published.len() > 1 {
         reader.change(

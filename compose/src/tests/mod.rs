@@ -1,5 +1,6 @@
 //! Tests of the crate's public interface.
 
+mod access;
 mod differential;
 mod hostile;
 mod mounts;

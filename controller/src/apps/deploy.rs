@@ -90,9 +90,14 @@ pub(super) async fn read(
         .as_deref()
         .map(|name| apps.volumes_in_use(name, copy))
         .unwrap_or_default();
+    let subnets = {
+        let state = apps.bramble.state();
+        cluster::apps::exposure::subnets(apps.bramble.memory().nodes(&state))
+    };
+    let surroundings = compose::Surroundings { volumes, subnets };
     let reading = tokio::task::spawn_blocking(move || {
         (
-            compose::read_for_volumes(name.as_deref(), &project, volumes),
+            compose::read_for_bramble(name.as_deref(), &project, surroundings),
             project,
         )
     });
@@ -102,7 +107,7 @@ pub(super) async fn read(
 }
 
 /// Returns an error that lists the problems preventing a deployment, one per line.
-fn refusal(check: v1::AppCheck) -> ApiError {
+pub(super) fn refusal(check: v1::AppCheck) -> ApiError {
     let findings = check
         .findings
         .into_iter()
@@ -169,7 +174,12 @@ async fn deploy(
     } else {
         StatusCode::CREATED
     };
-    let notes = notes.into_iter().chain(reminder).map(Into::into).collect();
+    let notes = notes
+        .into_iter()
+        .chain(reading.notes)
+        .chain(reminder)
+        .map(Into::into)
+        .collect();
     Ok((
         status,
         Json(v1::App {

@@ -6,6 +6,7 @@ mod backup;
 mod copies;
 mod deploy;
 mod exclusions;
+mod exposure;
 mod http;
 mod logs;
 mod names;
@@ -77,6 +78,7 @@ impl Apps {
                 deploy::routes(),
                 update::routes(),
                 exclusions::routes(),
+                exposure::routes(),
                 logs::routes(),
                 names::routes(),
                 store::routes(),
@@ -90,7 +92,7 @@ impl Apps {
         vec![NodeRoute::exact(SYNC_PATH, self, orders::sync)]
     }
 
-    /// Runs the app planner and looks for missing images, until `stop` is cancelled.
+    /// Runs the app planner, and looks for missing images and for unwanted access, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let planner = run_while_leading(
             &self.bramble,
@@ -98,7 +100,8 @@ impl Apps {
             Planner(self, Trials::default(), Ages::default()),
         );
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
-        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) })
+        let inspector = run_while_leading(&self.bramble, stop, exposure::Inspector(self));
+        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder), Box::pin(inspector)) })
             .await;
     }
 

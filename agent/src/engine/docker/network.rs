@@ -28,7 +28,7 @@ use super::{
     client::ignore_statuses,
     firewall::{Firewall, FirewallGap, HostCache},
     labels,
-    rules::{GATEWAY_PORT, HostNetwork, admit, anti_spoofing_rules, app_links, rules},
+    rules::{GATEWAY_PORT, HostNetwork, admit, anti_spoofing_rules, app_links, internal_rules, rules},
 };
 use crate::engine::{EngineError, ObservedReplica};
 
@@ -132,6 +132,16 @@ impl DockerEngine {
         networks.enforce().await.map_err(refuse)
     }
 
+    /// Keeps the containers on apps' internal networks from reaching the node, which could forward their requests. Docker
+    /// itself keeps them from everything else, so a failure is only logged.
+    pub(super) async fn guard_internal_networks(&self, docker: &Docker) {
+        let mut networks = self.networks.lock().await;
+        if let Err(error) = networks.find_apps(docker).await {
+            warn!(%error, "failed to list the networks of apps");
+        }
+        networks.check().await;
+    }
+
     /// Removes unused networks, and maintains the rules of the others.
     pub(super) async fn maintain_networks(
         &self,
@@ -198,6 +208,8 @@ pub(super) struct Networks {
     /// The interfaces of apps' networks. The list is refreshed when the node starts and whenever a service is granted
     /// `NET_RAW`.
     apps: Vec<String>,
+    /// The interfaces of those networks that are internal.
+    internal: Vec<String>,
     checked_at: Instant,
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
@@ -221,6 +233,7 @@ impl Networks {
             open_interface: None,
             nat: None,
             apps: Vec::new(),
+            internal: Vec::new(),
             checked_at: Instant::now(),
             confirmed_at: None,
             last_problem: None,
@@ -277,6 +290,8 @@ impl Networks {
         let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
         let found = docker.list_networks(Some(options)).await?;
         self.apps = found.iter().filter_map(interface).collect();
+        let internal = found.iter().filter(|network| network.internal == Some(true));
+        self.internal = internal.filter_map(interface).collect();
         Ok(())
     }
 
@@ -307,6 +322,7 @@ impl Networks {
                 .inspect_err(|_| self.host = HostCache::default())?;
         }
         let mut all = anti_spoofing_rules(&self.apps, &host);
+        all.extend(internal_rules(&self.internal));
         if let Some(gateway) = host.gateway {
             let interfaces: Vec<_> = self.open_interface.iter().chain(self.closed.keys()).collect();
             all.extend(admit(&interfaces, gateway, GATEWAY_PORT));

@@ -81,6 +81,16 @@ pub(super) fn anti_spoofing_rules(interfaces: &[String], host: &HostNetwork) -> 
         .collect()
 }
 
+/// Returns the rules that keep containers on these interfaces from connecting to the node.
+pub(super) fn internal_rules(interfaces: &[String]) -> Vec<String> {
+    let reject = |interface| {
+        format!(
+            "-i {interface} -m addrtype --dst-type LOCAL -m conntrack --ctdir ORIGINAL -j REJECT --reject-with icmp-admin-prohibited"
+        )
+    };
+    interfaces.iter().map(reject).collect()
+}
+
 fn is_ipv4(network: &Network) -> bool {
     network.first().is_ipv4()
 }

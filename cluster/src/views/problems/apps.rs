@@ -33,6 +33,7 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
         } else if !app.stopped {
             check_running(evidence, name, app, survey);
         }
+        check_exposure(evidence, name, app, survey);
         check_standby(evidence, name, app, survey);
         check_backup(evidence, name, app, survey);
     }
@@ -170,6 +171,32 @@ fn check_running(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Su
         }
     };
     survey.add(stopped(&page(name), text, fix), onset);
+}
+
+fn check_exposure(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut Survey) {
+    let id = ProblemKind::AppExposed.id(name);
+    let Some(exposure) = evidence.memory.apps.exposure(name, app) else {
+        survey.unknown.insert(id);
+        return;
+    };
+    let Some(text) = exposure.text() else { return };
+    let texts = [
+        message!(
+            "problems.app-exposed",
+            "The app {name} has more access than its Compose file allows",
+            name
+        ),
+        text,
+        message!(
+            "problems.app-exposed-fix",
+            "Select Close the access on its page, or run `bramble app close {name}`. If you want that access, edit the file to say so.",
+            name
+        ),
+    ];
+    survey.add(
+        Problem::new(&id, Severity::Serious, &page(name), texts),
+        Onset::After(Duration::ZERO),
+    );
 }
 
 fn check_standby(

@@ -5,6 +5,7 @@ mod advice;
 mod backup;
 mod comparison;
 mod found;
+mod limits;
 mod long;
 mod names;
 mod servers;

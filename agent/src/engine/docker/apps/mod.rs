@@ -4,6 +4,7 @@
 
 mod create;
 mod exec;
+mod networks;
 mod owners;
 mod saved_logs;
 pub(super) mod tool;
@@ -23,7 +24,7 @@ use api::{
 };
 use bollard::{
     errors::Error,
-    models::{self, ContainerInspectResponse, HealthStatusEnum, NetworkCreateRequest},
+    models::{self, ContainerInspectResponse, HealthStatusEnum},
     query_parameters::{
         EventsOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
         ListVolumesOptionsBuilder, RemoveVolumeOptions, StatsOptionsBuilder, StopContainerOptionsBuilder,
@@ -35,7 +36,7 @@ use super::{
     DockerEngine,
     client::{ignore_statuses, start_failed, status},
     images::{self, pinned::RequestedImage},
-    labels, logs, network,
+    labels, logs,
 };
 use crate::engine::{EngineError, LogSelection, OutputLine, Progress};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
@@ -221,14 +222,19 @@ impl DockerEngine {
         Ok((id, volumes.into_iter().flatten().collect()))
     }
 
-    /// Creates a service's container, and its app's network if necessary.
+    /// Creates a service's container, and its app's networks if necessary.
     pub(crate) async fn create_service(&self, new: &NewContainer<'_>) -> Result<String, EngineError> {
         let connection = self.connection()?;
         let prefix = self.app_network(&new.order.app, &new.copy.to_string());
-        self.ensure_app_network(&prefix, new.copy).await?;
-        let gateway = self.networks.lock().await.gateway();
+        let links = Box::pin(self.prepare_networks(&prefix, new)).await?;
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
-        let mut body = create::body(new, &prefix, gateway, &devices, &connection.capabilities)?;
+        let mut body = create::body(
+            new,
+            &links.network,
+            links.gateway,
+            &devices,
+            &connection.capabilities,
+        )?;
         body.labels
             .get_or_insert_default()
             .extend(self.copy_labels(new.copy));
@@ -250,37 +256,9 @@ impl DockerEngine {
             tracing::warn!(%error, "failed to sync Docker's record of a volume");
         }
         let created = created.inspect_err(|_| self.config.image_store.damage.suspect(&image));
-        created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))
-    }
-
-    /// Returns the name of the Docker network for this app and volume copy. The app's container names start with the
-    /// same string.
-    fn app_network(&self, app: &str, copy: &str) -> String {
-        format!("bramble-app-{app}-{copy}-{}", self.config.node.tail())
-    }
-
-    async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<(), EngineError> {
-        let docker = self.connection()?.docker;
-        let is_own = |network: &models::Network| {
-            let node = network.labels.as_ref().and_then(|all| all.get(labels::APP_NODE));
-            node == Some(&self.config.node.to_string())
-        };
-        let ensured = async {
-            let mut found = network::find_by_name(&docker, name).await?;
-            if found.is_empty() {
-                let request = NetworkCreateRequest {
-                    name: name.to_owned(),
-                    labels: Some(self.copy_labels(copy)),
-                    ..NetworkCreateRequest::default()
-                };
-                // Status 409 means that a cancelled request has created the network.
-                ignore_statuses(docker.create_network(request).await.map(drop), &[409])?;
-                found = network::find_by_name(&docker, name).await?;
-            }
-            network::remove_duplicates(&docker, found, is_own).await;
-            Ok(())
-        };
-        ensured.await.map_err(|error| self.app_error(error))
+        let id = created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))?;
+        self.join_networks(&id, links).await?;
+        Ok(id)
     }
 
     /// Starts a new or exited container. If the container has `NET_RAW`, its network is restricted first.
@@ -431,6 +409,9 @@ fn parse_container(id: String, details: ContainerInspectResponse, bramble: &str)
     let state = details.state.unwrap_or_default();
     let started_at = state.started_at.unwrap_or_default();
     let networks = details.network_settings.and_then(|settings| settings.networks);
+    let mut networks = Vec::from_iter(networks.into_iter().flatten());
+    let first = details.host_config.and_then(|host| host.network_mode);
+    networks.sort_by_key(|(name, _)| Some(name) != first.as_ref());
     AppContainer {
         id,
         copy: label(labels::APP_COPY)
@@ -451,7 +432,6 @@ fn parse_container(id: String, details: ContainerInspectResponse, bramble: &str)
         started_at,
         address: networks
             .into_iter()
-            .flatten()
             .find_map(|(_, network)| network.ip_address?.parse().ok()),
         grace: config
             .stop_timeout

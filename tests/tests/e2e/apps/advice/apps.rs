@@ -13,6 +13,7 @@ use tests::{
 use super::leave_free;
 use crate::apps::{
     FILES, Operator, deploy, has_docker,
+    limits::{GREETER, greets_laptop},
     long::{Mounted, small_card},
     sign_in, start_with_operator,
 };
@@ -185,5 +186,27 @@ pub(super) fn update_lost_in_recovery(row: Row) -> Option<Cleared> {
     );
     owner.request("POST", &format!("{APP}/start?confirmed=true"), &Value::Null);
     owner.pis.wait_for_status("files", "running");
+    Some(owner.sees_it_clear())
+}
+
+/// The model that this leaves is the one that 0.9 stored for any address.
+pub(super) fn port_on_a_vpn_address(row: Row) -> Option<Cleared> {
+    let (mut owner, operator) = start(row)?;
+    let pi = owner.pis.lan.hosts[0].address();
+    owner.pis.lan.hosts[0].run("ip address add 100.64.0.7/24 dev eth0");
+    let compose = format!("services:\n  web: {{{GREETER}, ports: ['100.64.0.7:8001:80']}}");
+    owner.wait("the port to be published", |owner| {
+        owner.request("PUT", APP, &json!({"compose": compose}))["services"][0]["ports"]
+            .get(0)
+            .cloned()
+    });
+    owner.pis.lan.hosts[0]
+        .run("ip address del 100.64.0.7/24 dev eth0 && ip tuntap add vpn0 mode tun && ip address add 100.64.0.7/24 dev vpn0");
+    owner.sees_problem();
+    assert!(greets_laptop(&owner.pis, pi, 8001), "it works as before");
+    operator.succeeds("app close files");
+    owner.wait("the port to close", |owner| {
+        (!greets_laptop(&owner.pis, pi, 8001)).then_some(())
+    });
     Some(owner.sees_it_clear())
 }
