@@ -76,8 +76,13 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
     if scope.port_count > MAX_PORTS {
         reader.refuse(root.get("services")?, service::ports::too_many());
     }
-    if let Some(name) = in_cycle(&model) {
-        let node = services.get(name)?;
+    let order = start_order(&model);
+    service::rights::combine(reader, root.get("services")?, &mut model, &order);
+    let order = start_order(&model);
+    if let Some((_, node)) = services
+        .iter()
+        .find(|(name, _)| !order.iter().any(|started| started == *name))
+    {
         reader.refuse(node.get("depends_on").unwrap_or(node), cycle());
     }
     // Limit the model's size, because the leader has to store it and send it to a node.
@@ -251,14 +256,15 @@ fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str,
     active
 }
 
-/// Returns a service that can never start, because its dependencies form a cycle.
-fn in_cycle(model: &Model) -> Option<&str> {
-    let mut waiting: BTreeMap<_, _> = model.services.iter().collect();
+/// Returns the services in an order in which they can start. Those whose dependencies form a cycle are left out.
+fn start_order(model: &Model) -> Vec<String> {
+    let (mut waiting, mut order): (BTreeMap<_, _>, _) = (model.services.iter().collect(), Vec::new());
     while let Some((&ready, _)) = waiting
         .iter()
         .find(|(_, service)| !service.depends_on.keys().any(|name| waiting.contains_key(name)))
     {
         waiting.remove(ready);
+        order.push(ready.clone());
     }
-    waiting.into_keys().next().map(String::as_str)
+    order
 }

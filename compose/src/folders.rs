@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message,
-    apps::{File, Files, Model, Mount, MountSource, Service, Volume},
+    apps::{
+        File, Files, Model, Mount, MountSource, Service, Volume,
+        rights::{NetworkRight, TUN_DEVICE},
+    },
     message,
 };
 use sha2::{Digest, Sha256};
 
-use crate::{optional, paths, reader::Reader, yaml::Node};
+use crate::{optional, paths, reader::Reader, service::rights, yaml::Node};
 
 /// The maximum number of mounts in an app.
 const MAX_MOUNTS: usize = 512;
@@ -173,6 +176,14 @@ impl Volumes {
             .requests
             .iter()
             .any(|other| other.source == request.source && !other.read_only);
+        let right = model
+            .services
+            .get(&request.service)
+            .and_then(|service| service.network_right);
+        if path == TUN_DEVICE && right == Some(NetworkRight::Tunnel) {
+            reader.change(at, rights::tunnel());
+            return None;
+        }
         if !is_allowed(reader, request, path, is_written) {
             return (path == "/etc/localtime").then_some(MountSource::LocalTime);
         }

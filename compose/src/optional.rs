@@ -15,7 +15,7 @@ pub(crate) fn capability(name: &str) -> Option<Message> {
     match name {
         "NET_ADMIN" => Some(message!(
             "compose.net-admin-withheld",
-            "NET_ADMIN is not granted here, so the service cannot serve DHCP, or change routes and firewall rules"
+            "NET_ADMIN is not granted here, so the service cannot serve DHCP, or change routes and firewall rules; if it is a VPN, list /dev/net/tun under `devices`"
         )),
         "SYS_TIME" => Some(message!(
             "compose.sys-time-withheld",

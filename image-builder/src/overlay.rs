@@ -80,6 +80,12 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     tree.file("usr/lib/modules-load.d/tryboot.conf", 0o644, "tryboot\n");
     // Load `i2c-dev` explicitly, because no device triggers udev to load it.
     tree.file("usr/lib/modules-load.d/i2c.conf", 0o644, "i2c-dev\n");
+    // An app with a tunnel cannot load modules, and most VPN images use the legacy iptables.
+    tree.file(
+        "usr/lib/modules-load.d/tunnel.conf",
+        0o644,
+        "tun\nwireguard\niptable_filter\niptable_nat\nip6table_filter\nip6table_nat\n",
+    );
     tree.file("etc/hostname", 0o644, "bramble\n");
     // Left empty, so that each card generates its own id at first boot.
     tree.file("etc/machine-id", 0o444, "");

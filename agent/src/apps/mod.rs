@@ -20,6 +20,7 @@
 //! | `rescue` | reads the volumes on a card that has become read-only |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
+//! | `home_routes` | lets this node reach its own apps at their addresses on the home network |
 //! | `access` | admins' commands in containers, and the tool that reads and writes an app's files |
 //! | `web` | HTTP requests that arrive at an app's name |
 //! | `node_port` | requests from other nodes |
@@ -27,6 +28,7 @@
 mod access;
 mod disks;
 mod file_ops;
+mod home_routes;
 mod host;
 mod host_paths;
 mod labels;
@@ -222,6 +224,7 @@ impl Apps {
                 links::run(shared, dependencies.bridge, dependencies.callers),
                 shared.forward_events(),
                 rescue::run(shared),
+                home_routes::run(shared),
             );
         };
         let has_left = async { notice.wait_for(|notice| notice.removed).await.is_ok() };
@@ -235,6 +238,7 @@ impl Apps {
             _ = shared.remove_strays(&Orders::default()).await;
             if let Some(engine) = shared.engine.get() {
                 _ = engine.remove_rescue().await;
+                _ = Box::pin(engine.route_to_services(&[].into())).await;
             }
         }
     }

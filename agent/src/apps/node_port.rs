@@ -10,6 +10,7 @@ use api::{
         exec::EXEC_PREFIX,
         files::FILES_PREFIX,
         losses::LOSSES_PREFIX,
+        rights::ADDRESS_PREFIX,
         sync::{
             COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, TUNNEL_PREFIX,
             Task, UNUSED_VOLUME_PREFIX,
@@ -35,7 +36,7 @@ use super::{
     storage::Storage,
     tools, transfer, udp, unused_volumes,
 };
-use crate::engine::LogSelection;
+use crate::engine::{LogSelection, docker::apps::home_network};
 
 fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
     Response::new(Body::other(StreamBody::new(chunks.map_ok(Frame::data))))
@@ -74,6 +75,11 @@ impl Apps {
             }
             _ if let Some(copy) = path.strip_prefix(LABELS_PREFIX) => {
                 Box::pin(self.accept_images(copy)).await
+            }
+            _ if let Some(Ok(address)) = path.strip_prefix(ADDRESS_PREFIX).map(str::parse) => {
+                home_network::check_free(address)
+                    .await
+                    .map(|()| Response::new(Body::empty()))
             }
             _ if let Some(copy) = path.strip_prefix(EXEC_PREFIX) => {
                 Ok(Box::pin(access::exec(&self.0, copy, request)).await)

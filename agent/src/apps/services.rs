@@ -104,7 +104,13 @@ impl Resolved {
     }
 
     /// Returns a value that changes when the service's container must be recreated.
-    fn fingerprint(&self, name: &str, service: &Service, containers: &[AppContainer]) -> String {
+    fn fingerprint(
+        &self,
+        order: &Order,
+        name: &str,
+        service: &Service,
+        containers: &[AppContainer],
+    ) -> String {
         let volumes = service.mounts.iter().filter_map(|mount| match &mount.source {
             MountSource::Volume { name, .. } => self.model.volumes.get(name),
             _ => None,
@@ -122,6 +128,10 @@ impl Resolved {
             self.aliases(name),
             shared,
         ));
+        let settings = match order.grant_for(service) {
+            Some(grant) => fingerprint(&(settings, grant)),
+            None => settings,
+        };
         // Every service joins the internal network, if there is one.
         let settings = if self.model.has_internal_services() {
             format!("{settings}-internal")
@@ -229,7 +239,8 @@ impl Services {
             let is_current = |container: &AppContainer| {
                 let service = model.services.get(&container.service);
                 let has_settings = service.is_some_and(|service| {
-                    resolved.fingerprint(&container.service, service, &containers) == container.fingerprint
+                    resolved.fingerprint(order, &container.service, service, &containers)
+                        == container.fingerprint
                 });
                 // A service's read-only files are stored in memory, so they are missing after a reboot.
                 has_settings && (container.state.is_live() || storage.has_service_files(&container.service))
@@ -387,7 +398,7 @@ async fn create<H: Host>(
         name,
         service,
         image: &resolved.images[name],
-        fingerprint: &resolved.fingerprint(name, service, containers),
+        fingerprint: &resolved.fingerprint(order, name, service, containers),
         aliases: resolved.aliases(name),
         network_of: owner.map(|container| container.id.as_str()),
         binds,

@@ -222,6 +222,11 @@ impl Network {
         self.first
     }
 
+    /// Returns the length of the network's prefix.
+    pub const fn length(self) -> u8 {
+        self.length
+    }
+
     /// Whether this network contains every address in `other`.
     pub fn contains(self, other: Self) -> bool {
         self.first.is_ipv4() == other.first.is_ipv4()

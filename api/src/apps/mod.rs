@@ -9,6 +9,7 @@ pub mod files;
 pub mod losses;
 mod model;
 pub mod names;
+pub mod rights;
 pub mod sync;
 mod volumes;
 

@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{DEFAULT_SERVICE_MEMORY, LINK_PORT};
+use super::{DEFAULT_SERVICE_MEMORY, LINK_PORT, rights::NetworkRight};
 use crate::{Cpu, Devices, Memory, Message, Platform, message};
 
 /// Everything that a node needs to run an app.
@@ -23,6 +23,11 @@ pub struct Model {
 }
 
 impl Model {
+    /// Returns the right that the app needs. Its services never need different ones.
+    pub fn network_right(&self) -> Option<NetworkRight> {
+        self.services.values().find_map(|service| service.network_right)
+    }
+
     /// Whether the app needs a second network, from which nothing else can be reached.
     pub fn has_internal_services(&self) -> bool {
         self.services.values().any(|service| service.is_internal)
@@ -66,6 +71,9 @@ pub struct Service {
     /// Whether all of the service's networks are `internal`, so that it can reach only the app's other services.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_internal: bool,
+    /// The right that the service needs. The app does not start until an admin has granted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network_right: Option<NetworkRight>,
     /// The service's published ports. They are reachable on every node.
     pub ports: Vec<Port>,
     /// Entries of the form `NAME:ADDRESS`.

@@ -18,10 +18,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Model, Port,
+    Model, Port, Service,
     copies::{CopyFolder, CopyLabel, FoundCopy},
     losses::Losses,
     names::{NameSettings, WebPort, web_target},
+    rights::Grant,
 };
 use crate::{
     Devices, Generation, NodeId, Reason, encoding::versioned::Versioned, functions::images::ImageFacts,
@@ -272,9 +273,18 @@ pub struct Order {
     /// [`Task::Run`] then refuses other images, and [`Task::Discard`] spares a copy on which the app has run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub checks_label: bool,
+    /// The network right that an admin has granted the app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grant: Option<Grant>,
 }
 
 impl Order {
+    /// Returns the app's grant, if it is the one that `service` needs.
+    pub fn grant_for(&self, service: &Service) -> Option<Grant> {
+        self.grant
+            .filter(|grant| service.network_right == Some(grant.right))
+    }
+
     /// Returns the folder of the copy `id`, which this order is about.
     pub fn folder(&self, id: Generation) -> CopyFolder {
         self.folder.clone().unwrap_or_else(|| CopyFolder {

@@ -1,6 +1,9 @@
 //! Apps: `/api/v1/apps` and related routes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,6 +13,7 @@ use crate::{
     apps::{
         Build, Port, Project,
         names::{NameSettings, WebPort},
+        rights::NetworkRight,
         sync::{Disk, ServicePhase},
     },
 };
@@ -86,8 +90,29 @@ pub struct App {
     /// Set if the app has more access than its Compose file allows. POST `/api/v1/apps/{name}/close` ends that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposure: Option<Reason>,
+    /// The network right that the app needs or has, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<AppNetwork>,
     /// Maps each other node's name to the reason why the app cannot move there, or to null if it can.
     pub targets: BTreeMap<String, Option<Reason>>,
+}
+
+/// An app's network right.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AppNetwork {
+    /// The right that the Compose file needs, or else the one that is still granted.
+    pub right: NetworkRight,
+    /// The right's name.
+    pub title: Reason,
+    /// What the right exposes, in one sentence.
+    pub exposes: Reason,
+    /// Whether the Compose file needs the right.
+    pub needed: bool,
+    /// Whether an admin has granted the right.
+    pub granted: bool,
+    /// For `home_network`, the app's address, or a suggestion if the right has not been granted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<Ipv4Addr>,
 }
 
 /// The web interface of an app.
@@ -321,6 +346,9 @@ pub struct AppCheck {
     /// The ways in which the app as a whole will behave differently than under Docker Compose. Only for accepted apps.
     #[serde(default)]
     pub differences: Vec<Reason>,
+    /// The right that an admin must grant before the app starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_right: Option<NetworkRight>,
     /// The variables that the file uses.
     pub variables: Vec<AppVariable>,
     /// The relative paths of the files and folders that the Compose file refers to. Clients upload those that exist.

@@ -10,6 +10,7 @@ mod names;
 mod previous;
 mod project;
 mod questions;
+mod rights;
 mod show;
 mod up;
 mod update;
@@ -132,6 +133,12 @@ for the folder's content. For an earlier copy, use its id instead of the app's n
         #[arg(long, conflicts_with = "namespaces")]
         none: bool,
     },
+    /// Grant an app a tunnel or the home network, or withdraw that
+    #[command(after_help = "Examples:
+  bramble app grant vpn tunnel
+  bramble app grant dns home-network --address 192.168.1.250
+  bramble app grant dns none")]
+    Grant(rights::GrantArgs),
     /// End any access that an app has although its Compose file rules it out
     #[command(after_help = "Examples:\n  bramble app close shop")]
     Close(Named),
@@ -267,6 +274,7 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
                 app.name
             ))
         }
+        AppCommand::Grant(args) => rights::grant(args, out).await,
         AppCommand::Names(args) => names::names(args, out).await,
         AppCommand::Standby(args) => manage::standby(args, out).await,
         AppCommand::Recover(args) => manage::recover(args, out).await,

@@ -69,6 +69,13 @@ fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
 
 /// Shows where to open the app, if it has a web interface.
 pub(super) fn address(app: &App, out: &Out) -> Result<(), Failure> {
+    let network = app
+        .network
+        .as_ref()
+        .filter(|network| network.needed && network.granted);
+    if let Some(address) = network.and_then(|network| network.address) {
+        out.line(format!("Its own address on your network is {address}."))?;
+    }
     let Some(web) = &app.web else {
         let line = |url| out.line(table::plain(&format!("Open it at {url}.")));
         return app.urls.first().map_or(Ok(()), line);

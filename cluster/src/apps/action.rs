@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     Generation, NodeId, Reason,
-    apps::{copies::FoundCopy, names::NameSettings},
+    apps::{copies::FoundCopy, names::NameSettings, rights::Grant},
 };
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +108,8 @@ pub enum AppChange {
     Allow(BTreeSet<String>),
     /// Replace the settings for the app's names.
     Names(NameSettings),
+    /// Grant the app a network right in place of any other, or withdraw it.
+    Grant(Option<Grant>),
     /// Remove the app.
     Remove {
         /// Whether to delete the app's volumes too.
@@ -194,11 +196,18 @@ impl FeatureAction for AppAction {
 
     fn release(&self) -> Release {
         match self {
+            Self::PutApp { outline, .. } if outline.network_right.is_some() => Release::V0_10,
             Self::PutApp { .. } | Self::DeleteVolumes { .. } | Self::ForgetCopies { .. } => Release::V0_7,
             Self::LabelCopies | Self::AgeCopies { .. } | Self::RecreateApp { .. } => Release::V0_9,
             Self::FindCopy { .. } | Self::DescribeCopy { .. } | Self::RescueCopy(_) => Release::V0_10,
             Self::ChangeApp { change, .. } => match change {
-                AppChange::FinishIncompleteMove { .. }
+                AppChange::Update(Update::Begin { edition, .. })
+                    if edition.outline.network_right.is_some() =>
+                {
+                    Release::V0_10
+                }
+                AppChange::Grant(_)
+                | AppChange::FinishIncompleteMove { .. }
                 | AppChange::Update(Update::Begin {
                     keeps_standby_copy: true,
                     ..

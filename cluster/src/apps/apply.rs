@@ -14,7 +14,7 @@ use api::{
 use super::{
     App, AppAction, AppChange, Content, Fate, Location, Place, Standby, UnusedCopy, backup,
     copies::{Label, Origin, giving_up::Cause},
-    plan, ports,
+    plan, ports, rights,
     update::{Update, Updates, plan::check_idle},
 };
 use crate::state::{apply::Change, outcome::Refusal};
@@ -114,6 +114,7 @@ impl Change<'_> {
                     failure: None,
                     standby: None,
                     predates_recovery: false,
+                    grant: None,
                 };
                 self.put_app(&name, new)
             }
@@ -270,6 +271,14 @@ impl Change<'_> {
                 ));
             }
             AppChange::Names(names) => self.set_app_names(name, &mut app, names, &mut effects)?,
+            AppChange::Grant(grant) => {
+                if let Some(address) = grant.and_then(|grant| grant.address)
+                    && let Some(other) = self.state.apps.at_address(address, name)
+                {
+                    return Err(refused(rights::address_taken(address, other)));
+                }
+                (app.grant, effects.event) = (grant, Some(rights::event(name, grant)));
+            }
             AppChange::Remove { volumes } => {
                 self.remove_app(name, app, volumes);
                 return Ok(());

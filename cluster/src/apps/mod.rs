@@ -18,6 +18,7 @@
 //! | [`names`] | addresses on the local network |
 //! | [`orders`] | each node's orders |
 //! | [`plan`] | the leader's next steps |
+//! | [`rights`] | tunnels, and addresses on the home network |
 //! | [`standby`] | when standby copies are renewed, and why they fail |
 //! | [`update`] | updates and rollbacks |
 //! | [`volumes`] | the volumes that an app no longer uses |
@@ -37,6 +38,7 @@ pub mod orders;
 pub mod place;
 pub mod plan;
 pub mod ports;
+pub mod rights;
 pub mod standby;
 pub mod update;
 pub mod view;
@@ -54,6 +56,7 @@ use api::{
         Model, Port,
         copies::{CopyFolder, FoundCopy},
         names::NameSettings,
+        rights::{Grant, NetworkRight},
         sync::{CopyReport, Disk, Report},
     },
     functions::images::{ImageFacts, built_in},
@@ -242,6 +245,9 @@ pub struct App {
     /// Whether the app's images were chosen before the bramble was last recovered. Newer ones may have run since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub predates_recovery: bool,
+    /// The network right that an admin has granted the app.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grant: Option<Grant>,
 }
 
 impl App {
@@ -249,7 +255,12 @@ impl App {
         let standby = self.standby.as_ref().and_then(|standby| standby.copy.as_ref());
         let mut copies = standby.map(|(copy, _)| copy).into_iter().chain([&self.home]);
         let incoming = self.updates.incoming();
-        copies.any(|copy| copy.folder.is_some())
+        let editions = incoming.map(|(incoming, _)| &incoming.edition).into_iter();
+        let editions = editions.chain(self.updates.earlier.as_ref().map(|earlier| &earlier.edition));
+        let mut outlines = editions.map(|edition| &edition.outline).chain([&self.outline]);
+        self.grant.is_some()
+            || outlines.any(|outline| outline.network_right.is_some())
+            || copies.any(|copy| copy.folder.is_some())
             || incoming.is_some_and(|(incoming, _)| incoming.keeps_standby_copy)
     }
 
@@ -280,6 +291,9 @@ pub struct Outline {
     pub memory: Memory,
     /// The devices that the app needs.
     pub devices: Devices,
+    /// The right that an admin must grant before the app starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_right: Option<NetworkRight>,
 }
 
 /// One service in an [`Outline`].
@@ -298,6 +312,7 @@ impl Outline {
     pub fn of(model: &Model) -> Self {
         let mut outline = Self {
             volumes: model.volumes.keys().cloned().collect(),
+            network_right: model.network_right(),
             ..Self::default()
         };
         for (name, service) in &model.services {

@@ -42,6 +42,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                     Task::Prepare => app.latest_images().clone(),
                     _ => app.images.clone(),
                 };
+                order.grant = app.grant;
                 order.devices = state
                     .node(node)
                     .map(|node| node.devices_allowed.intersection(&app.outline.devices))
@@ -154,6 +155,7 @@ pub(super) fn home_task(state: &State, app: &App) -> Task {
                 || is_moving
                 || app.updates.needs_stop()
                 || is_powering_off
+                || app.missing_right().is_some()
                 || app.missing_images().next().is_some() =>
         {
             Task::Keep

@@ -144,6 +144,12 @@ impl<'a> Nodes<'a> {
                 "it must be updated before it can run apps"
             ));
         }
+        if needs.outline.network_right.is_some() && Release::of(&facts.version) < Release::V0_10 {
+            return Err(message!(
+                "apps.right-needs-update",
+                "it must be updated before it can run apps with a network right"
+            ));
+        }
         if facts.engine != EngineKind::Docker {
             return Err(message!(
                 "apps.needs-docker",

@@ -16,7 +16,7 @@ use super::{
     losses,
     orders::home_task,
     place::Nodes,
-    plan, ports, update,
+    plan, ports, rights, update,
     volumes::unused,
 };
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
@@ -130,6 +130,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
             .exposure(name, app)
             .and_then(Exposure::text)
             .map(Reason::from),
+        network: rights::view(nodes, name, app),
         targets: targets(nodes, app),
         losses: losses::of(nodes, &app.home).cloned(),
         last_images: found::contradiction(nodes, app)
@@ -243,6 +244,9 @@ fn status(
                 image
             ),
         );
+    }
+    if let Some(right) = app.missing_right().filter(|_| !app.stopped) {
+        return (AppPhase::Failing, rights::awaited(right));
     }
     if home_task(nodes.state, app) == Task::Keep {
         return if nodes.apps.is_idle(app) {

@@ -6,12 +6,13 @@ mod mounts;
 pub(crate) mod network;
 pub(crate) mod ports;
 mod resources;
+pub(crate) mod rights;
 mod security;
 
 use std::collections::BTreeSet;
 
 use api::{
-    apps::{Protocol, Service},
+    apps::{Protocol, Service, rights::NetworkRight},
     message,
 };
 
@@ -37,7 +38,10 @@ pub(crate) struct Scope<'a> {
 }
 
 pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node) -> Service {
-    let mut service = Service::default();
+    let mut service = Service {
+        network_right: rights::needed(reader, at),
+        ..Service::default()
+    };
     let s = &mut service;
     // The keys are sorted, so `env_file` is read first and `environment` can override its variables.
     for (key, node) in reader.settings(at) {
@@ -74,6 +78,13 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "links" => network::links(reader, scope, node, s),
             "networks" => network::memberships(reader, scope, node, s),
             "network_mode" => network::mode(reader, scope, node, s),
+            "ports" if s.network_right == Some(NetworkRight::HomeNetwork) => reader.ignore(
+                node,
+                message!(
+                    "compose.ports-on-home-network",
+                    "on the home network, the service's own ports are reachable at the app's address"
+                ),
+            ),
             "ports" => {
                 let address = network::default_address(scope.root, at);
                 s.ports = ports::read(reader, scope, name, &address, node);
@@ -100,7 +111,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "pids_limit" => s.pids_limit = resources::pids(reader, node),
             "ulimits" => resources::ulimits(reader, node, s),
 
-            "cap_add" => s.cap_add = security::added_capabilities(reader, node),
+            "cap_add" => s.cap_add = security::added_capabilities(reader, node, s.network_right),
             "cap_drop" => {
                 s.cap_drop = reader
                     .strings(node)

@@ -2,7 +2,11 @@
 
 use std::net::IpAddr;
 
-use api::{Message, apps::Service, message};
+use api::{
+    Message,
+    apps::{Service, rights::NetworkRight},
+    message,
+};
 
 use super::{Scope, lifecycle::wait_for};
 use crate::{paths, reader::Reader, yaml::Node};
@@ -98,7 +102,8 @@ pub(super) fn limit(reader: &mut Reader, root: &Node, at: &Node, service: &mut S
     service.is_internal = !networks.is_empty()
         && networks.iter().all(|network| network.is_some_and(is_internal))
         && !service.no_network
-        && service.network_of.is_none();
+        && service.network_of.is_none()
+        && service.network_right != Some(NetworkRight::HomeNetwork);
     if let Some(ports) = at
         .get("ports")
         .filter(|_| service.is_internal && !service.ports.is_empty())
@@ -120,7 +125,7 @@ fn one_network() -> Message {
 fn host_network() -> Message {
     message!(
         "compose.host-network",
-        "apps cannot use the Pi's own network; remove this, and list the service's ports under `ports`"
+        "apps cannot join the network host; list the service's ports under `ports`, or use `network_mode: host`"
     )
 }
 
@@ -177,7 +182,7 @@ pub(super) fn mode(reader: &mut Reader, scope: &Scope, at: &Node, service: &mut 
         }
         ("none", _) => service.no_network = true,
         ("bridge" | "default" | "", _) => reader.no_effect(at),
-        ("host", _) => reader.refuse(at, host_network()),
+        ("host", _) => reader.change(at, super::rights::home_network()),
         _ => reader.unsupported(at),
     }
 }

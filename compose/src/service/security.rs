@@ -2,8 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use api::{Devices, apps::Service, message, nodes::devices::Device};
+use api::{
+    Devices,
+    apps::{
+        Service,
+        rights::{NetworkRight, TUN_DEVICE},
+    },
+    message,
+    nodes::devices::Device,
+};
 
+use super::rights;
 use crate::{optional, paths, reader::Reader, yaml::Node};
 
 /// The Linux capabilities that affect only the container or, in the case of `NET_RAW`, only the app's network.
@@ -33,10 +42,22 @@ pub(super) fn capability(name: &str) -> String {
     name.to_ascii_uppercase().trim_start_matches("CAP_").to_owned()
 }
 
-pub(super) fn added_capabilities(reader: &mut Reader, at: &Node) -> BTreeSet<String> {
+pub(super) fn added_capabilities(
+    reader: &mut Reader,
+    at: &Node,
+    right: Option<NetworkRight>,
+) -> BTreeSet<String> {
     let mut added = BTreeSet::new();
     for item in reader.list(at) {
         match reader.text(item).map(capability) {
+            Some(name) if name == "NET_ADMIN" && right == Some(NetworkRight::Tunnel) => reader.change(item, rights::tunnel()),
+            Some(name) if name == "NET_RAW" && right == Some(NetworkRight::HomeNetwork) => reader.ignore(
+                item,
+                message!(
+                    "compose.net-raw-withheld",
+                    "NET_RAW is not granted on the home network, so the service cannot capture packets or scan with ARP"
+                ),
+            ),
             Some(name) if CONTAINED.contains(&name.as_str()) => _ = added.insert(name),
             Some(name) if let Some(loss) = optional::capability(&name) => reader.ignore(item, loss),
             Some(name) if WITHHELD.contains(&name.as_str()) => reader.ignore(
@@ -108,6 +129,10 @@ fn device(reader: &mut Reader, at: &Node, service: &mut Service) -> Option<()> {
         return reader.invalid(at, "/dev/ttyUSB0:/dev/ttyUSB0");
     }
     let source = paths::normalise(parts.first().unwrap_or(&""));
+    if source == TUN_DEVICE {
+        reader.change(at, rights::tunnel());
+        return None;
+    }
     let Some(kind) = kind(&source) else {
         reader.refuse(
             at,

@@ -2,6 +2,7 @@
 
 mod access;
 mod differential;
+mod favourites;
 mod hostile;
 mod mounts;
 mod pull_policy;

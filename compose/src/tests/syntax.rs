@@ -10,7 +10,6 @@ fn each_problem_is_reported_on_its_line() {
         (
             Refused,
             &[
-                "network_mode: host",
                 "network_mode: container:x",
                 "pid: host",
                 "ipc: host",
@@ -122,6 +121,9 @@ fn each_problem_is_reported_on_its_line() {
                 "stop_grace_period: 5m",
                 "networks: [undeclared]",
                 "devices: [/dev/i2c-1]",
+                "devices: [/dev/net/tun]",
+                "volumes: ['/dev/net/tun:/dev/net/tun']",
+                "network_mode: host",
             ],
         ),
     ];

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message,
-    apps::{Definition, losses::ACCEPT_HEADER, names::NameSettings, sync::COPY_PREFIX},
+    apps::{Definition, losses::ACCEPT_HEADER, names::NameSettings, rights::Grant, sync::COPY_PREFIX},
     backup::{EXCLUDE_HEADER, SIZE_HEADER},
     ids::DEFAULT_NAMESPACE,
     message, v1,
@@ -59,6 +59,9 @@ pub(crate) struct SavedApp {
     /// The settings for the app's names. Backups before 0.9 lack them.
     #[serde(default, skip_serializing_if = "NameSettings::is_empty")]
     pub(crate) names: NameSettings,
+    /// The app's network right. Backups before 0.10 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) grant: Option<Grant>,
 }
 
 impl Apps {
@@ -80,6 +83,7 @@ impl Apps {
                 images: app.images.clone(),
                 exclusions: app.exclusions.clone(),
                 names: app.names.clone(),
+                grant: app.grant,
             })
         };
         state
@@ -218,6 +222,7 @@ impl Apps {
             images,
             exclusions,
             names,
+            grant: _,
         } = app;
         let stopped = stopped || !exclusions.emptied.is_empty();
         check_name(&name)?;

@@ -11,6 +11,7 @@ mod http;
 mod logs;
 mod names;
 mod orders;
+mod rights;
 mod store;
 mod update;
 mod volumes;
@@ -81,6 +82,7 @@ impl Apps {
                 exposure::routes(),
                 logs::routes(),
                 names::routes(),
+                rights::routes(),
                 store::routes(),
                 volumes::routes(),
             ],

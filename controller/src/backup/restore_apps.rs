@@ -153,7 +153,7 @@ impl Backups {
         warnings.extend(self.apps.choose_restored_names(&mut app, source));
         warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
         let displaced = replacement_warnings(&self.bramble.state(), &app.name);
-        let (name, exclusions) = (app.name.clone(), app.exclusions.clone());
+        let (name, exclusions, grant) = (app.name.clone(), app.exclusions.clone(), app.grant);
         let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let feed = async move {
             let losses = loop {
@@ -196,6 +196,7 @@ impl Backups {
         }
         let losses = feed_result?;
         outcome.map_err(Failure::App)?;
+        warnings.extend(self.apps.restore_grant(user, &name, grant).await);
         if let Some(made) =
             Timestamp::from_rfc3339(&restored.made).filter(|_| name == source && losses.is_none())
         {

@@ -9,6 +9,7 @@ import { t } from "../texts.js";
 /** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null, unused?: boolean }} Volume */
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
 /** @typedef {{ service: string, target: number }} WebPort */
+/** @typedef {{ right: string, title: Reason, exposes: Reason, needed: boolean, granted: boolean, address?: string }} Network */
 /** @typedef {{ service: string, from: string, to: string }} ImageChange */
 /**
  * @typedef {{ progress?: { is_rollback: boolean, done_bytes: number, total_bytes: number }, on_trial: boolean, matching_copy?: string,
@@ -18,7 +19,7 @@ import { t } from "../texts.js";
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby, standby_warning?: Reason,
- *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>, exposure?: Reason,
+ *   losses?: { count: number, files: string[] }, last_images?: Record<string, string>, exposure?: Reason, network?: Network,
  *   names?: { port: WebPort | null, extra: string[] }, urls?: string[],
  *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */

@@ -15,7 +15,7 @@ import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
 import { namesForm } from "./names.js";
-import { exposureForm } from "./network.js";
+import { exposureForm, grantForm } from "./network.js";
 import { takeNotes } from "./notes.js";
 import { standbyForm } from "./standby.js";
 import { updatesForm } from "./updates.js";
@@ -89,7 +89,7 @@ export function start() {
   const open = openButton(name);
   byId("actions").prepend(open.element);
   const parts = [open.update, logs.show, commandForm(path), moveForm(path, refresh), namesForm(path, refresh),
-    updatesForm(path, refresh), standbyForm(path, refresh), exposureForm(path, refresh), broker.show];
+    updatesForm(path, refresh), standbyForm(path, refresh), exposureForm(path, refresh), grantForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

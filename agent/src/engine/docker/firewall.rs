@@ -248,7 +248,12 @@ async fn list(table: &str) -> Result<String, Message> {
 }
 
 /// Runs a program with `input` on stdin, and returns its output.
-async fn run(limit: Duration, program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
+pub(super) async fn run(
+    limit: Duration,
+    program: &str,
+    arguments: &[&str],
+    input: &str,
+) -> Result<String, Message> {
     // An ordinary user's PATH lacks the folders of these programs.
     let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
     path.push(":/usr/sbin:/sbin");

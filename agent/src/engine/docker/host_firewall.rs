@@ -111,7 +111,7 @@ fn may_block(rules: &[String]) -> bool {
         .any(|rule| rule.contains("drop") || rule.contains("reject"))
 }
 
-fn read_network_file(name: &str) -> String {
+pub(super) fn read_network_file(name: &str) -> String {
     fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default()
 }
 

@@ -72,12 +72,17 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, host: &HostNetwork) -> Ve
 }
 
 /// Returns the rules that drop packets with a forged source address from these interfaces. The gateway identifies functions
-/// by their addresses.
+/// by their addresses. Packets for the node's loopback address are dropped too, because Docker may let bridges carry them.
 pub(super) fn anti_spoofing_rules(interfaces: &[String], host: &HostNetwork) -> Vec<String> {
     let networks = host.networks.iter();
     networks
         .filter(|(interface, _)| interfaces.contains(interface))
-        .map(|(interface, network)| format!("-i {interface} ! -s {network} -j DROP"))
+        .flat_map(|(interface, network)| {
+            [
+                format!("-i {interface} ! -s {network} -j DROP"),
+                format!("-i {interface} -d 127.0.0.0/8 -j DROP"),
+            ]
+        })
         .collect()
 }
 

@@ -13,6 +13,7 @@ mod names;
 mod problems;
 mod replacements;
 mod rescue;
+mod rights;
 mod standby_copies;
 mod updates;
 mod views;

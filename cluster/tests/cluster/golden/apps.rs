@@ -41,6 +41,7 @@ pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
         replaces: None,
         definition: sealed("YXBw"),
         outline: Outline {
+            network_right: None,
             services: [("db".to_owned(), service)].into(),
             volumes: ["data".to_owned()].into(),
             memory: Memory::from_mib(256),

@@ -3,6 +3,7 @@
 //! A golden file may change only if its format version changes too, or if it gains a field that has a default.
 //! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites the files.
 
+mod app_rights;
 mod app_updates;
 mod apps;
 mod backups;

@@ -48,12 +48,12 @@ fn client(bramble: &Bramble, host: usize) -> Client {
         .with_timeout(Duration::from_secs(240))
 }
 
-fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> TestResponse {
+pub(super) fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> TestResponse {
     let request = json!({"passphrase": PASSPHRASE, "skip_unavailable_apps": skip});
     client(bramble, 0).post_json(path, &request)
 }
 
-fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> TestResponse {
+pub(super) fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> TestResponse {
     let client = client(bramble, 0).with("x-bramble-passphrase", &PASSPHRASE.replace(' ', "%20"));
     client.post("/api/v1/restore?confirmed=true", file)
 }

@@ -8,7 +8,11 @@ use std::{
 
 use api::{
     Generation,
-    apps::{DEFAULT_OPEN_FILES, DEFAULT_PIDS, MOSQUITTO_IMAGE, Service, sync::Order},
+    apps::{
+        DEFAULT_OPEN_FILES, DEFAULT_PIDS, MOSQUITTO_IMAGE, Service,
+        rights::{NetworkRight, TUN_DEVICE},
+        sync::Order,
+    },
     functions::images::built_in,
     message,
     text::hex,
@@ -212,6 +216,13 @@ pub(super) fn body(
     host.group_add
         .get_or_insert_default()
         .extend(service.group_add.iter().cloned());
+    if has_tunnel(new) {
+        host.devices.get_or_insert_default().push(DeviceMapping {
+            path_on_host: Some(TUN_DEVICE.to_owned()),
+            path_in_container: Some(TUN_DEVICE.to_owned()),
+            cgroup_permissions: Some("rw".to_owned()),
+        });
+    }
     for (container_path, host_path) in &service.device_paths {
         let device = device_files
             .iter()
@@ -232,6 +243,11 @@ pub(super) fn body(
         mappings.push(mapping);
     }
     Ok(body)
+}
+
+fn has_tunnel(new: &NewContainer<'_>) -> bool {
+    let grant = new.order.grant_for(new.service);
+    grant.is_some_and(|grant| grant.right == NetworkRight::Tunnel)
 }
 
 fn service_host_config(
@@ -275,9 +291,17 @@ fn service_host_config(
         soft: Some(*soft),
         hard: Some(*hard),
     };
+    let mut added = service.cap_add.clone();
+    match service.network_right {
+        Some(NetworkRight::HomeNetwork) => _ = added.remove(NET_RAW),
+        Some(NetworkRight::Tunnel) if has_tunnel(new) => {
+            added.extend(["NET_ADMIN", NET_RAW].map(str::to_owned))
+        }
+        _ => {}
+    }
     let withheld = DROPPED_CAPABILITIES
         .into_iter()
-        .filter(|name| *name != NET_RAW || !service.cap_add.contains(NET_RAW));
+        .filter(|name| *name != NET_RAW || !added.contains(NET_RAW));
     let withheld: Vec<_> = withheld.map(str::to_owned).collect();
     let reservation = service
         .memory_reservation
@@ -296,11 +320,9 @@ fn service_host_config(
         init: service.init.then_some(true),
         readonly_rootfs: Some(service.read_only),
         cap_add: Some(
-            service
-                .cap_add
-                .iter()
+            added
+                .into_iter()
                 .filter(|name| !withheld.contains(name))
-                .cloned()
                 .collect(),
         ),
         cap_drop: Some(withheld.iter().chain(&service.cap_drop).cloned().collect()),

@@ -4,6 +4,7 @@
 
 mod create;
 mod exec;
+pub(crate) mod home_network;
 mod networks;
 mod owners;
 mod saved_logs;

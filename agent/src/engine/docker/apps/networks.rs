@@ -1,7 +1,7 @@
 //! Creates the Docker networks of an app, and decides which of them a service joins.
 //!
 //! An app has one network. If it has internal services, they are on a second one, which Docker does not route anywhere, and
-//! the other services are on both.
+//! the other services are on both. A service with that right also joins the [home network](super::home_network).
 
 use std::net::IpAddr;
 
@@ -37,7 +37,8 @@ impl DockerEngine {
         name: &str,
         new: &NewContainer<'_>,
     ) -> Result<Links, EngineError> {
-        self.ensure_app_network(self.request_for(name, new.copy, false))
+        let own = self
+            .ensure_app_network(self.request_for(name, new.copy, false))
             .await?;
         let mut links = Links {
             network: name.to_owned(),
@@ -69,6 +70,17 @@ impl DockerEngine {
                     },
                 ));
             }
+        }
+        if let Some(address) = new.order.grant_for(new.service).and_then(|grant| grant.address) {
+            let (request, endpoint) = self.home_network(address).await?;
+            links.others.push((request.name.clone(), endpoint));
+            self.ensure_app_network(request).await?;
+            // The default route leads to the home network, so the node's other addresses are out of reach.
+            let addresses = own.and_then(|own| own.ipam);
+            links.gateway = addresses
+                .as_ref()
+                .and_then(network::bridge_address)
+                .map(IpAddr::V4);
         }
         Ok(links)
     }

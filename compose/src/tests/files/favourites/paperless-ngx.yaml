@@ -1,0 +1,16 @@
+services:
+  broker:
+    image: docker.io/library/redis:8
+    restart: unless-stopped
+    volumes: [redisdata:/data]
+  webserver:
+    image: ghcr.io/paperless-ngx/paperless-ngx:latest
+    restart: unless-stopped
+    depends_on: [broker]
+    ports: ["8000:8000"]
+    volumes: [data:/usr/src/paperless/data, ./export:/usr/src/paperless/export, ./consume:/usr/src/paperless/consume]
+    env_file: docker-compose.env
+    environment: {PAPERLESS_REDIS: "redis://broker:6379"}
+volumes:
+  data:
+  redisdata:

@@ -1,0 +1,7 @@
+services:
+  vaultwarden:
+    image: vaultwarden/server:latest
+    container_name: vaultwarden
+    restart: unless-stopped
+    volumes: [./vw-data/:/data/]
+    ports: ["127.0.0.1:8000:80"]
