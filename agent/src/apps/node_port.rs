@@ -177,9 +177,8 @@ impl Apps {
         let (storage, _) = self.wait_for_order(copy, |order| order.version > 0).await?;
         let _gate = storage.gate.lock().await;
         storage.forget_images().await.map_err(|error| error.message())?;
-        self.0.update(&storage, |report| {
-            (report.contradiction, report.reason) = (None, None)
-        });
+        self.0
+            .update(&storage, |report| (report.label, report.reason) = (None, None));
         Ok(Response::new(Body::empty()))
     }
 

@@ -232,7 +232,7 @@ impl<H: Host> Worker<'_, H> {
                     shared.update(storage, |report| {
                         (report.phase, report.reason) = (phase, problem.as_ref().map(reason));
                         report.losses = storage.losses();
-                        report.contradiction = storage.label().filter(|label| label.contradicts(order));
+                        report.label = order.checks_label.then(|| storage.label()).flatten();
                     });
                     return Ok(None);
                 }
@@ -244,7 +244,7 @@ impl<H: Host> Worker<'_, H> {
     async fn serve(&mut self, order: &Order) -> Result<Duration, EngineError> {
         let (shared, storage) = (self.shared, self.storage);
         shared.update(storage, |report| {
-            (report.phase, report.losses, report.contradiction) = (CopyPhase::Present, None, None)
+            (report.phase, report.losses, report.label) = (CopyPhase::Present, None, None)
         });
         if self.defer_start(order).await? {
             return Ok(RETRY_DELAY);

@@ -111,9 +111,9 @@ pub struct CopyReport {
     /// The files that the copy lacks, until an admin accepts their loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<Losses>,
-    /// The copy's label, while it [contradicts](CopyLabel::contradicts) the order.
+    /// The copy's label, if the order asks to check it and the app is not running.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub contradiction: Option<CopyLabel>,
+    pub label: Option<CopyLabel>,
 }
 
 /// A node's progress on its task for a volume copy.

@@ -163,6 +163,8 @@ pub enum AppChange {
         /// The interval at which the standby copy is refreshed.
         every_minutes: u32,
     },
+    /// Turn this standby copy into an earlier copy, because it may be the last one from before a forgotten update.
+    KeepStandbyCopy(Generation),
     /// Delete the standby copy, and stop creating new ones.
     NoStandby,
     /// Restart the app on its standby volume copy, because the app's node is lost.
@@ -208,6 +210,7 @@ impl FeatureAction for AppAction {
                 }
                 AppChange::Grant(_)
                 | AppChange::FinishIncompleteMove { .. }
+                | AppChange::KeepStandbyCopy(_)
                 | AppChange::Update(Update::Begin {
                     keeps_standby_copy: true,
                     ..

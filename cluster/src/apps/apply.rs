@@ -13,7 +13,10 @@ use api::{
 
 use super::{
     App, AppAction, AppChange, Content, Fate, Location, Place, Standby, UnusedCopy, backup,
-    copies::{Label, Origin, giving_up::Cause},
+    copies::{
+        Label, Origin,
+        giving_up::{self, Cause},
+    },
     plan, ports, rights,
     update::{Update, Updates, plan::check_idle},
 };
@@ -324,6 +327,15 @@ impl Change<'_> {
                     node,
                     name
                 ));
+            }
+            AppChange::KeepStandbyCopy(id) => {
+                let standby = app.standby.as_mut();
+                let copy =
+                    standby.and_then(|standby| standby.copy.take_if(|(copy, _)| copy.generation == id));
+                let copy = copy.ok_or_else(|| changed_meanwhile(name))?;
+                self.label_copies();
+                self.keep_standby_copy(&app, copy, &mut effects);
+                effects.event = Some(giving_up::standby_kept(name, id));
             }
             AppChange::NoStandby => {
                 self.end_standby(&mut app, &mut effects);

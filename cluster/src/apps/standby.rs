@@ -28,6 +28,7 @@ const MIN_SPEED: u64 = 1 << 20;
 pub(super) fn should_copy(nodes: Nodes<'_>, app: &App, now: Timestamp) -> bool {
     app.standby.as_ref().is_some_and(|standby| {
         is_available(nodes.state, standby.place.node)
+            && super::copies::found::contradiction(nodes, app).is_none()
             && is_due(nodes, app, standby, Duration::ZERO, now)
             && check_can_copy(nodes, app, standby).is_ok()
     })

@@ -120,13 +120,13 @@ pub fn undescribed<'a>(apps: &'a Apps, name: &str, id: Generation) -> Result<&'a
     Ok(copy)
 }
 
-/// Returns the label of the app's data while it keeps the app from running.
+/// Returns the label of the app's data if it names other images than a recovered state does.
 pub fn contradiction<'a>(nodes: Nodes<'a>, app: &App) -> Option<&'a CopyLabel> {
-    let report = nodes
-        .apps
-        .copy(&app.home)
-        .filter(|_| app.predates_recovery && !app.stopped);
-    report?.contradiction.as_ref()
+    let report = nodes.apps.copy(&app.home).filter(|_| app.predates_recovery)?;
+    report
+        .label
+        .as_ref()
+        .filter(|label| !label.ran_only(&app.edition().image_ids()))
 }
 
 /// Explains the choice that an admin has when `label` keeps the app `name` from running.

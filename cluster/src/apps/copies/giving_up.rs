@@ -3,13 +3,14 @@
 //! Every deletion of a copy goes through [`Change::give_up`]. The last data and the last definition from before an update
 //! or a removal are kept, unless an admin deletes them.
 
-use api::{Generation, Timestamp, message};
+use api::{Generation, Message, Timestamp, message};
 
-use super::{Label, Origin, room, view::title};
+use super::{Label, Origin, found, room, view::title};
 use crate::{
     apps::{
-        App, AppAction, Fate, Location, UnusedCopy,
+        App, AppAction, AppChange, Fate, Location, UnusedCopy,
         apply::{Effects, SetAside},
+        place::Nodes,
         ports,
         update::Edition,
     },
@@ -37,17 +38,33 @@ pub(in crate::apps) enum Cause<'a> {
     Room(&'a UnusedCopy),
 }
 
+pub(in crate::apps) fn standby_kept(name: &str, copy: Generation) -> Message {
+    message!(
+        "apps.standby-kept",
+        "The standby copy of app {name} is kept as the earlier copy {copy} from before its update.",
+        name,
+        copy
+    )
+}
+
+/// Returns the action that saves a standby copy from its renewal, if a recovery has forgotten an update that came after it.
+pub(super) fn next(nodes: Nodes<'_>) -> Option<AppAction> {
+    nodes.state.apps.iter().find_map(|(name, app)| {
+        let (copy, _) = app.standby.as_ref()?.copy.as_ref()?;
+        found::contradiction(nodes, app)?;
+        Some(AppAction::change(
+            name,
+            AppChange::KeepStandbyCopy(copy.generation),
+        ))
+    })
+}
+
 impl Change<'_> {
     /// Deletes `copy`, or turns it into an earlier copy if it must stay, and records that.
     pub(in crate::apps) fn give_up(&self, copy: Location, cause: Cause<'_>, effects: &mut Effects) {
         let may_have_run = match cause {
             Cause::UpdatedWithoutCopy(name, app, at) => {
-                effects.notices.push(message!(
-                    "apps.standby-kept",
-                    "The standby copy of app {name} is kept as the earlier copy {copy} from before its update.",
-                    name,
-                    copy = copy.generation
-                ));
+                effects.notices.push(standby_kept(name, copy.generation));
                 let label = self.standby_label(app, &copy, at).map(|label| Label {
                     // Another update may have copied the volumes since.
                     revision: copy.generation.number,

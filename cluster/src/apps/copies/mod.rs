@@ -192,9 +192,11 @@ impl Apps {
     }
 }
 
-/// Returns the next action that lists a found copy or rescues an earlier one. Every controller needs 0.10 for these.
+/// Returns the next action that keeps, lists or rescues a copy. Every controller needs 0.10 for these.
 pub fn next(nodes: Nodes<'_>, now: Timestamp) -> Option<AppAction> {
-    found::next(nodes).or_else(|| rescue::next(nodes, now))
+    giving_up::next(nodes)
+        .or_else(|| found::next(nodes))
+        .or_else(|| rescue::next(nodes, now))
 }
 
 /// Returns the action that puts an earlier copy back in use.

@@ -57,6 +57,18 @@ fn run(copy_mib: u64, steps: &[Step]) -> Result<usize, String> {
     first_breach.map_or(Ok(world.oracle.thinned), Err)
 }
 
+/// Leaves out every step that a failing history does not need, and returns the violation of what remains.
+fn shorten(copy_mib: u64, mut steps: Vec<Step>, mut violation: String) -> String {
+    for index in (0..steps.len()).rev() {
+        let step = steps.remove(index);
+        match run(copy_mib, &steps) {
+            Ok(_) => steps.insert(index, step),
+            Err(shorter) => violation = shorter,
+        }
+    }
+    violation
+}
+
 #[test]
 fn acknowledged_writes_stay_in_some_complete_copy() {
     let seeds = fixtures::seeds(24);
@@ -67,7 +79,9 @@ fn acknowledged_writes_stay_in_some_complete_copy() {
         let steps = Vec::from_iter((0..50).map(|_| random_step(&mut rng, good_run)));
         match run(copy_mib, &steps) {
             Ok(count) => thinned += count,
-            Err(violation) => violations.push(format!("seed {seed}: {violation}")),
+            Err(violation) => {
+                violations.push(format!("seed {seed}: {}", shorten(copy_mib, steps, violation)))
+            }
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n"));
@@ -124,6 +138,20 @@ fn what_the_state_forgets_is_found_on_the_disks() {
         run(1, &[write, update, Step::Reflash, write, Step::Reflash]),
         Ok(0)
     );
+}
+
+#[test]
+fn standby_copy_from_before_a_forgotten_update_is_kept() {
+    let update = Step::UpdateWithoutCopy(Kind::LooksHealthy);
+    let steps = [
+        Step::Write(5),
+        Step::Standby(3),
+        Step::FallBehind,
+        update,
+        Step::Wait(DAY),
+        Step::Recover,
+    ];
+    assert_eq!(run(1, &steps), Ok(0));
 }
 
 #[test]

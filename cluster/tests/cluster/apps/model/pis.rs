@@ -143,7 +143,7 @@ impl Pis {
             Task::Keep | Task::Run { .. } if !self.disks.contains_key(&folder) => {
                 report.phase = CopyPhase::Missing
             }
-            Task::Keep => {}
+            Task::Keep => report.label = label.filter(|_| order.checks_label),
             Task::Create => _ = self.disks.entry(folder).or_default(),
             Task::Await => {
                 _ = self.disks.insert(
@@ -167,7 +167,7 @@ impl Pis {
                 report.phase = CopyPhase::Gone;
             }
             Task::Run { .. } if label.as_ref().is_some_and(|label| label.contradicts(&order)) => {
-                report.contradiction = label
+                report.label = label
             }
             Task::Run { .. } => {
                 self.labels += 1;

@@ -164,8 +164,7 @@ impl World {
     pub(super) fn answer_question(&mut self) {
         if let Some(label) = found::contradiction(self.leader.nodes(), self.leader.shop()) {
             let edition = edition_of(label.images["db"].name.clone());
-            self.deploy(edition, false);
-            self.settle();
+            self.update(edition, false);
         }
     }
 }
