@@ -46,7 +46,7 @@ impl Simulation {
             replaces: app.version,
             edition: Box::new(app.edition()),
             copying,
-            retention: plan::retention(leader.nodes(), app, leader.wall()),
+            retention: plan::retention(leader.nodes(), name, app, leader.wall()),
             namespaces: None,
             starts: false,
             give_up: [].into(),

@@ -124,7 +124,7 @@ pub fn decide(
     }
     notes.extend(give_up.iter().copied().map(room::given_up));
 
-    let retention = match plan::retention(nodes, app, now) {
+    let retention = match plan::retention(nodes, name, app, now) {
         // Without labels, `Replace` would delete the previous copy.
         Retention::Replace if !apps.labels_copies() => Retention::SetAside,
         retention => retention,

@@ -13,6 +13,7 @@ use super::{Earlier, Edition, Pending, Retention, Update};
 use crate::{
     apps::{
         App, AppAction, AppChange, Content, Fate, Location, Step, UnusedCopy,
+        copies::Origin,
         place::{Needs, Nodes},
         plan::{is_available, is_up},
         ports,
@@ -76,10 +77,18 @@ pub fn needs<'a>(nodes: Nodes<'a>, app: &'a App, edition: &'a Edition) -> Needs<
 
 /// Decides what an update does with the existing rollback version. An app that is stopped, or whose node is silent, does
 /// not count as healthy.
-pub fn retention(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Retention {
+pub fn retention(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Retention {
+    // An admin may have deleted the rollback version while a later update was failing.
+    let newest = nodes
+        .state
+        .apps
+        .automatic_copies(name)
+        .first()
+        .and_then(|copy| copy.origin());
+    let has_been_updated = app.updates.earlier.is_some() || newest == Some(Origin::Update);
     if app.updates.is_on_trial() {
         Retention::Keep
-    } else if app.updates.earlier.is_none() || restarts_if_healthy(nodes, app) == Some(0) {
+    } else if !has_been_updated || restarts_if_healthy(nodes, app) == Some(0) {
         Retention::Replace
     } else if is_recent(app, now) {
         Retention::Keep

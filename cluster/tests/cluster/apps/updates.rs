@@ -237,7 +237,7 @@ impl World {
             replaces: app.version,
             edition: Box::new(edition(version)),
             copying,
-            retention: plan::retention(leader.nodes(), app, leader.wall()),
+            retention: plan::retention(leader.nodes(), "shop", app, leader.wall()),
             namespaces: None,
             starts: false,
             give_up: [].into(),
@@ -397,7 +397,7 @@ fn service_restart_extends_the_trial_period_of_an_app_update() {
     assert_eq!([0, 1].map(|restarts| restarted(leader, restarts).len()), [0, 0]);
     let healthy = restarted(leader, 1).remove(0);
     leader.does(healthy);
-    let retention = |leader: &Leader| plan::retention(leader.nodes(), leader.shop(), leader.wall());
+    let retention = |leader: &Leader| plan::retention(leader.nodes(), "shop", leader.shop(), leader.wall());
     assert_eq!(retention(leader), Retention::Keep);
     leader.second += 86_400;
     assert_eq!(retention(leader), Retention::SetAside);

@@ -171,3 +171,10 @@ fn standby_copy_that_became_the_app_s_data_survives_its_renewal_after_a_recovery
         assert_eq!(run(1, &steps), Ok(0));
     }
 }
+
+#[test]
+fn failed_update_is_remembered_after_the_rollback_s_copy_is_deleted() {
+    let [good, crashes] = [Kind::Good, Kind::Crashes].map(Step::Update);
+    let steps = [good, crashes, crashes, Step::DeleteCopy(1), good, good, good];
+    assert_eq!(run(1, &steps), Ok(0));
+}
