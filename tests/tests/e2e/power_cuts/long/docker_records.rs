@@ -148,6 +148,12 @@ fn docker_needs_no_repair_after_a_cut_that_follows_an_app_s_start() {
     site.rack
         .change("PUT", "/api/v1/apps/files", &json!({"compose": APP}));
     site.rack.wait_for_status("files", "running");
+    // The first start syncs the card for other reasons too.
+    for (action, status) in [("stop", "stopped"), ("start", "running")] {
+        site.rack
+            .change("POST", &format!("/api/v1/apps/files/{action}"), &json!({}));
+        site.rack.wait_for_status("files", status);
+    }
     site.rack.cut_power(0);
     site.rack.power_on(0);
     assert_eq!(
