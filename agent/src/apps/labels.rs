@@ -56,16 +56,17 @@ impl<H: Host> Storage<H> {
         read(&*self.host, &self.folder().ok()?)
     }
 
-    /// Records durably that the order's images are about to run on the copy, unless its label already says so.
+    /// Records durably that the order's images are about to run on the copy, unless its label already says so. Fails only
+    /// if the label would name other images, so that a full or read-only card does not disturb a running app.
     pub(super) async fn label_run(&self, order: &Order) -> Result<(), EngineError> {
-        let label = CopyLabel::of(order, now());
-        if self
-            .label()
-            .is_some_and(|old| old.has_run && old.images == label.images)
-        {
+        let (old, new) = (self.label().unwrap_or_default(), CopyLabel::of(order, now()));
+        if old.has_run && old.images == new.images {
             return Ok(());
         }
-        self.replace_label(&label).await
+        match self.replace_label(&new).await {
+            Err(_) if old.images.is_empty() || old.images == new.images => Ok(()),
+            written => written,
+        }
     }
 
     /// Makes the label name no images, so that any may run on the copy.

@@ -207,11 +207,8 @@ impl Services {
             // The previous version keeps running until the new images have been fetched.
             self.resolved = Some(resolve(shared, storage, order).await?);
             self.histories.clear();
-            // An app that is already running must not be disturbed because its card is full or read-only.
-            if let Err(error) = storage.label_run(order).await {
-                tracing::debug!(app = order.app, error = %error.message(), "failed to label the volumes");
-            }
         }
+        storage.label_run(order).await?;
         // As in Compose, deploying again starts the services that have exited.
         if self.version.is_some_and(|version| version != order.version) {
             for container in containers.iter().filter(|container| !container.state.is_live()) {

@@ -116,7 +116,7 @@ fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) ->
     let facts = Facts {
         damage: storage.intact_folder().err(),
         losses: storage.losses(),
-        label: order.checks_label.then(|| storage.label()).flatten(),
+        label: order.checks_label().then(|| storage.label()).flatten(),
         has_lease: *shared.has_lease.borrow(),
         // `is_card_full` remembers a full card, and then requires extra free space before a restart. Call it only for
         // apps that should run, so that this applies only to apps that a full card has stopped.
@@ -232,7 +232,7 @@ impl<H: Host> Worker<'_, H> {
                     shared.update(storage, |report| {
                         (report.phase, report.reason) = (phase, problem.as_ref().map(reason));
                         report.losses = storage.losses();
-                        report.label = order.checks_label.then(|| storage.label()).flatten();
+                        report.label = order.checks_label().then(|| storage.label()).flatten();
                     });
                     return Ok(None);
                 }

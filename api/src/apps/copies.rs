@@ -3,7 +3,7 @@
 //! The replicated state can forget a copy, in a recovery or with a reflashed card. Nodes therefore report the copies that
 //! their orders do not name, and each copy has a label that describes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -85,11 +85,24 @@ impl CopyLabel {
         self.images.values().all(|image| ids.contains(&image.id.as_str()))
     }
 
-    /// Whether `order` must not run, because its images date from before a recovery and others have used the data since.
+    /// Whether one of the `doubted` images would take the place of another that has used the data. `ids` has the image of
+    /// each service that is to run.
+    pub fn rules_out(&self, ids: &BTreeMap<&str, &str>, doubted: &BTreeSet<String>) -> bool {
+        let has_run = |id: &str| self.images.values().any(|image| image.id == id);
+        let is_one_gone = !self.ran_only(&Vec::from_iter(ids.values().copied()));
+        ids.iter().any(|(service, id)| {
+            // A service that the label lacks may have been renamed.
+            doubted.contains(*id) && !has_run(id) && (self.images.contains_key(*service) || is_one_gone)
+        })
+    }
+
+    /// Whether the label [rules out](Self::rules_out) the images of `order`.
     pub fn contradicts(&self, order: &Order) -> bool {
         let ordered = Self::of(order, self.at).images;
-        let ids = Vec::from_iter(ordered.values().map(|image| image.id.as_str()));
-        order.checks_label && order.model.is_some() && !self.ran_only(&ids)
+        let ids = ordered
+            .iter()
+            .map(|(service, image)| (service.as_str(), image.id.as_str()));
+        self.rules_out(&ids.collect(), &order.doubted_images)
     }
 
     /// Lists the images.
@@ -154,6 +167,36 @@ pub struct FoundCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_doubted_image_in_place_of_another_is_ruled_out() {
+        let image = |id: &str| LabelImage {
+            name: id.to_owned(),
+            id: id.to_owned(),
+        };
+        let images = [
+            ("db".to_owned(), image("db:17")),
+            ("web".to_owned(), image("web:2")),
+        ]
+        .into();
+        let label = CopyLabel {
+            images,
+            ..CopyLabel::default()
+        };
+        let doubted = ["db:16", "web:1", "extra:1"].map(str::to_owned).into();
+        for (services, expected) in [
+            (&[("db", "db:16"), ("web", "web:1")][..], true),
+            (&[("db", "db:16"), ("web", "web:2")], true),
+            (&[("db", "db:16")], true),
+            (&[("renamed", "db:16"), ("web", "web:2")], true),
+            (&[("db", "db:17"), ("web", "web:2"), ("extra", "extra:1")], false),
+            (&[("db", "db:18"), ("web", "web:2")], false),
+        ] {
+            let ids = services.iter().copied().collect();
+            assert_eq!(label.rules_out(&ids, &doubted), expected, "{services:?}");
+            assert!(!CopyLabel::default().rules_out(&ids, &doubted));
+        }
+    }
 
     #[test]
     fn only_folders_of_complete_copies_are_parsed() {

@@ -110,6 +110,39 @@ pub struct Definition {
     pub project: Project,
     /// The services and volumes that the project describes.
     pub model: Model,
+    /// The projects that were replaced when the app was removed and set up again, newest first. They may hold the only
+    /// record of a key that its data needs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<Project>,
+}
+
+/// The maximum number of projects in [`Definition::replaced`].
+const MAX_REPLACED: usize = 5;
+
+impl Definition {
+    /// Creates a definition that has replaced none.
+    pub fn new(project: Project, model: Model) -> Self {
+        Self {
+            project,
+            model,
+            replaced: Vec::new(),
+        }
+    }
+
+    /// Takes over the replaced projects of `old`, and its own if the app `was_removed`. If there are too many, the oldest
+    /// stays, because the data was created with it.
+    pub fn inherit(&mut self, old: Self, was_removed: bool) {
+        self.replaced = old.replaced;
+        if was_removed && old.project != self.project && !self.replaced.contains(&old.project) {
+            self.replaced.insert(0, old.project);
+        }
+        let bytes = |projects: &[Project]| projects.iter().map(Project::bytes).sum::<usize>();
+        while self.replaced.len() > 1
+            && (self.replaced.len() > MAX_REPLACED || bytes(&self.replaced) > MAX_PROJECT_BYTES)
+        {
+            self.replaced.remove(self.replaced.len() - 2);
+        }
+    }
 }
 
 impl Versioned for Definition {

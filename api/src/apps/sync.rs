@@ -269,10 +269,12 @@ pub struct Order {
     /// The copy's folder, unless it is named after the copy's id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub folder: Option<CopyFolder>,
-    /// Whether the order rests on a state from before a recovery, so that the copy's label has the last word.
-    /// [`Task::Run`] then refuses other images, and [`Task::Discard`] spares a copy on which the app has run.
+    /// The ids of the images that must not run if the copy's label [rules them out](CopyLabel::rules_out).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub doubted_images: BTreeSet<String>,
+    /// Whether [`Task::Discard`] spares a copy on which the app has run, because a recovery may have forgotten that.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub checks_label: bool,
+    pub is_spared_if_used: bool,
     /// The network right that an admin has granted the app.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grant: Option<Grant>,
@@ -283,6 +285,11 @@ impl Order {
     pub fn grant_for(&self, service: &Service) -> Option<Grant> {
         self.grant
             .filter(|grant| service.network_right == Some(grant.right))
+    }
+
+    /// Whether the order depends on the copy's label.
+    pub fn checks_label(&self) -> bool {
+        self.is_spared_if_used || !self.doubted_images.is_empty()
     }
 
     /// Returns the folder of the copy `id`, which this order is about.
@@ -296,7 +303,7 @@ impl Order {
 
     /// Whether a copy with this label must be left on its disk, and only be reported as deleted. It is then found again.
     pub fn spares(&self, label: &CopyLabel) -> bool {
-        self.task == Task::Discard && self.checks_label && label.has_run
+        self.task == Task::Discard && self.is_spared_if_used && label.has_run
     }
 }
 

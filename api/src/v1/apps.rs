@@ -83,7 +83,7 @@ pub struct App {
     /// app does not run until an admin starts it and confirms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses: Option<crate::apps::losses::Losses>,
-    /// The images that last ran on the app's data, by service, if a recovery of the bramble has brought back other ones.
+    /// The images that last ran on the app's data, by service, if a recovery or a found copy has paired it with others.
     /// The app does not run until an admin changes its images, uses an earlier copy, or starts it and confirms.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_images: BTreeMap<String, String>,

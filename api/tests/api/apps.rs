@@ -143,6 +143,7 @@ fn app_definition_matches_its_golden_file() {
         ..Project::default()
     };
     let definition = Definition {
+        replaced: Vec::new(),
         project,
         model: model(),
     };
@@ -163,6 +164,7 @@ fn app_definition_with_a_host_folder_matches_its_golden_file() {
         ..Volume::default()
     };
     let definition = Definition {
+        replaced: Vec::new(),
         project: Project {
             empty_folders: ["data/cache".to_owned()].into(),
             ..Project::default()
@@ -326,4 +328,24 @@ fn app_sync_response_of_a_returning_leader_matches_its_golden_file() {
         awaited: vec!["window".to_owned()],
     };
     matches_golden("app-answer-awaited", &response);
+}
+
+#[test]
+fn definition_keeps_the_first_and_the_latest_projects_that_reinstalling_replaced() {
+    let definition = |text: String| {
+        Definition::new(
+            Project {
+                compose: text,
+                ..Project::default()
+            },
+            model(),
+        )
+    };
+    let mut current = definition("0".to_owned());
+    for (number, was_removed) in (1..9).map(|number| (number, number < 8)) {
+        let old = std::mem::replace(&mut current, definition(number.to_string()));
+        current.inherit(old, was_removed);
+    }
+    let kept = Vec::from_iter(current.replaced.iter().map(|project| project.compose.as_str()));
+    assert_eq!(kept, ["6", "5", "4", "3", "0"]);
 }

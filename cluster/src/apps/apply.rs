@@ -116,7 +116,7 @@ impl Change<'_> {
                     updates: Updates::default(),
                     failure: None,
                     standby: None,
-                    predates_recovery: false,
+                    doubted_images: BTreeSet::new(),
                     grant: None,
                 };
                 self.put_app(&name, new)
@@ -434,8 +434,10 @@ impl Change<'_> {
     /// Stores or removes an app. A function replica receives the apps' host names only when it starts, so replicas that
     /// need a new name or address are replaced.
     fn store_app(&mut self, name: &str, mut app: Option<App>, effects: Effects) {
-        if let Some((app, old)) = app.as_mut().zip(self.state.apps.get(name)) {
-            app.predates_recovery &= app.edition().image_ids() == old.edition().image_ids();
+        if let Some(app) = app.as_mut().filter(|app| !app.doubted_images.is_empty()) {
+            let edition = app.edition();
+            app.doubted_images
+                .retain(|id| edition.image_ids().values().any(|current| current == id));
         }
         let namespaces = app.iter().flat_map(|app| &app.namespaces);
         let before: BTreeMap<_, _> = namespaces
@@ -504,7 +506,7 @@ impl Change<'_> {
     /// Records that the bramble has been recovered, so that apps may have been updated without its knowledge.
     pub(crate) fn doubt_apps(&mut self) {
         for app in self.state.apps.apps.values_mut() {
-            Arc::make_mut(app).predates_recovery = true;
+            Arc::make_mut(app).doubt_images();
         }
     }
 

@@ -242,15 +242,25 @@ pub struct App {
     pub failure: Option<Failure>,
     /// The standby copy of the app's volumes on another node, if one is configured.
     pub standby: Option<Standby>,
-    /// Whether the app's images were chosen before the bramble was last recovered. Newer ones may have run since.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub predates_recovery: bool,
+    /// The ids of the app's images that may be older than its data, because they were chosen before a recovery or for a
+    /// found copy. The copy's label decides.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub doubted_images: BTreeSet<String>,
     /// The network right that an admin has granted the app.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grant: Option<Grant>,
 }
 
 impl App {
+    fn doubt_images(&mut self) {
+        self.doubted_images = self
+            .edition()
+            .image_ids()
+            .into_values()
+            .map(str::to_owned)
+            .collect();
+    }
+
     fn needs_v0_10(&self) -> bool {
         let standby = self.standby.as_ref().and_then(|standby| standby.copy.as_ref());
         let mut copies = standby.map(|(copy, _)| copy).into_iter().chain([&self.home]);

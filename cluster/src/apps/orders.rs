@@ -66,7 +66,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             Order {
                 reader,
                 version: app.version,
-                checks_label: app.predates_recovery,
+                doubted_images: app.doubted_images.clone(),
                 ..order(home_task(state, app))
             },
         );
@@ -123,7 +123,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                 app,
                 task,
                 reader: rescue.map(|rescue| (rescue.to.node, rescue.to.generation)),
-                checks_label: copy.is_spared_if_used,
+                is_spared_if_used: copy.is_spared_if_used,
                 ..Order::default()
             },
         );

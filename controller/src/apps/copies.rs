@@ -1,6 +1,10 @@
 //! The routes that read, use and delete earlier copies. `cluster::apps::copies` makes the decisions.
 
-use api::{Generation, apps::Project, message};
+use api::{
+    Generation,
+    apps::{Definition, Project},
+    message,
+};
 use axum::{
     Extension, Json,
     extract::{Path, State},
@@ -73,6 +77,23 @@ impl Apps {
         };
         let version = self.bramble.change(user, recreate).await?;
         Ok(Some((version.0, is_update)))
+    }
+
+    /// Makes `new` keep the projects that must outlive the app's current definition, or the one kept at its removal.
+    pub(super) fn inherit_projects(&self, name: &str, new: &mut Definition) {
+        let state = self.bramble.state();
+        let current = state.apps().get(name).map(|app| match app.updates.incoming() {
+            Some((incoming, _)) => &incoming.edition.definition,
+            None => &app.definition,
+        });
+        let kept = state
+            .apps()
+            .kept_for(name)
+            .and_then(|kept| state.apps().earlier_copy(kept.generation).ok());
+        let kept = kept.and_then(|copy| Some(&copy.edition()?.definition));
+        if let Some(Ok(old)) = current.or(kept).map(|old| self.unseal(&state, name, old)) {
+            new.inherit(old, current.is_none());
+        }
     }
 
     /// Switches an app to an earlier copy, or recreates it from one.

@@ -158,7 +158,7 @@ async fn deploy(
     images.retain(|image, _| request.keep_images || pull_policy(&model, image) != PullPolicy::Always);
     let deployment = Deployment {
         name: &name,
-        definition: Definition { project, model },
+        definition: Definition::new(project, model),
         images,
         namespaces: request.namespaces,
         place: request.place,
@@ -229,7 +229,7 @@ impl Apps {
     pub(super) async fn deploy(
         &self,
         user: &str,
-        deployment: Deployment<'_>,
+        mut deployment: Deployment<'_>,
     ) -> Result<(Vec<Message>, Option<v1::UpdateQuestion>), ApiError> {
         let (bramble, name) = (&self.bramble, deployment.name);
         // A newly updated controller that is still in its trial period may roll back to a version that cannot read
@@ -239,6 +239,9 @@ impl Apps {
                 "apps.update-first",
                 "apps need version 0.7 on every controller; finish updating the bramble first"
             )));
+        }
+        if deployment.restored_bytes.is_none() {
+            self.inherit_projects(name, &mut deployment.definition);
         }
         let with_ports = |state: &cluster::State| {
             let mut outline = Outline::of(&deployment.definition.model);
@@ -348,7 +351,7 @@ impl Apps {
         if is_update {
             notes.push(message!(
                 "apps.reused-by-update",
-                "The app's data last ran with other images or settings, so this deployment is an update that you can roll back."
+                "The app's data may have last run with other images or settings, so this deployment is an update that you can roll back."
             ));
         }
         match self

@@ -47,7 +47,7 @@ async fn close(
     apps.check_volumes_stay(&name, None, &model)?;
     let deployment = Deployment {
         name: &name,
-        definition: Definition { project, model },
+        definition: Definition::new(project, model),
         images: app.images,
         namespaces: None,
         place: v1::AppPlace::default(),

@@ -40,6 +40,10 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
         delete("/api/v1/apps/{name}", ChangeNodes, remove).doc(Tag::Apps, "Remove an app"),
         get("/api/v1/apps/{name}/project", ChangeNodes, project)
             .doc(Tag::Apps, "Get an app's Compose file, variables and files"),
+        get("/api/v1/apps/{name}/replaced-projects", ChangeNodes, replaced_projects).doc(
+            Tag::Apps,
+            "List the Compose files, variables and files that an app had before it was removed and set up again",
+        ),
         post("/api/v1/apps/{name}/stop", ChangeNodes, stop).doc(Tag::Apps, "Stop an app"),
         post("/api/v1/apps/{name}/start", ChangeNodes, start).doc(Tag::Apps, "Start an app"),
         put("/api/v1/apps/{name}/access", ChangeNodes, allow)
@@ -124,6 +128,14 @@ async fn show(State(apps): State<Apps>, Path(name): Path<String>) -> Result<Json
 async fn project(State(apps): State<Apps>, Path(name): Path<String>) -> Result<Json<Project>, V1Error> {
     let state = apps.bramble.state();
     Ok(Json(apps.open(&state, &name, find(&state, &name)?)?.project))
+}
+
+async fn replaced_projects(
+    State(apps): State<Apps>,
+    Path(name): Path<String>,
+) -> Result<Json<Vec<Project>>, V1Error> {
+    let state = apps.bramble.state();
+    Ok(Json(apps.open(&state, &name, find(&state, &name)?)?.replaced))
 }
 
 /// The query for removing an app.

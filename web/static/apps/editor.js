@@ -9,7 +9,7 @@ import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
 import { saveNotes } from "./notes.js";
 import { withQuestions } from "./questions.js";
-import { chosenCopy, reuseHelper } from "./reuse.js";
+import { chosenCopy, replacedProject, reuseHelper } from "./reuse.js";
 import { QUESTIONS, shortenForm } from "./setup.js";
 import { variableFields } from "./variables.js";
 import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
@@ -23,7 +23,7 @@ const PAUSE_MS = 300;
  * @returns {Promise<{ name: string, project: import("./model.js").Project, entry?: import("./model.js").StoreApp }>}
  */
 async function startingPoint(existing) {
-  if (existing) return { name: existing, project: await get(`${pathOf(existing)}/project`) };
+  if (existing) return { name: existing, project: await replacedProject(existing) ?? await get(`${pathOf(existing)}/project`) };
   const wanted = new URLSearchParams(location.search).get("store");
   /** @type {import("./model.js").StoreApp[]} */
   const store = wanted ? await get("/api/v1/app-store") : [];
@@ -63,7 +63,7 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
   const [form, text, name] = ["editor", "compose", "name"].map(byId);
   const isNew = !form.dataset.name;
   const copy = chosenCopy(kept);
-  const fillIn = reuseHelper(isNew && !copy ? kept : [], variables);
+  const fillIn = reuseHelper(isNew && !copy ? kept : [], variables, files);
   const project = () => ({ compose: text.value, variables, files, empty_folders: folders });
   const list = fileList(files, changed);
   const showVariables = variableFields(variables, changed, isReadyMade ? QUESTIONS : undefined);
@@ -74,12 +74,7 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
   async function check() {
     checks += 1;
     const own = checks;
-    const earlier = await fillIn(name.value.trim());
-    if (earlier && !text.value.trim()) {
-      text.value = earlier.compose;
-      folders = earlier.empty_folders;
-      Object.assign(files, earlier.files);
-    }
+    await fillIn(name.value.trim());
     const path = `/api/v1/app-check?name=${encodeURIComponent(name.value.trim())}`;
     const result = text.value.trim() ? await json(await send("POST", path, project())) : undefined;
     if (own !== checks) return Boolean(result?.accepted);

@@ -4,9 +4,11 @@ import { get } from "../api.js";
 import { h, say } from "../dom.js";
 import { t } from "../texts.js";
 import { copyDetails, routeOf } from "./copies.js";
+import { pathOf } from "./model.js";
 import { byId } from "./view.js";
 
 /** @typedef {import("./model.js").Kept} Kept */
+/** @typedef {import("./model.js").Project} Project */
 
 /**
  * Shows the copy that the page's address names, if any, and returns it.
@@ -26,30 +28,71 @@ export function chosenCopy(kept) {
 }
 
 /**
+ * Links to the settings that an app had before it was removed and set up again. Returns those that the address selects.
+ * @param {string} name
+ * @returns {Promise<Project | undefined>}
+ */
+export async function replacedProject(name) {
+  /** @type {Project[]} */
+  const projects = await get(`${pathOf(name)}/replaced-projects`);
+  const link = (/** @type {number} */ index) => h("a", { href: `?replaced=${index}` }, t("app_copies.replaced_settings", { number: String(index + 1) }));
+  byId("replaced").hidden = !projects.length;
+  byId("replaced").lastElementChild.replaceChildren(...projects.map((_, index) => link(index)));
+  return projects[Number(new URLSearchParams(location.search).get("replaced") ?? -1)];
+}
+
+/**
+ * Copies `values` into `target`, and returns the function that takes back those that are still unchanged.
+ * @template T
+ * @param {Record<string, T>} target
+ * @param {Record<string, T>} values
+ */
+function lend(target, values) {
+  const before = { ...target };
+  Object.assign(target, values);
+  return () => {
+    for (const key of Object.keys(values).filter((it) => target[it] === values[it])) {
+      if (key in before) target[key] = before[key];
+      else delete target[key];
+    }
+  };
+}
+
+/**
  * Returns the function that fills the form from the removed app whose volumes a new app with that name would get.
  * @param {Kept[]} kept
  * @param {Record<string, string>} variables The values to send, which this changes in place.
- * @returns {(name: string) => Promise<import("./model.js").Project | undefined>} Returns that app's project the first time.
+ * @param {import("./model.js").Files} files The files to send, likewise.
+ * @returns {(name: string) => Promise<void>}
  */
-export function reuseHelper(kept, variables) {
-  const usualHint = byId("name-hint").textContent;
-  /** @type {Kept | undefined} */
-  let current;
-  /** The values that were filled in. @type {[string, string][]} */
-  let filled = [];
+export function reuseHelper(kept, variables, files) {
+  const [hint, text] = ["name-hint", "compose"].map(byId);
+  const usualHint = hint.textContent;
+  /** The copy that the form was filled from, and the one that the name asks for. @type {(Kept | undefined)[]} */
+  let [filledFrom, wanted] = [];
+  /** @type {(() => void)[]} */
+  let undo = [];
   return async (name) => {
     const reused = kept.find((it) => it.reusable && it.app === name);
+    wanted = reused;
+    const isKnown = reused?.images !== undefined;
+    /** @type {Project | undefined} */
+    const project = reused && isKnown && reused !== filledFrom ? await get(`${routeOf(reused)}/project`) : undefined;
+    if (reused !== wanted) return;
     const hasFound = kept.some((it) => it.needs_project && it.app === name);
-    say(byId("name-hint"), reused ? t("apps.name_reuses", { node: reused.node }) : hasFound ? t("app_copies.name_found") : usualHint);
-    if (reused === current) return undefined;
-    current = reused;
-    for (const [key, value] of filled.splice(0)) if (variables[key] === value) delete variables[key];
-    if (!reused || reused.needs_project) return undefined;
-    /** @type {import("./model.js").Project} */
-    const project = await get(`${routeOf(reused)}/project`);
-    if (reused !== current) return undefined;
-    filled = Object.entries(project.variables ?? {}).filter(([key]) => !(key in variables));
-    Object.assign(variables, Object.fromEntries(filled));
-    return project;
+    const reuses = reused && (isKnown ? t("app_copies.name_filled", { node: reused.node }) : t("apps.name_reuses", { node: reused.node }));
+    say(hint, reuses ?? (hasFound ? t("app_copies.name_found") : usualHint));
+    if (reused === filledFrom) return;
+    filledFrom = reused;
+    for (const step of undo.splice(0)) step();
+    if (!project) return;
+    undo = [lend(variables, project.variables ?? {}), lend(files, project.files ?? {})];
+    if (!text.value.trim()) {
+      text.value = project.compose;
+      const shown = text.value;
+      undo.push(() => {
+        if (text.value === shown) text.value = "";
+      });
+    }
   };
 }

@@ -120,20 +120,17 @@ pub fn undescribed<'a>(apps: &'a Apps, name: &str, id: Generation) -> Result<&'a
     Ok(copy)
 }
 
-/// Returns the label of the app's data if it names other images than a recovered state does.
+/// Returns the label of the app's data if it rules out the app's images.
 pub fn contradiction<'a>(nodes: Nodes<'a>, app: &App) -> Option<&'a CopyLabel> {
-    let report = nodes.apps.copy(&app.home).filter(|_| app.predates_recovery)?;
-    report
-        .label
-        .as_ref()
-        .filter(|label| !label.ran_only(&app.edition().image_ids()))
+    let label = nodes.apps.copy(&app.home)?.label.as_ref();
+    label.filter(|label| label.rules_out(&app.edition().image_ids(), &app.doubted_images))
 }
 
 /// Explains the choice that an admin has when `label` keeps the app `name` from running.
 pub fn choice(name: &str, label: &CopyLabel) -> Message {
     message!(
         "apps.other-images-question",
-        "The bramble was recovered from a state that may have missed an update of app {name}, whose data last ran with {images}. Older images can damage data that newer ones have converted. Edit the app to use those images again, or use an earlier copy. Start it only if its current images can read this data.",
+        "The data of app {name} last ran with other images: {images}. Older images can damage data that newer ones have converted. Edit the app to use those images again, or use an earlier copy. Start it only if its current images can read this data.",
         name,
         images = label.image_list()
     )

@@ -129,9 +129,10 @@ pub fn reuse(
 ) -> Option<Reuse> {
     if let Some(copy) = chosen {
         let label = state.apps.earlier_copy(copy).ok().and_then(UnusedCopy::on_disk);
+        let ids = Vec::from_iter(new.image_ids().into_values());
         return Some(Reuse {
             recreate: AppAction::RecreateApp { copy, stopped: true },
-            is_update: label.is_some_and(|label| !label.ran_only(&new.image_ids())),
+            is_update: label.is_none_or(|label| label.images.is_empty() || !label.ran_only(&ids)),
         });
     }
     let kept = state.apps.kept_for(name)?;

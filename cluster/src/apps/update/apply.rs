@@ -343,6 +343,9 @@ impl Change<'_> {
         if !is_up(self.state, copy.location.node) {
             return Err(changed_meanwhile(name));
         }
+        if copy.origin() == Some(Origin::Found) {
+            app.doubt_images();
+        }
         effects.mark_reverted(apps.undone_by(copy));
         let newer = replace(&mut app.home, copy.location.clone());
         if let Some(standby) = &mut app.standby {

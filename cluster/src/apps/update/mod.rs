@@ -15,7 +15,7 @@ pub mod begin;
 pub mod plan;
 pub(super) mod view;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Generation, Reason, Timestamp, functions::images::ImageFacts, v1::ImageChange};
 use serde::{Deserialize, Serialize};
@@ -116,13 +116,11 @@ impl Edition {
     }
 
     /// Returns the id of each service's image.
-    pub(super) fn image_ids(&self) -> Vec<&str> {
-        let images = self
-            .outline
-            .services
-            .keys()
-            .filter_map(|service| self.image(service));
-        images.map(|image| image.id).collect()
+    pub(super) fn image_ids(&self) -> BTreeMap<&str, &str> {
+        let services = self.outline.services.keys();
+        services
+            .filter_map(|service| Some((service.as_str(), self.image(service)?.id)))
+            .collect()
     }
 
     /// Whether every service of `outline` has the same image in this edition.

@@ -48,12 +48,12 @@ fn other_images(name: &str, label: &CopyLabel) -> Problem {
     let texts = [
         message!(
             "problems.app-images-differ",
-            "The app {name} stays stopped after the recovery",
+            "The app {name} stays stopped to protect its data",
             name
         ),
         message!(
             "problems.app-images-differ-text",
-            "Its data last ran with {images}, but the recovered bramble names other images. Older images can damage data that newer ones have converted.",
+            "Its data last ran with other images: {images}. A recovery may have undone an update. Older images can damage data that newer ones have converted.",
             images = label.image_list()
         ),
         message!(

@@ -1,11 +1,12 @@
 //! Data that the replicated state has forgotten comes back from the disks.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
 use tests::{apps::Bramble, browser::Browser};
 
 use super::{
+    Operator,
     backup::{UUID, format_disk, start_with_disk},
     long::recovery::sign_in,
 };
@@ -57,6 +58,13 @@ fn owner_who_reflashes_a_single_pi_gets_the_data_back_from_its_usb_disk() {
     for part in ["created", "volumes/data"] {
         fs::create_dir_all(unlabelled.join(part)).unwrap();
     }
+    let duplicate = Command::new("cp")
+        .arg("-a")
+        .arg(&folder)
+        .arg(folder.with_file_name("vault-1.1"))
+        .status();
+    assert!(duplicate.unwrap().success());
+    fs::remove_file(folder.with_file_name("vault-1.1/label.json")).unwrap();
     host.cut_power();
     fs::remove_dir_all(host.folder().join("state")).unwrap();
     host.docker.as_mut().unwrap().start_again();
@@ -77,10 +85,31 @@ fn owner_who_reflashes_a_single_pi_gets_the_data_back_from_its_usb_disk() {
     assert_eq!(bramble.exec("vault", "cat /data/note"), "hello");
     assert_eq!(bramble.app("vault")["disk"], UUID);
 
-    let [older] = &copies(&bramble)[..] else {
-        panic!("{:?}", copies(&bramble));
+    let id_of = |app: &str| {
+        let copy = copies(&bramble)
+            .into_iter()
+            .find(|copy| copy["app"] == app)
+            .unwrap();
+        copy["id"].as_str().unwrap().to_owned()
     };
-    let id = older["id"].as_str().unwrap();
+    bramble.exec("vault", "echo newer >/data/note");
+    let (operator, duplicate) = (Operator::new(), id_of("vault"));
+    super::sign_in(&operator, &bramble, 0);
+    assert!(
+        operator
+            .run(&format!("app use-copy vault {duplicate}"))
+            .err
+            .contains("--copy")
+    );
+    operator.write_file("compose.yaml", VAULT);
+    operator.succeeds(&format!(
+        "app up --copy {duplicate} --env VAULT_PASSWORD=open-sesame"
+    ));
+    assert_eq!(bramble.exec("vault", "cat /data/note"), "hello");
+    let note = format!("/api/v1/apps/{}/file?path=data-3a6eb0790f39/note", id_of("vault"));
+    assert_eq!(bramble.send("GET", &note, &Value::Null).text(), "newer\n");
+
+    let id = id_of("older");
     let download = bramble.send(
         "GET",
         &format!("/api/v1/apps/{id}/archive?path=data"),
@@ -120,10 +149,16 @@ fn removed_app_s_password_fills_the_form_and_survives_another_one() {
             .contains("roll back")
     );
     bramble.wait_for_status("vault", "failing");
-    super::post(&bramble, "/api/v1/apps/vault/rollback");
-    bramble.wait_for_status("vault", "running");
-    let project = bramble
-        .send("GET", "/api/v1/apps/vault/project", &Value::Null)
-        .json();
-    assert_eq!(project["variables"]["VAULT_PASSWORD"], "open-sesame");
+    bramble.change("DELETE", "/api/v1/apps/vault/rollback", &Value::Null);
+    remove();
+    deploy(&bramble, "a third", None);
+    bramble.wait_for_status("vault", "failing");
+    browser.open(&format!("{}/ui/apps/vault/edit", bramble.lan.hosts[0].url()));
+    browser.select("Earlier settings 2");
+    browser.wait(
+        "the first password",
+        "document.getElementById('variable-VAULT_PASSWORD')?.value === 'open-sesame'",
+    );
+    browser.select("Deploy");
+    browser.read("Running on");
 }

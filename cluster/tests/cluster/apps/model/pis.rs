@@ -143,7 +143,7 @@ impl Pis {
             Task::Keep | Task::Run { .. } if !self.disks.contains_key(&folder) => {
                 report.phase = CopyPhase::Missing
             }
-            Task::Keep => report.label = label.filter(|_| order.checks_label),
+            Task::Keep => report.label = label.filter(|_| order.checks_label()),
             Task::Create => _ = self.disks.entry(folder).or_default(),
             Task::Await => {
                 _ = self.disks.insert(
