@@ -1,6 +1,9 @@
 //! Chooses a node for an app, by architecture, devices, memory and disk space.
 
-use std::cmp::Reverse;
+use std::{
+    cmp::Reverse,
+    net::{IpAddr, Ipv4Addr},
+};
 
 use api::{
     Memory, Message, NodeId, ToMessage,
@@ -31,6 +34,8 @@ pub struct Needs<'a> {
     pub bytes: u64,
     /// The node on which the app has already reserved memory, and the amount.
     pub reserved: Option<(NodeId, Memory)>,
+    /// The app's own address on the home network.
+    pub address: Option<Ipv4Addr>,
 }
 
 /// Everything that the leader knows about the nodes.
@@ -56,6 +61,10 @@ impl<'a> Nodes<'a> {
             images: &app.images,
             bytes: self.apps.bytes(&app.home).unwrap_or_default(),
             reserved: (!app.stopped).then_some((app.home.node, app.outline.memory)),
+            address: app
+                .grant
+                .filter(|_| app.outline.network_right.is_some())
+                .and_then(|grant| grant.address),
         }
     }
 
@@ -107,10 +116,29 @@ impl<'a> Nodes<'a> {
             None if self.reports.engine(place.node) == EngineHealth::Down => {
                 Err(Reason::EngineDown.message())
             }
+            None if let Some(address) = needs
+                .address
+                .filter(|address| !self.is_on_subnet(place.node, *address)) =>
+            {
+                Err(message!(
+                    "apps.other-subnet",
+                    "the app's address {address} is not on its network",
+                    address
+                ))
+            }
             None => self
                 .check_can_run(needs, place.node, node)
                 .and_then(|()| self.check_disk_space(needs, place, node, 0)),
         })
+    }
+
+    fn is_on_subnet(self, node: NodeId, address: Ipv4Addr) -> bool {
+        let mut subnets = self
+            .reports
+            .vitals(node)
+            .into_iter()
+            .flat_map(|vitals| &vitals.subnets);
+        subnets.any(|subnet| subnet.contains(IpAddr::V4(address).into()))
     }
 
     /// Checks that `place` has room for the app's images and volumes, once `freed` bytes there have been deleted.

@@ -147,7 +147,7 @@ pub(super) fn view(nodes: Nodes<'_>, name: &str, app: &App) -> Option<v1::AppNet
 pub(super) fn awaited(right: NetworkRight) -> Message {
     message!(
         "apps.status-awaits-right",
-        "It needs the right {right}. Grant that on the app's page, or with `bramble app grant`.",
+        "It needs the {right} right. Grant that on the app's page, or with `bramble app grant`.",
         right = right.title()
     )
 }
@@ -157,7 +157,7 @@ pub(super) fn event(name: &str, grant: Option<Grant>) -> Message {
     match grant {
         Some(grant) => message!(
             "apps.right-granted",
-            "App {name} was granted the right {right}.",
+            "App {name} was granted the {right} right.",
             name,
             right = grant.right.title()
         ),

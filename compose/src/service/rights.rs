@@ -17,14 +17,14 @@ use crate::{paths, reader::Reader, yaml::Node};
 pub(crate) fn tunnel() -> Message {
     message!(
         "compose.needs-tunnel",
-        "this needs the right Tunnel, so the app does not start until an admin grants that on its page, or with `bramble app grant`"
+        "this needs the Tunnel right, so the app does not start until an admin grants that on its page, or with `bramble app grant`"
     )
 }
 
 pub(super) fn home_network() -> Message {
     message!(
         "compose.needs-home-network",
-        "this needs the right Home network, so the app does not start until an admin grants that on its page, or with `bramble app grant`. It then gets its own address on your network, and reaches services without this setting by their names instead of localhost"
+        "this needs the Home network right, so the app does not start until an admin grants that on its page, or with `bramble app grant`. It then gets its own address on your network, and reaches services without this setting by their names instead of localhost"
     )
 }
 
@@ -95,15 +95,28 @@ pub(crate) fn combine(reader: &mut Reader, services: &Node, model: &mut Model, s
     if start_order.iter().any(|name| needs(&name, NetworkRight::Tunnel)) {
         return reader.refuse(services.get(owner).unwrap_or(services), both());
     }
-    let mut hosts = Vec::new();
-    for (name, service) in &mut model.services {
-        let shares = service
-            .network_of
-            .as_ref()
-            .is_some_and(|other| at_home.contains(&other));
-        if !shares && !at_home.contains(&name) {
+    // The owner may be waiting for a job to complete, which therefore cannot join it and does without the home network.
+    let (jobs, others) = start_order.split_at(start_order.iter().take_while(|name| *name != owner).count());
+    for name in jobs {
+        model
+            .services
+            .entry(name.clone())
+            .and_modify(|job| job.network_right = None);
+    }
+    let (mut sharing, mut hosts) = (Vec::new(), Vec::new());
+    for name in others {
+        let Some(service) = model.services.get_mut(name) else {
+            continue;
+        };
+        if !at_home.contains(&name)
+            && service
+                .network_of
+                .as_ref()
+                .is_none_or(|other| !sharing.contains(&other))
+        {
             continue;
         }
+        sharing.push(name);
         service.cap_add.remove("NET_RAW");
         if name != owner {
             (service.network_of, service.network_right) =

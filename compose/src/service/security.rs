@@ -105,6 +105,14 @@ pub(super) fn sysctls(reader: &mut Reader, at: &Node, service: &mut Service) {
         // Binding to a foreign address would let the service send packets as someone else.
         if !is_namespaced || name.ends_with("nonlocal_bind") {
             reader.unsafe_setting(node);
+        } else if name.contains("forward") && service.network_right == Some(NetworkRight::HomeNetwork) {
+            reader.ignore(
+                node,
+                message!(
+                    "compose.no-forwarding",
+                    "a service on the home network cannot forward packets"
+                ),
+            );
         } else if let Some(value) = value.or_else(|| reader.invalid(node, "net.core.somaxconn=1024")) {
             service.sysctls.insert(name.to_owned(), value.to_owned());
         }

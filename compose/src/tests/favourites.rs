@@ -76,11 +76,13 @@ fn no_app_needs_both_rights() {
 fn services_on_the_home_network_share_one_address_and_have_no_raw_sockets() {
     let compose = "services:
   assistant: {image: x, network_mode: host, depends_on: [matter], dns: [9.9.9.9], cap_add: [NET_RAW]}
-  matter: {image: x, network_mode: host, ports: ['5580:5580']}
+  matter: {image: x, network_mode: host, ports: ['5580:5580'], depends_on: {init: {condition: service_completed_successfully}}}
   sidecar: {image: x, network_mode: 'service:assistant', cap_add: [NET_RAW]}
+  chained: {image: x, network_mode: 'service:sidecar', cap_add: [NET_RAW]}
+  init: {image: x, network_mode: host}
   db: {image: x}";
     let services = model(&project(compose, &[])).services;
-    let owners = ["assistant", "matter", "sidecar", "db"].map(|name| services[name].network_of.as_deref());
+    let owners = ["assistant", "matter", "chained", "init"].map(|name| services[name].network_of.as_deref());
     assert_eq!(owners, [Some("matter"), None, Some("matter"), None]);
     assert!(
         services
@@ -88,7 +90,7 @@ fn services_on_the_home_network_share_one_address_and_have_no_raw_sockets() {
             .all(|service| service.cap_add.is_empty() && service.ports.is_empty())
     );
     assert_eq!(
-        (services["matter"].dns.len(), services["db"].network_right),
+        (services["matter"].dns.len(), services["init"].network_right),
         (1, None)
     );
 }

@@ -274,6 +274,7 @@ impl Apps {
                 images: &images,
                 bytes: deployment.restored_bytes.unwrap_or_default(),
                 reserved: old.and_then(|old| nodes.needs(old).reserved),
+                address: None,
             };
             let kept = state
                 .apps()

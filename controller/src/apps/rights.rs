@@ -60,7 +60,7 @@ impl Apps {
         let (_, reason) = self.grant(user, name, grant).await.err()?.into_parts();
         Some(message!(
             "apps.right-not-restored",
-            "App {name} does not start until you grant it the right {right} again ({reason}).",
+            "App {name} does not start until you grant it the {right} right again ({reason}).",
             name,
             right = grant.right.title(),
             reason

@@ -78,6 +78,7 @@ fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
         images: &images,
         bytes: 0,
         reserved: None,
+        address: None,
     };
     v1::StoreApp {
         name: entry.name.to_owned(),

@@ -246,6 +246,7 @@ pub fn use_copy(nodes: Nodes<'_>, generation: Generation) -> Result<AppAction, M
         images: &edition.images,
         bytes: 0,
         reserved: None,
+        address: None,
     };
     nodes.check_home(needs, copy.location.node)?;
     Ok(AppAction::RecreateApp {

@@ -99,6 +99,7 @@ pub(crate) fn target(nodes: Nodes<'_>, copy: &UnusedCopy, now: Timestamp) -> Res
         images: &Images::new(),
         bytes: nodes.apps.bytes(&copy.location).unwrap_or_default(),
         reserved: None,
+        address: None,
     };
     let fits = |id: &NodeId| {
         let is_current = |node: &crate::nodes::Node| Release::of(&node.facts.version) >= Release::V0_10;

@@ -178,6 +178,7 @@ fn an_app_may_take_the_cache_but_needs_an_engine() {
         images: &BTreeMap::new(),
         bytes: 0,
         reserved: None,
+        address: None,
     };
     for (engine, node) in [
         (EngineHealth::Working, 2),

@@ -189,7 +189,7 @@ fn check_exposure(evidence: &Evidence<'_>, name: &str, app: &App, survey: &mut S
         text,
         message!(
             "problems.app-exposed-fix",
-            "Select Close the access on its page, or run `bramble app close {name}`. If you want that access, edit the file to say so.",
+            "Select Restrict access on its page, or run `bramble app close {name}`. If you want that access, edit the file to say so.",
             name
         ),
     ];

@@ -53,6 +53,7 @@ fn unsuitable_node_is_rejected_for_an_app_with_a_reason() {
         images: &images,
         bytes: 1000 << 20,
         reserved: None,
+        address: None,
     };
     let armv7 = vec!["linux/arm/v7".parse().unwrap()];
     for (facts_of_1, free_mib, reason) in [

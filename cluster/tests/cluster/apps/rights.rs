@@ -120,6 +120,11 @@ fn address_on_the_home_network_is_one_that_a_device_can_have() {
             problem,
         );
     }
+    let (nodes, dns) = (leader.nodes(), leader.state.apps().get("dns").unwrap());
+    assert_contains(
+        nodes.check(nodes.needs(dns), &card(3)).unwrap_err(),
+        "not on its network",
+    );
     let twice = cluster::AppAction::change("shop", AppChange::Grant(Some(at("10.0.0.250"))));
     assert_contains(leader.refusal(twice), "dns already uses");
 }

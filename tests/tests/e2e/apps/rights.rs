@@ -14,7 +14,7 @@ use super::{
     start, start_with_operator,
 };
 
-/// A DNS filter that blocks one name, and logs every query. Its other service imitates the portal.
+/// A DNS filter that blocks one name, and logs every query. Its other services take the portal's port and that of mDNS.
 const FILTER: &str = "services:
   dns:
     image: debian-network:test
@@ -26,6 +26,11 @@ const FILTER: &str = "services:
     image: debian-network:test
     network_mode: host
     command: [socat, 'TCP-LISTEN:8080,fork,reuseaddr', 'SYSTEM:echo hello']
+    stop_signal: SIGKILL
+  mdns:
+    image: debian-network:test
+    network_mode: host
+    command: [socat, -u, 'UDP4-RECV:5353,ip-add-membership=224.0.0.251:0.0.0.0', 'CREATE:/tmp/heard']
     stop_signal: SIGKILL
 ";
 
@@ -59,7 +64,7 @@ fn deploy_waiting(bramble: &Bramble, name: &str, compose: &str) {
     assert!(
         bramble.app(name)["sentence"]
             .to_string()
-            .contains("needs the right")
+            .contains("bramble app grant")
     );
     assert_eq!(bramble.containers(name), []);
 }
@@ -149,7 +154,6 @@ fn dns_filter_on_the_home_network_sees_its_clients_and_gains_nothing_else() {
     let neighbours = start_neighbours(&bramble);
     for (_, app) in bramble.containers("filter") {
         assert_eq!(network_capabilities(&bramble, 0, &app), 0);
-        // The node's other listeners trust loopback, which is the app's own.
         for closed in neighbours
             .iter()
             .map(String::as_str)
@@ -167,6 +171,24 @@ fn dns_filter_on_the_home_network_sees_its_clients_and_gains_nothing_else() {
         .docker(&["exec", &app, "ip", "route", "get", "224.0.0.251"])
         .unwrap();
     assert!(route.contains(&format!("src {address}")), "{route}");
+    let forwards = bramble
+        .engine(0)
+        .docker(&["exec", &app, "cat", "/proc/sys/net/ipv4/ip_forward"]);
+    assert_eq!(forwards.unwrap(), "0");
+    // The listeners that trust a client do so by its address, which is loopback, the node's own or a replica's.
+    let listener = bramble.lan.hosts[0].inside(|| std::net::TcpListener::bind("0.0.0.0:0").unwrap());
+    let port = listener.local_addr().unwrap().port();
+    let own = bramble
+        .engine(0)
+        .docker(&[
+            "exec", &app, "ip", "-4", "-o", "address", "show", "scope", "global",
+        ])
+        .unwrap();
+    for node in [pi.to_string(), "gateway".to_owned()] {
+        assert!(reaches(&bramble, 0, &app, &format!("{node}:{port}")));
+        let client = listener.accept().unwrap().1.ip();
+        assert!(own.contains(&format!("inet {client}/")), "{client}: {own}");
+    }
     bramble.lan.hosts[0].shut_down();
     assert!(greets_laptop(&bramble, address, 8080) && !greets_laptop(&bramble, pi, 8080));
     bramble.lan.hosts[0].power_on();
@@ -177,6 +199,16 @@ fn dns_filter_on_the_home_network_sees_its_clients_and_gains_nothing_else() {
     });
 
     bramble.wait_for_status("filter", "running");
+    let has_heard = |(host, id): &(usize, String)| {
+        bramble
+            .engine(*host)
+            .docker(&["exec", id, "grep", "-q", "bramble", "/tmp/heard"])
+            .is_ok()
+    };
+    assert!(
+        bramble.containers("filter").iter().any(has_heard),
+        "the app receives multicast"
+    );
     bramble.move_to("filter", 1);
     everyone_resolves(&bramble);
     bramble.change("DELETE", "/api/v1/apps/filter/grant", &Value::Null);

@@ -291,9 +291,18 @@ fn service_host_config(
         soft: Some(*soft),
         hard: Some(*hard),
     };
-    let mut added = service.cap_add.clone();
+    let (mut added, mut sysctls) = (service.cap_add.clone(), service.sysctls.clone());
     match service.network_right {
-        Some(NetworkRight::HomeNetwork) => _ = added.remove(NET_RAW),
+        Some(NetworkRight::HomeNetwork) => {
+            added.remove(NET_RAW);
+            // The container must not become a router between the home network and the app's other services.
+            sysctls.retain(|name, _| !name.contains("forward"));
+            sysctls.extend(
+                new.network_of
+                    .is_none()
+                    .then(|| ("net.ipv4.ip_forward".to_owned(), "0".to_owned())),
+            );
+        }
         Some(NetworkRight::Tunnel) if has_tunnel(new) => {
             added.extend(["NET_ADMIN", NET_RAW].map(str::to_owned))
         }
@@ -328,7 +337,7 @@ fn service_host_config(
         cap_drop: Some(withheld.iter().chain(&service.cap_drop).cloned().collect()),
         // Always set this option, because Docker's default differs between Bramble's SD card image and other systems.
         security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
-        sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
+        sysctls: Some(HashMap::from_iter(sysctls)),
         ulimits: Some(ulimits.iter().map(ulimit).collect()),
         shm_size: service.shm_size.and_then(|size| i64::try_from(size.bytes()).ok()),
         pids_limit: Some(service.pids_limit.map_or(DEFAULT_PIDS, i64::from)),
