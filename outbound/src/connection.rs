@@ -4,14 +4,14 @@
 
 mod known;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{Message, Timestamp, message};
 use rustls::{CertificateError, ClientConfig, crypto::ring, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    task::spawn_blocking,
+    net::{TcpStream, ToSocketAddrs, lookup_host},
+    task::{JoinSet, spawn_blocking},
     time::timeout,
 };
 use tokio_rustls::TlsConnector;
@@ -21,6 +21,9 @@ use known::KnownCertVerifier;
 
 /// Time limit for each step of connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// How long one of a host's addresses is tried alone, as RFC 8305 recommends.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 /// A connection, encrypted or not.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -43,12 +46,44 @@ pub async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::Result<
 
 /// Like [`connect`], for a host whose `addresses` are already known.
 pub(crate) async fn connect_at(
-    addresses: impl tokio::net::ToSocketAddrs,
+    addresses: impl ToSocketAddrs,
     host: &str,
     trust: Option<Trust>,
 ) -> io::Result<Box<dyn Stream>> {
-    let socket = with_timeout(TcpStream::connect(addresses)).await?;
-    secure(socket, host, trust).await
+    secure(open_socket(addresses).await?, host, trust).await
+}
+
+/// Connects to whichever of `addresses` responds first. The attempts overlap, because some networks announce IPv6 and
+/// then silently drop it.
+pub(crate) async fn open_socket(addresses: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    with_timeout(async {
+        let mut untried = alternate_families(lookup_host(addresses).await?.collect()).into_iter();
+        let mut attempts = JoinSet::new();
+        let mut error = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
+        loop {
+            if let Some(address) = untried.next() {
+                attempts.spawn(TcpStream::connect(address));
+            }
+            match timeout(HEAD_START, attempts.join_next()).await {
+                Ok(Some(attempt)) => match attempt? {
+                    Ok(socket) => return Ok(socket),
+                    Err(failure) => error = failure,
+                },
+                Ok(None) => return Err(error),
+                Err(_) => {}
+            }
+        }
+    })
+    .await
+}
+
+/// Makes IPv6 and IPv4 take turns, and otherwise keeps the resolver's order.
+fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let mut turns = [0.., 0..];
+    let with_turn = |address: SocketAddr| (turns[usize::from(address.is_ipv6())].next(), address);
+    let mut sorted = Vec::from_iter(addresses.into_iter().map(with_turn));
+    sorted.sort_by_key(|(turn, _)| *turn);
+    sorted.into_iter().map(|(_, address)| address).collect()
 }
 
 /// Starts TLS with `host` on `socket` if `trust` is set.
@@ -152,6 +187,28 @@ mod tests {
     use rustls::pki_types::UnixTime;
 
     use super::*;
+
+    #[test]
+    fn address_families_take_turns() {
+        let parse = |texts: [&str; 5]| Vec::from(texts.map(|text| text.parse().unwrap()));
+        let resolved = parse(["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:1", "127.0.0.1:2"]);
+        let expected = parse(["[::1]:1", "127.0.0.1:1", "[::1]:2", "127.0.0.1:2", "[::1]:3"]);
+        assert_eq!(alternate_families(resolved), expected);
+    }
+
+    #[tokio::test]
+    async fn connecting_fails_only_if_every_address_does() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let unused = tokio::net::TcpSocket::new_v4().unwrap();
+        unused.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (open, closed) = (listener.local_addr().unwrap(), unused.local_addr().unwrap());
+
+        let socket = open_socket(&[closed, open][..]).await.unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), open);
+        let error = open_socket(&[closed, closed][..]).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+        assert!(open_socket(&[][..] as &[SocketAddr]).await.is_err());
+    }
 
     #[test]
     fn certificate_date_error_shows_the_clock_time() {

@@ -16,7 +16,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::connection::{Stream, Trust, describe_error, secure, with_timeout};
+use super::connection::{Stream, Trust, describe_error, open_socket, secure, with_timeout};
 
 /// The size limit for the proxy's response to `CONNECT`.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -72,7 +72,7 @@ pub(crate) async fn connect(
             reason = describe_error(&error)
         ))
     };
-    let mut socket = with_timeout(TcpStream::connect((proxy.host.as_str(), proxy.port)))
+    let mut socket = open_socket((proxy.host.as_str(), proxy.port))
         .await
         .map_err(failed)?;
     if trust.is_some() {

@@ -1,5 +1,6 @@
 //! The long tier's tests of this area, apart from those that share a file with tests of the gate.
 
+mod broken_ipv6;
 mod idle;
 mod interfaces;
 mod leases;
