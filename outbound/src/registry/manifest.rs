@@ -12,6 +12,8 @@ pub(super) enum Manifest {
         config: String,
         /// The compressed size of the image's layers.
         size_bytes: u64,
+        /// The digest of the largest layer. Some registries send small ones themselves, without a redirect.
+        largest_layer: Option<String>,
     },
     /// One image for each of several platforms.
     List(Vec<Entry>),
@@ -104,6 +106,11 @@ impl Manifest {
         Ok(Self::Image {
             config: config.digest,
             size_bytes: raw.layers.iter().map(|layer| layer.size).sum(),
+            largest_layer: raw
+                .layers
+                .into_iter()
+                .max_by_key(|layer| layer.size)
+                .map(|layer| layer.digest),
         })
     }
 }
@@ -161,7 +168,8 @@ mod tests {
             Manifest::parse(manifest),
             Ok(Manifest::Image {
                 config: "sha256:c".to_owned(),
-                size_bytes: 120
+                size_bytes: 120,
+                largest_layer: Some("sha256:l".to_owned()),
             })
         );
     }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The controller decides when to look up a name. Docker pulls the images, and the agent downloads only the layers that
-//! Docker skips.
+//! Docker skips. After a failed pull, it also [checks for a blocked host](check_download).
 
 mod challenge;
 mod manifest;
@@ -69,6 +69,15 @@ pub enum RegistryError {
         /// A short reason.
         reason: Message,
     },
+    /// A request failed at another host to which the registry refers for files or tokens. A network's filter often
+    /// allows only the registry itself.
+    OtherHost {
+        registry: String,
+        /// The host, with its port if that is not the default.
+        host: String,
+        /// A short reason.
+        reason: Message,
+    },
     /// The registry has no such image.
     NotFound { registry: String },
     /// The registry denied access.
@@ -98,10 +107,20 @@ fn is_untrusted(reason: &Message) -> bool {
         .is_some_and(|id| id.id == "outbound.certificate-untrusted")
 }
 
+/// Whether a connection failed because the host's name was not found.
+fn is_unknown_host(reason: &Message) -> bool {
+    reason.id().is_some_and(|id| id.id == "outbound.host-not-found")
+}
+
 impl ToMessage for RegistryError {
     fn message(&self) -> Message {
         match self {
-            Self::Unreachable { registry, reason } if is_untrusted(reason) => message!(
+            Self::Unreachable { registry, reason }
+            | Self::OtherHost {
+                host: registry,
+                reason,
+                ..
+            } if is_untrusted(reason) => message!(
                 "images.registry-untrusted",
                 "{registry} cannot be reached ({reason}); if this network has a filtering proxy, set the \
                  proxy's CA in bramble.toml (see docs/operating/networks.md)",
@@ -112,6 +131,28 @@ impl ToMessage for RegistryError {
                 "images.registry-unreachable",
                 "{registry} cannot be reached ({reason})",
                 registry,
+                reason
+            ),
+            // The usual reason asks about Internet access, but the registry has just responded.
+            Self::OtherHost {
+                registry,
+                host,
+                reason,
+            } if is_unknown_host(reason) => message!(
+                "images.registry-host-unknown",
+                "{registry} relies on the host {host}, whose name was not found",
+                registry,
+                host
+            ),
+            Self::OtherHost {
+                registry,
+                host,
+                reason,
+            } => message!(
+                "images.registry-host-failed",
+                "{registry} relies on the host {host}, but the request to it failed ({reason})",
+                registry,
+                host,
                 reason
             ),
             Self::NotFound { registry } => message!(
@@ -153,6 +194,8 @@ struct Lookup<'a> {
     credentials: Option<&'a RegistryCredentials>,
     /// The `Authorization` header for each origin (scheme, host and port) that has required one.
     authorizations: HashMap<Origin, String>,
+    /// The host of the latest request, unless that was the registry itself.
+    other_host: Option<String>,
 }
 
 /// Resolves `reference` at its registry. `known` holds the results of earlier look-ups.
@@ -191,12 +234,26 @@ pub async fn open_layer(
     Ok((size, layer))
 }
 
+/// Requests one layer of the image `reference`, without downloading it. Docker's errors do not say which host failed.
+///
+/// # Errors
+/// [`RegistryError`], with a message for users.
+pub async fn check_download(
+    reference: &Reference,
+    credentials: Option<&RegistryCredentials>,
+) -> Result<(), RegistryError> {
+    let mut lookup = Lookup::new(reference, credentials);
+    let checked = timeout(LOOKUP_TIMEOUT, lookup.check_download()).await;
+    checked.map_err(|_| lookup.timed_out())?
+}
+
 impl<'a> Lookup<'a> {
     fn new(reference: &'a Reference, credentials: Option<&'a RegistryCredentials>) -> Self {
         Self {
             reference,
             credentials,
             authorizations: HashMap::new(),
+            other_host: None,
         }
     }
 
@@ -206,7 +263,7 @@ impl<'a> Lookup<'a> {
         now: Timestamp,
     ) -> Result<ImageFacts, RegistryError> {
         let tag_or_digest = self.reference.digest().unwrap_or(self.reference.tag());
-        let path = format!("/v2/{}/manifests/{tag_or_digest}", self.reference.repository());
+        let path = self.manifest_path(tag_or_digest);
         if !known.is_empty()
             && let Some(digest) = self.digest(&path).await?
             && let Some(cached) = known.iter().find(|facts| facts.digest == digest)
@@ -226,7 +283,9 @@ impl<'a> Lookup<'a> {
             )));
         }
         let variants = match Manifest::parse(&manifest).map_err(|reason| self.invalid_response(reason))? {
-            Manifest::Image { config, size_bytes } => {
+            Manifest::Image {
+                config, size_bytes, ..
+            } => {
                 let bytes = self.blob(&config).await?;
                 let platform =
                     manifest::platform_of(&bytes).map_err(|reason| self.invalid_response(reason))?;
@@ -259,6 +318,39 @@ impl<'a> Lookup<'a> {
         })
     }
 
+    async fn check_download(&mut self) -> Result<(), RegistryError> {
+        let tag_or_digest = self.reference.digest().unwrap_or(self.reference.tag());
+        let mut manifest = self.manifest(tag_or_digest).await?;
+        // Any platform will do, because a registry keeps all layers in the same place.
+        if let Manifest::List(entries) = &manifest
+            && let Some(entry) = entries.first()
+        {
+            manifest = self.manifest(&entry.digest).await?;
+        }
+        if let Manifest::Image {
+            largest_layer: Some(layer),
+            ..
+        } = manifest
+            && has_type(self.open_blob(&layer).await?.headers(), "html")
+        {
+            return Err(self.invalid_response(message!(
+                "images.registry-web-page",
+                "it sent a web page instead of a layer"
+            )));
+        }
+        Ok(())
+    }
+
+    fn manifest_path(&self, tag_or_digest: &str) -> String {
+        format!("/v2/{}/manifests/{tag_or_digest}", self.reference.repository())
+    }
+
+    async fn manifest(&mut self, tag_or_digest: &str) -> Result<Manifest, RegistryError> {
+        let path = self.manifest_path(tag_or_digest);
+        let response = self.request(&Method::GET, &path).await?;
+        Manifest::parse(&self.read(response).await?).map_err(|reason| self.invalid_response(reason))
+    }
+
     /// Returns the digest of the manifest at `path`, or `None` if the registry does not report it for a HEAD request.
     async fn digest(&mut self, path: &str) -> Result<Option<String>, RegistryError> {
         match self.request(&Method::HEAD, path).await {
@@ -269,7 +361,7 @@ impl<'a> Lookup<'a> {
                     .and_then(|value| value.to_str().ok());
                 Ok(digest.map(str::to_owned))
             }
-            Err(RegistryError::InvalidResponse { .. }) => Ok(None),
+            Err(RegistryError::InvalidResponse { .. } | RegistryError::OtherHost { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -300,8 +392,10 @@ impl<'a> Lookup<'a> {
         let mut challenged = false;
         loop {
             let origin = url.origin();
-            let authorization = self.authorizations.get(&origin).map(String::as_str);
-            let response = self.fetch(method, &url, ACCEPTED, authorization).await?;
+            let authorization = self.authorizations.get(&origin).cloned();
+            let response = self
+                .fetch(method, &url, ACCEPTED, authorization.as_deref())
+                .await?;
             let refusal = match response.status() {
                 StatusCode::OK => return Ok(response),
                 StatusCode::UNAUTHORIZED if !challenged => {
@@ -325,7 +419,7 @@ impl<'a> Lookup<'a> {
             };
             return Err(match refusal {
                 RegistryError::Denied { .. } if origin != registry_origin => RegistryError::Denied {
-                    registry: url[url::Position::BeforeHost..url::Position::AfterPort].to_owned(),
+                    registry: host_of(&url),
                     with_credentials: false,
                 },
                 refusal => refusal,
@@ -367,7 +461,7 @@ impl<'a> Lookup<'a> {
     /// Returns a Bearer or Basic `Authorization` header value for `url`. `headers` are the response headers that
     /// contain the server's authentication challenge.
     async fn authorize(
-        &self,
+        &mut self,
         url: &Url,
         headers: &HeaderMap,
         credentials: Option<&RegistryCredentials>,
@@ -405,7 +499,7 @@ impl<'a> Lookup<'a> {
     }
 
     /// Requests a token from `url`. The credentials in `basic` are not sent after a redirect to another server.
-    async fn token(&self, mut url: Url, basic: Option<&str>) -> Result<String, RegistryError> {
+    async fn token(&mut self, mut url: Url, basic: Option<&str>) -> Result<String, RegistryError> {
         let realm = url.origin();
         let mut redirects = 0;
         loop {
@@ -430,7 +524,7 @@ impl<'a> Lookup<'a> {
     }
 
     async fn fetch(
-        &self,
+        &mut self,
         method: &Method,
         url: &Url,
         accept: &'static str,
@@ -449,6 +543,7 @@ impl<'a> Lookup<'a> {
             value.set_sensitive(true);
             headers.insert(header::AUTHORIZATION, value);
         }
+        self.other_host = (url.origin() != self.url("/")?.origin()).then(|| host_of(url));
         let response = open(method, &uri, headers, Bytes::new()).await;
         response.map_err(|reason| self.unreachable(reason))
     }
@@ -482,13 +577,21 @@ impl<'a> Lookup<'a> {
     }
 
     fn unreachable(&self, reason: Message) -> RegistryError {
-        RegistryError::Unreachable {
-            registry: self.registry(),
-            reason,
+        let registry = self.registry();
+        match self.other_host.clone() {
+            Some(host) => RegistryError::OtherHost {
+                registry,
+                host,
+                reason,
+            },
+            None => RegistryError::Unreachable { registry, reason },
         }
     }
 
     fn invalid_response(&self, what: Message) -> RegistryError {
+        if self.other_host.is_some() {
+            return self.unreachable(what);
+        }
         RegistryError::InvalidResponse {
             registry: self.registry(),
             what,
@@ -497,7 +600,14 @@ impl<'a> Lookup<'a> {
 
     fn status_error(&self, status: StatusCode, headers: &HeaderMap) -> RegistryError {
         let registry = self.registry();
+        // Registries and their token services refuse in JSON. A file store has no reason to refuse a redirected request.
+        let is_filtered =
+            has_type(headers, "html") || self.other_host.is_some() && !has_type(headers, "json");
         match status {
+            StatusCode::FORBIDDEN if is_filtered => self.unreachable(message!(
+                "images.registry-filtered",
+                "status 403, probably from a filter on this network"
+            )),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => RegistryError::Denied {
                 registry,
                 with_credentials: self.credentials.is_some(),
@@ -510,6 +620,19 @@ impl<'a> Lookup<'a> {
             status => self.invalid_response(message!("images.registry-status", "status {status}", status)),
         }
     }
+}
+
+/// Returns the host and port of `url`, without the path and query, which can contain a signature.
+fn host_of(url: &Url) -> String {
+    url[url::Position::BeforeHost..url::Position::AfterPort].to_owned()
+}
+
+/// Whether a response's content type contains `word`.
+fn has_type(headers: &HeaderMap, word: &str) -> bool {
+    let kind = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|kind| kind.to_str().ok());
+    kind.is_some_and(|kind| kind.contains(word))
 }
 
 fn sha256(bytes: &[u8]) -> String {

@@ -36,6 +36,9 @@ const MAX_CONCURRENT_LOOKUPS: usize = 4;
 /// The initial and maximum delay before a failed request is retried.
 const RETRY_DELAYS: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(120));
 
+/// The same if the request failed at another host. The registry has then counted it towards its download limit.
+const OTHER_HOST_DELAYS: Backoff = Backoff::new(RETRY_DELAYS.first, Duration::from_mins(10));
+
 /// The longest retry delay that is honoured when a registry reports a rate limit. Docker Hub's rate limit uses a
 /// six-hour window.
 const MAX_REQUESTED_PAUSE: Duration = Duration::from_secs(6 * 3600);
@@ -322,6 +325,7 @@ fn result_or_fallback(
 fn pause(earlier_attempts: u32, error: Option<&RegistryError>) -> Duration {
     let requested = match error {
         Some(RegistryError::RateLimited { pause, .. }) => pause.unwrap_or_default().min(MAX_REQUESTED_PAUSE),
+        Some(RegistryError::OtherHost { .. }) => OTHER_HOST_DELAYS.nth(earlier_attempts),
         _ => Duration::ZERO,
     };
     RETRY_DELAYS.nth(earlier_attempts).max(requested)
@@ -337,6 +341,12 @@ fn problem(reference: &Reference, error: &RegistryError) -> Message {
                 reference
             )
         }
+        RegistryError::OtherHost { host, .. } => message!(
+            "images.advice-allow-host",
+            "ask the network's administrator to allow {host}, or upload the image with `bramble image push {reference}`",
+            host,
+            reference
+        ),
         RegistryError::NotFound { .. } => {
             message!(
                 "images.advice-check-name",
@@ -397,6 +407,17 @@ mod tests {
         let seconds: Vec<u64> = (0..8).map(|attempts| pause(attempts, None).as_secs()).collect();
         assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 120, 120]);
         assert_eq!(pause(u32::MAX, None), RETRY_DELAYS.max);
+    }
+
+    #[test]
+    fn retry_delay_reaches_ten_minutes_if_another_host_is_blocked() {
+        let error = RegistryError::OtherHost {
+            registry: "Docker Hub".to_owned(),
+            host: "layers.example".to_owned(),
+            reason: "no response".into(),
+        };
+        assert_eq!(pause(0, Some(&error)), RETRY_DELAYS.first);
+        assert_eq!(pause(u32::MAX, Some(&error)), Duration::from_mins(10));
     }
 
     #[test]

@@ -125,3 +125,88 @@ async fn a_redirect_loop_fails() {
         "{error}"
     );
 }
+
+fn page(status: StatusCode) -> Response {
+    (status, axum::response::Html("<h1>Access denied</h1>")).into_response()
+}
+
+/// A registry whose tag `1` is a list, and which redirects requests for files to `store`.
+async fn storing_at(store: SocketAddr) -> Server {
+    Server::start(move |_, path, _| match path.strip_prefix("/v2/team/hello/") {
+        Some("manifests/1") => list(),
+        Some("manifests/sha256:1") => {
+            let layers = [("sha256:small", 1), ("sha256:large", 2)];
+            let layers = layers.map(|(digest, size)| json!({"digest": digest, "size": size}));
+            Json(json!({"schemaVersion": 2, "config": {"digest": "sha256:c"}, "layers": layers}))
+                .into_response()
+        }
+        _ => redirect(&format!("http://{store}{path}?signature=secret")),
+    })
+    .await
+}
+
+async fn check(registry: &Server) -> Result<(), RegistryError> {
+    let reference = format!("{}/team/hello:1", registry.address).parse().unwrap();
+    check_download(&reference, None).await
+}
+
+#[track_caller]
+fn assert_blames(error: &RegistryError, expected: SocketAddr) {
+    assert!(
+        matches!(error, RegistryError::OtherHost { host, .. } if *host == expected.to_string()),
+        "{error:?}"
+    );
+    assert!(!error.to_string().contains("secret"), "{error}");
+}
+
+#[tokio::test]
+async fn download_check_requests_only_the_largest_layer() {
+    let store = Server::start(|_, _, _| vec![0_u8; 2].into_response()).await;
+    check(&storing_at(store.address).await).await.unwrap();
+    let requests = store.requests.lock();
+    assert!(
+        matches!(&requests[..], [(path, _)] if path.contains("sha256:large")),
+        "{requests:?}"
+    );
+}
+
+#[tokio::test]
+async fn blocked_file_store_is_named_however_the_filter_responds() {
+    let filters: [fn() -> Response; 5] = [
+        || page(StatusCode::FORBIDDEN),
+        || page(StatusCode::OK),
+        || page(StatusCode::SERVICE_UNAVAILABLE),
+        || StatusCode::FORBIDDEN.into_response(),
+        || redirect("ftp://127.0.0.1/blocked"),
+    ];
+    for filter in filters {
+        let store = Server::start(move |_, _, _| filter()).await;
+        let error = check(&storing_at(store.address).await).await.unwrap_err();
+        assert_blames(&error, store.address);
+    }
+    let unused = tokio::net::TcpSocket::new_v4().unwrap();
+    unused.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed = unused.local_addr().unwrap();
+    assert_blames(&check(&storing_at(closed).await).await.unwrap_err(), closed);
+}
+
+#[tokio::test]
+async fn blocked_token_service_is_told_apart_from_one_that_denies_access() {
+    let filter = Server::start(|_, _, _| page(StatusCode::FORBIDDEN)).await;
+    let strict = Server::start(|_, _, _| (StatusCode::FORBIDDEN, Json(json!({}))).into_response()).await;
+    let error_with = async |service: SocketAddr| {
+        let header = format!(r#"Bearer realm="http://{service}/token""#);
+        let registry = Server::start(move |_, _, _| challenge(&header)).await;
+        registry.look_up().await.unwrap_err()
+    };
+    assert_blames(&error_with(filter.address).await, filter.address);
+    let error = error_with(strict.address).await;
+    assert!(matches!(error, RegistryError::Denied { .. }), "{error}");
+}
+
+#[tokio::test]
+async fn blocked_registry_is_not_mistaken_for_a_private_image() {
+    let filter = Server::start(|_, _, _| page(StatusCode::FORBIDDEN)).await;
+    let error = filter.look_up().await.unwrap_err();
+    assert!(error.to_string().contains("probably from a filter"), "{error}");
+}
