@@ -20,6 +20,7 @@ use api::{
 };
 
 use super::RETRY_DELAY;
+use crate::engine::PULL_BACKOFF;
 
 /// Maximum number of attempts to fetch the images or volumes before a transfer is abandoned.
 const MAX_ATTEMPTS: u32 = 5;
@@ -188,12 +189,31 @@ pub(super) fn awaits_room(step: &Step, order: &Order, orders: &Orders, report: &
     matches!(step, Step::FetchImages | Step::Receive { .. }) && orders.copies.iter().any(is_deleting)
 }
 
+/// The cause of a failed pass, as far as it matters for the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    OutOfSpace,
+    PullRefused,
+    Other,
+}
+
+/// The time until the next pass. A new order always ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pause {
+    /// An event from any app's containers ends it too.
+    AtMost(Duration),
+    Exactly(Duration),
+}
+
 /// Returns the retry delay after this many failures, or `None` to give up. Only transfers are ever abandoned, which is
 /// safe because the app still has its original volumes.
-pub(super) fn retry_delay(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
+pub(super) fn retry_delay(task: Task, failures: u32, cause: Cause) -> Option<Pause> {
     let is_transfer = matches!(task, Task::Prepare | Task::Receive { .. });
-    let gives_up = is_transfer && (failures >= MAX_ATTEMPTS || is_out_of_space);
-    (!gives_up).then(|| RETRY_DELAY * failures.min(10))
+    let gives_up = is_transfer && (failures >= MAX_ATTEMPTS || cause == Cause::OutOfSpace);
+    (!gives_up).then(|| match cause {
+        Cause::PullRefused => Pause::Exactly(PULL_BACKOFF.nth(failures.saturating_sub(1))),
+        Cause::OutOfSpace | Cause::Other => Pause::AtMost(RETRY_DELAY * failures.min(10)),
+    })
 }
 
 #[cfg(test)]
@@ -311,9 +331,19 @@ mod tests {
 
     #[test]
     fn only_transfers_have_a_retry_limit() {
-        assert_eq!(retry_delay(Task::Prepare, 4, false), Some(RETRY_DELAY * 4));
-        assert_eq!(retry_delay(Task::Prepare, 5, false), None);
-        assert_eq!(retry_delay(Task::Prepare, 1, true), None);
-        assert_eq!(retry_delay(Task::Discard, 99, true), Some(RETRY_DELAY * 10));
+        let after = |factor: u32| Some(Pause::AtMost(RETRY_DELAY * factor));
+        assert_eq!(retry_delay(Task::Prepare, 4, Cause::Other), after(4));
+        assert_eq!(retry_delay(Task::Prepare, 5, Cause::Other), None);
+        assert_eq!(retry_delay(Task::Prepare, 5, Cause::PullRefused), None);
+        assert_eq!(retry_delay(Task::Prepare, 1, Cause::OutOfSpace), None);
+        assert_eq!(retry_delay(Task::Discard, 99, Cause::OutOfSpace), after(10));
+    }
+
+    #[test]
+    fn refused_pulls_back_off_to_ten_minutes_whatever_other_apps_do() {
+        for (failures, seconds) in [(1, 1), (5, 16), (99, 600)] {
+            let pause = retry_delay(Task::Run { leased: false }, failures, Cause::PullRefused);
+            assert_eq!(pause, Some(Pause::Exactly(Duration::from_secs(seconds))));
+        }
     }
 }

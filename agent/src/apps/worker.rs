@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     RETRY_DELAY, Shared, URGENT_GRACE, forbidden,
     host::{Containers as _, Host},
-    plan::{self, Facts, Obstacle, Role, State, Step},
+    plan::{self, Cause, Facts, Obstacle, Pause, Role, State, Step},
     services::{self, Services},
     storage::Storage,
     transfer,
@@ -148,10 +148,11 @@ impl<H: Host> Worker<'_, H> {
                     };
                     let pause = self.attempt(&order, current_obstacle.as_ref()).await;
                     drop(gate);
-                    let Some(pause) = pause else {
-                        return pending().await;
-                    };
-                    _ = timeout(pause, events.changed()).await;
+                    match pause {
+                        Some(Pause::AtMost(time)) => _ = timeout(time, events.changed()).await,
+                        Some(Pause::Exactly(time)) => sleep(time).await,
+                        None => return pending().await,
+                    }
                 }
             };
             tokio::select! {
@@ -165,18 +166,21 @@ impl<H: Host> Worker<'_, H> {
     }
 
     /// Runs one pass, and returns the pause before the next one, if any.
-    async fn attempt(&mut self, order: &Order, obstacle: Option<&Obstacle>) -> Option<Duration> {
+    async fn attempt(&mut self, order: &Order, obstacle: Option<&Obstacle>) -> Option<Pause> {
         let error = match Box::pin(self.pass(order, obstacle)).await {
-            Ok(pause) => return pause,
+            Ok(pause) => return pause.map(Pause::AtMost),
             Err(error) => error,
         };
         self.attempts += 1;
-        let is_out_of_space = match error {
-            EngineError::NoRoom(_) => true,
-            EngineError::Refused(_) => self.storage.is_full(),
-            _ => false,
+        let cause = match error {
+            EngineError::NoRoom(_) => Cause::OutOfSpace,
+            EngineError::Refused(_) | EngineError::PullRefused(_) if self.storage.is_full() => {
+                Cause::OutOfSpace
+            }
+            EngineError::PullRefused(_) => Cause::PullRefused,
+            _ => Cause::Other,
         };
-        let retry = plan::retry_delay(order.task, self.attempts, is_out_of_space);
+        let retry = plan::retry_delay(order.task, self.attempts, cause);
         let is_listed = self
             .shared
             .report

@@ -29,6 +29,7 @@ use std::{
 use api::{
     FunctionName, Generation, Memory, Message, Platform, ReplicaId, ToMessage,
     access::namespaces::Egress,
+    backoff::Backoff,
     functions::{images::HeldImage, sandboxes::SandboxKind, source::Runtime},
     leader::sync::DesiredReplica,
     message,
@@ -316,6 +317,9 @@ pub struct EngineFacts {
 /// Receives progress messages during a start, such as `fetching image: 45 %`.
 pub type Progress = Arc<dyn Fn(Message) + Send + Sync>;
 
+/// The delays after [`EngineError::PullRefused`].
+pub(crate) const PULL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
+
 /// Why an engine failed.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
@@ -331,6 +335,10 @@ pub enum EngineError {
     /// The deployment needs something that this node cannot provide. The message includes the fix.
     #[error("{0}")]
     Refused(Message),
+    /// A registry responds, but an image cannot be pulled from it. Each attempt may count towards the registry's
+    /// download limit, so retries follow [`PULL_BACKOFF`].
+    #[error("{0}")]
+    PullRefused(Message),
     /// The card or disk is too full, so an immediate retry would fail too.
     #[error("{0}")]
     NoRoom(Message),
@@ -349,7 +357,7 @@ pub enum EngineError {
 impl ToMessage for EngineError {
     fn message(&self) -> Message {
         match self {
-            Self::Refused(reason) | Self::NoRoom(reason) => reason.clone(),
+            Self::Refused(reason) | Self::PullRefused(reason) | Self::NoRoom(reason) => reason.clone(),
             Self::Unreachable { what, source } | Self::Failed { what, source } => {
                 Message::join(": ", [what.clone(), api::text::with_causes(&**source).into()])
             }

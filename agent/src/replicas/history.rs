@@ -6,7 +6,7 @@ use api::{Message, backoff::Backoff, functions::spec::Probe, leader::sync::Phase
 
 use super::ProbeKind;
 use crate::{
-    engine::{ObservedReplica, State},
+    engine::{ObservedReplica, PULL_BACKOFF, State},
     replicas::{
         plan::{Actual, Now, Step},
         reasons,
@@ -121,6 +121,11 @@ impl History {
     /// Returns whether the replica has exited or failed to start since it was last healthy.
     pub(super) fn has_failed(&self) -> bool {
         self.failures > 0
+    }
+
+    /// Returns the delay before the next attempt to pull the replica's image.
+    pub(super) fn pull_delay(&self) -> Duration {
+        PULL_BACKOFF.nth(self.failures.saturating_sub(1))
     }
 
     /// Returns whether the replica is reported as ready although its calls must wait for it to load.

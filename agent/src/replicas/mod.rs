@@ -365,6 +365,14 @@ impl Replicas {
         }
     }
 
+    /// Lengthens the delay after a start that has just failed with [`crate::engine::EngineError::PullRefused`].
+    pub fn postpone_pull(&mut self, replica: ReplicaId, now: Now) {
+        if let Some(tracked) = self.tracked.get_mut(&replica) {
+            tracked.actual.retry_at = now + tracked.history.pull_delay();
+            tracked.advance(now);
+        }
+    }
+
     /// Returns whether any desired replica has network restrictions.
     pub fn wants_closed_networks(&self) -> bool {
         let mut ordered = self.wanted.iter().flat_map(|wanted| wanted.replicas.values());

@@ -323,12 +323,16 @@ impl<E: Engine> Reconciler<E> {
                     replicas.mark_engine_lost();
                 }
                 let has_failed = result.is_err();
+                let is_pull_refused = matches!(result, Err(EngineError::PullRefused(_)));
                 let result = result.map_err(|error| {
                     let text = error.message();
                     warn!(replica = %step.replica(), step = step.name(), error = %text, "a step failed");
                     text
                 });
                 replicas.finish_step(&step, result, now);
+                if is_pull_refused {
+                    replicas.postpone_pull(step.replica(), now);
+                }
                 if has_failed || replicas.needs_listing(step.replica()) {
                     self.monitor.list_now.notify_one();
                 }

@@ -445,6 +445,31 @@ fn a_failed_start_is_reported_and_retried() {
 }
 
 #[test]
+fn refused_pulls_back_off_to_ten_minutes_but_a_new_replica_starts_at_once() {
+    let mut world = World::new();
+    world.order(&[(R1, env())]);
+    for delay in [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600] {
+        if delay > 0 {
+            world.wait(secs(delay - 1));
+            assert!(world.replicas.steps(world.now).is_empty(), "{delay}");
+            world.wait(secs(1));
+        }
+        let steps = world.replicas.steps(world.now);
+        world
+            .replicas
+            .finish_step(&steps[0], Err("blocked".into()), world.now);
+        world.replicas.postpone_pull(R1, world.now);
+        world.observe();
+    }
+    world.order(&[(R2, env())]);
+    let steps = world.replicas.steps(world.now);
+    assert!(
+        matches!(steps[..], [Step::Start { replica: R2, .. }]),
+        "{steps:?}"
+    );
+}
+
+#[test]
 fn cleanup_after_a_failed_start_is_not_reported_as_manual_removal() {
     let mut world = World::new();
     world.order(&[(R1, env())]);

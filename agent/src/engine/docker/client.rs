@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use api::message;
+use api::{functions::images::RegistryCredentials, message};
 use bollard::{API_DEFAULT_VERSION, Docker, errors::Error};
+use outbound::registry::{RegistryError, check_download};
 
 use crate::engine::EngineError;
 
@@ -99,7 +100,29 @@ pub(super) fn docker_message(error: &Error) -> Option<&str> {
     }
 }
 
-/// Explains why an image could not be pulled.
+/// Explains a failed pull of `reference` if its registry works, but a host that the registry relies on does not. `image`
+/// is the name that the user knows. Docker's own error would mislead, because it may quote a filter's web page.
+pub(super) async fn blocked_host(
+    image: &str,
+    reference: &str,
+    credentials: Option<&RegistryCredentials>,
+) -> Option<EngineError> {
+    let reference = reference.parse().ok()?;
+    let error = Box::pin(check_download(&reference, credentials)).await.err()?;
+    let RegistryError::OtherHost { host, .. } = &error else {
+        return None;
+    };
+    Some(EngineError::PullRefused(message!(
+        "images.pull-host-blocked",
+        "cannot pull image `{image}`: {error}; ask the network's administrator to allow {host}, or upload the \
+         image with `bramble image push {image}` and deploy again",
+        image,
+        error,
+        host
+    )))
+}
+
+/// Explains why an image could not be pulled, from Docker's error alone. Try [`blocked_host`] first.
 pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineError {
     let Some(detail) = docker_message(&error) else {
         return EngineError::Failed {
@@ -109,62 +132,62 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
     };
     let lower = detail.to_lowercase();
     let contains_any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
-    let text = if contains_any(&[
+    if contains_any(&[
         "no matching manifest",
         "does not match the specified platform",
         "no match for platform",
     ]) {
-        message!(
+        EngineError::PullRefused(message!(
             "images.pull-wrong-platform",
             "image `{image}` is not built for this kind of Pi ({platform}); build it for multiple platforms",
             image,
             platform
-        )
+        ))
     } else if contains_any(&["certificate has expired or is not yet valid"]) {
-        message!(
+        EngineError::Refused(message!(
             "images.pull-certificate-time",
             "cannot pull image `{image}` because the registry's certificate is not valid at the time on this \
              Pi's clock; if the clock is wrong, set it under Settings or with `bramble clock --set` ({error})",
             image,
             error = detail
-        )
+        ))
     } else if contains_any(&["certificate signed by unknown authority"]) {
-        message!(
+        EngineError::Refused(message!(
             "images.pull-certificate-untrusted",
             "cannot pull image `{image}` because the registry's certificate is not signed by a trusted \
              certificate authority; if this network has a filtering proxy, set the proxy's CA in bramble.toml \
              (see docs/operating/networks.md)",
             image
-        )
+        ))
     } else if contains_any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
-        message!(
+        EngineError::PullRefused(message!(
             "images.pull-not-found",
             "image `{image}` does not exist or is private; check its name and tag",
             image
-        )
+        ))
     } else if contains_any(&["toomanyrequests", "too many requests", "rate limit"]) {
-        message!(
+        EngineError::PullRefused(message!(
             "images.pull-rate-limited",
             "the registry's download limit for image `{image}` has been reached; retrying",
             image
-        )
+        ))
     } else if contains_any(&[
         "denied",
         "unauthorized",
         "authentication required",
         "403 forbidden",
     ]) {
-        message!(
+        EngineError::PullRefused(message!(
             "images.pull-denied",
             "the registry denied access to image `{image}`: it is private, or its name is wrong",
             image
-        )
+        ))
     } else if contains_any(&["no space left"]) {
-        message!(
+        EngineError::Refused(message!(
             "images.card-full",
             "there is no space for image `{image}`: this Pi's card is full",
             image
-        )
+        ))
     } else if contains_any(&[
         "dial tcp",
         "no such host",
@@ -178,22 +201,21 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
         "connection reset",
         ": eof",
     ]) {
-        message!(
+        EngineError::Refused(message!(
             "images.pull-offline",
             "image `{image}` is not on this node, and its registry is unreachable; check that this node \
              has Internet access ({error})",
             image,
             error = detail
-        )
+        ))
     } else {
-        message!(
+        EngineError::PullRefused(message!(
             "images.pull-failed",
             "failed to pull image `{image}`: {error}",
             image,
             error = detail
-        )
-    };
-    EngineError::Refused(text)
+        ))
+    }
 }
 
 /// Explains why a container could not be created or started.
@@ -330,6 +352,16 @@ mod tests {
             let text = pull_failed("x", "linux/arm64", server_error(message)).message();
             assert!(text.contains(expected), "{message}: {text}");
         }
+    }
+
+    #[test]
+    fn only_pulls_that_reach_the_registry_are_retried_slowly() {
+        let is_slow = |message| {
+            let error = pull_failed("x", "linux/arm64", server_error(message));
+            matches!(error, EngineError::PullRefused(_))
+        };
+        assert!(is_slow("toomanyrequests: You have reached your pull rate limit"));
+        assert!(!is_slow("dial tcp: lookup registry-1.docker.io: no such host"));
     }
 
     #[test]

@@ -38,7 +38,7 @@ use tokio::{
 use tokio_util::io::ReaderStream;
 use tracing::info;
 
-use super::client::{docker_message, pull_failed, status};
+use super::client::{blocked_host, docker_message, pull_failed, status};
 use crate::{
     engine::{EngineError, Progress},
     images::{
@@ -375,7 +375,13 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
     let mut pulling = docker.create_image(Some(options), None, None);
     let mut meter = PullProgress::default();
     while let Some(message) = pulling.next().await {
-        let message = message.map_err(|error| pull_failed(image, platform, error))?;
+        let message = match message {
+            Ok(message) => message,
+            Err(error) => {
+                let blocked = blocked_host(image, image, None).await;
+                return Err(blocked.unwrap_or_else(|| pull_failed(image, platform, error)));
+            }
+        };
         if let Some(percent) = meter.add(message, Instant::now()) {
             progress(message!(
                 "images.pulling-percent",

@@ -200,6 +200,7 @@ mod smoke {
 mod long {
     mod building;
     mod health_check;
+    mod pulling;
     mod restarting;
     mod updating;
 

@@ -36,7 +36,7 @@ use tokio::{
 use tracing::info;
 
 use super::{
-    super::client::{docker_message, pull_failed},
+    super::client::{blocked_host, docker_message, pull_failed},
     Images,
     image_store::DockerImageStore,
     marks::mark,
@@ -149,7 +149,14 @@ impl Images {
         while let Some(message) = building.next().await {
             let lines = match message {
                 Ok(message) => output.add(&message),
-                Err(error) => return Err(output.reason(error)),
+                Err(error) => {
+                    if let Some(base) = output.base()
+                        && let Some(blocked) = blocked_host(base, base, None).await
+                    {
+                        return Err(blocked.message());
+                    }
+                    return Err(output.reason(error));
+                }
             };
             for line in lines {
                 // Ignore errors, because the caller notices if the channel is closed.
@@ -285,10 +292,14 @@ impl Output {
         lines
     }
 
+    /// Returns the image that the current instruction starts from, if it is a `FROM`.
+    fn base(&self) -> Option<&str> {
+        self.step.split_once(" : FROM ")?.1.split_whitespace().next()
+    }
+
     /// Explains why the build failed, including the fix if one is known.
     fn reason(&self, error: Error) -> Message {
-        let base = self.step.split_once(" : FROM ").map(|(_, base)| base);
-        match base.and_then(|base| base.split_whitespace().next()) {
+        match self.base() {
             Some(base) => pull_failed(base, &self.architecture, error).message(),
             None => docker_message(&error).map_or_else(|| error.to_string().into(), Message::from),
         }

@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use tracing::{info, warn};
 
 use super::{
-    super::client::{docker_message, is_unreachable, pull_failed},
+    super::client::{blocked_host, docker_message, is_unreachable, pull_failed},
     Images, PullProgress,
     image_disk::{Fitting, ImageDisk},
     inspect,
@@ -132,14 +132,18 @@ impl Images {
             .watch(Box::pin(self.pull(docker, &disk, requested, progress)))
             .await
             .map_err(EngineError::NoRoom)?
-            .map_err(|error| match (error, copy_error) {
-                (EngineError::Refused(pull_error), Some(copy_error)) => EngineError::Refused(message!(
-                    "images.pull-and-copy-failed",
-                    "{pull_error}; in addition, {copy_error}",
-                    pull_error,
-                    copy_error
-                )),
-                (other, _) => other,
+            .map_err(|mut error| {
+                if let (EngineError::Refused(reason) | EngineError::PullRefused(reason), Some(copy_error)) =
+                    (&mut error, copy_error)
+                {
+                    *reason = message!(
+                        "images.pull-and-copy-failed",
+                        "{pull_error}; in addition, {copy_error}",
+                        pull_error = reason.clone(),
+                        copy_error
+                    );
+                }
+                error
             })?;
         self.by_id(docker, &id).await
     }
@@ -297,7 +301,13 @@ impl Images {
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
         let mut meter = PullProgress::default();
         while let Some(message) = pulling.next().await {
-            let message = message.map_err(|error| pull_failed(image, &text, error))?;
+            let message = match message {
+                Ok(message) => message,
+                Err(error) => {
+                    let blocked = blocked_host(image, &pinned_name, login.as_ref()).await;
+                    return Err(blocked.unwrap_or_else(|| pull_failed(image, &text, error)));
+                }
+            };
             if let Some(percent) = meter.add(message, Instant::now()) {
                 progress(message!(
                     "images.pulling-from-percent",
@@ -326,7 +336,7 @@ impl Images {
             warn!(image, %error, "failed to add the layers that Docker skipped");
             // If Docker lists the incomplete image, it can at least run on this node.
             if self.by_id(docker, &id).await.is_err() {
-                return Err(EngineError::Refused(message!(
+                return Err(EngineError::PullRefused(message!(
                     "images.layers-missing",
                     "failed to download some layers of image `{image}`: {error}; if this continues, upload it with `bramble image push`",
                     image,
