@@ -26,7 +26,10 @@ mod store;
 
 use std::{collections::BTreeSet, future::ready, pin::Pin};
 
-use api::{Platform, functions::images::ImageFacts};
+use api::{
+    Platform,
+    functions::images::{HeldImage, ImageFacts},
+};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http_body_util::BodyStream;
@@ -81,10 +84,14 @@ impl NeededImage {
     }
 
     /// Returns whether `image` is the needed image.
-    pub fn matches(&self, image: &api::functions::images::HeldImage) -> bool {
+    pub fn matches(&self, image: &HeldImage) -> bool {
+        image.platform == self.platform && self.has_id_of(image)
+    }
+
+    /// Like [`Self::matches`], but ignores the platform.
+    pub(crate) fn has_id_of(&self, image: &HeldImage) -> bool {
         let digests = || image.digests.iter().filter_map(|text| text.split_once('@'));
         let known = |id: &str| self.ids.contains(id);
-        image.platform == self.platform
-            && (known(&image.id) || known(&image.content) || digests().any(|(_, digest)| known(digest)))
+        known(&image.id) || known(&image.content) || digests().any(|(_, digest)| known(digest))
     }
 }

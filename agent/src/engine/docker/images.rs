@@ -9,6 +9,7 @@ mod image_disk;
 pub(super) mod image_index;
 pub(super) mod image_store;
 mod layers;
+mod listings;
 mod marks;
 pub(super) mod pages;
 pub(super) mod pinned;

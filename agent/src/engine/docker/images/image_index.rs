@@ -22,9 +22,10 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{client::status, health_check},
+    listings::Listing,
     marks::{self, Mark},
 };
-use crate::images::builtin::INTERNAL;
+use crate::images::{NeededImage, builtin::INTERNAL};
 
 /// The properties of an image that never change for a given id.
 #[derive(Clone, Debug)]
@@ -56,11 +57,29 @@ impl ImageIndex {
 
     /// Lists all images.
     pub(in super::super) async fn list_all(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
+        self.select(docker, None).await
+    }
+
+    /// Lists the copies of the needed image.
+    pub(super) async fn find(&self, docker: &Docker, need: &NeededImage) -> Result<Vec<HeldImage>, Error> {
+        self.select(docker, Some(need)).await
+    }
+
+    async fn select(&self, docker: &Docker, need: Option<&NeededImage>) -> Result<Vec<HeldImage>, Error> {
         let all = docker.list_images(None::<ListImagesOptions>).await?;
         let present: BTreeSet<String> = all.iter().map(|image| image.id.clone()).collect();
         let mut images = Vec::new();
         for image in all {
-            if let Some(image) = self.describe(docker, image).await? {
+            let listings = Vec::from_iter(image.repo_tags.iter().filter_map(|tag| Listing::read(tag)));
+            let Some(mut image) = self.describe(docker, image).await? else {
+                continue;
+            };
+            // The leader knows an image by the platform under which it is listed.
+            if let Some(platform) = listings.iter().map(|listing| &listing.platform).max() {
+                image.platform = platform.clone();
+            }
+            let is_listed = |need| listings.iter().any(|listing| listing.matches(need));
+            if need.is_none_or(|need| need.matches(&image) || is_listed(need)) {
                 images.push(image);
             }
         }

@@ -31,6 +31,7 @@ use super::{
     image_disk::ImageDisk,
     image_index::ImageIndex,
     layers,
+    listings::Listing,
     marks::{self, mark, untag},
 };
 use crate::{
@@ -94,8 +95,7 @@ impl DockerImageStore {
         docker: &Docker,
         needed: &NeededImage,
     ) -> Result<Option<HeldImage>, Error> {
-        let all = self.image_index.list_all(docker).await?;
-        Ok(all.into_iter().find(|image| needed.matches(image)))
+        Ok(self.image_index.find(docker, needed).await?.into_iter().next())
     }
 
     /// Exports the image `id` as an archive that does not include the image's names.
@@ -249,7 +249,14 @@ impl DockerImageStore {
             ));
         }
         let marks = marks::list(&docker, id).await.map_err(failed)?;
-        for name in image.names.iter().chain(&image.digests) {
+        let mut listings = docker
+            .inspect_image(id)
+            .await
+            .map_err(failed)?
+            .repo_tags
+            .unwrap_or_default();
+        listings.retain(|tag| Listing::read(tag).is_some());
+        for name in image.names.iter().chain(&image.digests).chain(&listings) {
             untag(&docker, name).await.map_err(failed)?;
         }
         // Remove Bramble's internal tags last, so that the image can still be found after a partial failure.
@@ -290,9 +297,9 @@ impl ImageStore for DockerImageStore {
     fn export<'a>(&'a self, need: &'a NeededImage) -> BoxFuture<'a, Result<Option<Export>, Message>> {
         Box::pin(async move {
             let docker = self.docker().await.map_err(|error| error.message())?;
-            let all = self.image_index.list_all(&docker).await;
-            let mut copies = all.map_err(|error| error.to_string())?;
-            copies.retain(|image| need.matches(image) && !self.damage.is_known(&image.id));
+            let copies = self.image_index.find(&docker, need).await;
+            let mut copies = copies.map_err(|error| error.to_string())?;
+            copies.retain(|image| !self.damage.is_known(&image.id));
             let Some(held) = layers::exportable(&docker, copies).await? else {
                 return Ok(None);
             };

@@ -16,7 +16,7 @@ use super::{
     super::client::{blocked_host, docker_message, is_unreachable, pull_failed},
     Images, PullProgress,
     image_disk::{Fitting, ImageDisk},
-    inspect,
+    inspect, listings,
     marks::mark,
 };
 use crate::{
@@ -65,7 +65,10 @@ impl Images {
                 match self.find(docker, &need, requested).await? {
                     Some(held) => held,
                     None => {
-                        let download = Box::pin(self.download(docker, &need, requested, progress));
+                        let download = Box::pin(async {
+                            let held = self.download(docker, &need, requested, progress).await?;
+                            make_findable(docker, &need, held).await
+                        });
                         self.image_store.arrivals.receive(docker, download).await??
                     }
                 }
@@ -348,10 +351,24 @@ impl Images {
     }
 }
 
+/// Ensures that the image that has just arrived will be recognised as the needed one.
+async fn make_findable(
+    docker: &Docker,
+    need: &NeededImage,
+    held: HeldImage,
+) -> Result<HeldImage, EngineError> {
+    if !need.matches(&held) {
+        let recorded = listings::record(docker, &held.id, need).await;
+        recorded.map_err(|error| failed(message!("engine.tag-image", "failed to tag the image"), error))?;
+    }
+    Ok(held)
+}
+
 /// Returns whether `copy` is the requested image. Its id may differ if the two nodes use different kinds of image
 /// store. Such a copy is accepted if the source node matched the requested id and both nodes have the same content.
+/// The source node has also matched the platform, which the image's own configuration may get wrong.
 fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
-    need.matches(copy) || (need.content.is_none() && copy.platform == need.platform)
+    need.has_id_of(copy) || need.content.is_none()
 }
 
 fn is_same_repository(one: &str, other: &str) -> bool {

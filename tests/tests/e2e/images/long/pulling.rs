@@ -5,6 +5,7 @@ mod school;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tests::hosts::Host;
 use wait::Wait;
 
 use crate::images::archive::{architecture, build_archive, image};
@@ -125,4 +126,72 @@ fn blocked_layer_host_is_named_by_a_build() {
     let client = school.bramble.lan.hosts[0].client().with_timeout(TIMEOUT);
     let log = client.post("/build", archive).text();
     assert!(log.contains(&advice(&base)), "{log}");
+}
+
+/// Returns two Pis and an image that they can run, whose configuration names `architecture`.
+fn with_label(architecture: &str) -> Option<(School, String)> {
+    let (school, name) = (School::start(2)?, School::name("1"));
+    school.publish("1", &image(&name, architecture, "hello", 0));
+    Some((school, name))
+}
+
+#[test]
+fn mislabelled_image_is_copied_and_found_again_offline() {
+    let Some((mut school, image)) = with_label("s390x") else {
+        return;
+    };
+    school.deploy_function(&image);
+    school.has_ready_replicas(1);
+
+    school.allow(Access::Nothing);
+    let scale = json!({"serviceName": "hello", "replicas": 2});
+    school
+        .bramble
+        .change("POST", "/system/scale-function/hello", &scale);
+    school.has_ready_replicas(2);
+
+    school.bramble.lan.hosts.iter_mut().for_each(Host::cut_power);
+    school.bramble.lan.hosts.iter_mut().for_each(Host::restore_power);
+    for (pi, host) in school.bramble.lan.hosts.iter().enumerate() {
+        let running = || {
+            school
+                .bramble
+                .engine(pi)
+                .docker(&["ps", "--format", "{{.Names}}"])
+        };
+        school.bramble.wait("the replica to start again", || {
+            running().unwrap().contains("hello")
+        });
+        let log = host.log();
+        let downloads = ["pulling an image", "copied an image"].map(|line| log.matches(line).count());
+        assert_eq!(downloads.iter().sum::<usize>(), 1, "{log}");
+    }
+}
+
+/// Moves an app to a Pi that must copy its image.
+fn app_moves_offline(architecture: &str) {
+    let Some((school, image)) = with_label(architecture) else {
+        return;
+    };
+    school.deploy_app(&image);
+    school.bramble.wait_for_status("shop", "running");
+
+    school.allow(Access::Nothing);
+    school.bramble.begin_move("shop", 1);
+    Wait::up_to(TIMEOUT).until("the app to run on the other Pi", || {
+        match school.bramble.containers("shop")[..] {
+            [(1, _)] => Ok(()),
+            _ => Err(school.bramble.app("shop").to_string()),
+        }
+    });
+}
+
+#[test]
+fn app_with_a_mislabelled_image_moves_offline() {
+    app_moves_offline("s390x");
+}
+
+#[test]
+fn app_with_a_multi_platform_image_moves_offline() {
+    app_moves_offline(architecture());
 }
