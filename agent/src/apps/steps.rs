@@ -12,7 +12,10 @@ use api::{
     message,
 };
 
-use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
+use crate::engine::{
+    docker::apps::{AppContainer, ContainerState, Health},
+    last_output::wrong_format_advice,
+};
 
 /// The initial and maximum delay before a restart.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
@@ -147,12 +150,18 @@ pub(super) fn decide(
         Some(ContainerState::Exited { .. }) if history.started.is_none() => {
             (Step::Create, history.error.clone())
         }
-        Some(ContainerState::Exited { code, out_of_memory }) => {
+        Some(ContainerState::Exited {
+            code,
+            out_of_memory,
+            has_wrong_format,
+        }) => {
             let problem = if out_of_memory {
                 message!(
                     "apps.out-of-memory",
                     "it ran out of memory; raise its memory limit, or move the app to a larger Pi"
                 )
+            } else if has_wrong_format {
+                wrong_format_advice()
             } else {
                 message!("apps.exited", "it exited with code {code}; see its logs", code)
             };
@@ -218,6 +227,7 @@ mod tests {
         ContainerState::Exited {
             code,
             out_of_memory: false,
+            has_wrong_format: false,
         }
     }
 

@@ -1,4 +1,6 @@
-//! Shortens the end of a program's output so that it fits into a message.
+//! Shortens the end of a program's output so that it fits into a message, and recognises known causes in it.
+
+use api::{Message, message};
 
 /// The maximum numbers of lines and characters.
 const MAX_LINES: usize = 3;
@@ -23,6 +25,20 @@ pub(crate) fn of(output: &[u8]) -> String {
         None | Some(0) => text,
         Some(excess) => std::iter::once('…').chain(text.chars().skip(excess)).collect(),
     }
+}
+
+/// Whether the output shows that the kernel could not run a program. Docker reports such a start as successful.
+pub(crate) fn shows_wrong_format(output: &str) -> bool {
+    output.to_lowercase().contains("exec format error")
+}
+
+/// Returns the cause and the fix for [`shows_wrong_format`].
+pub(crate) fn wrong_format_advice() -> Message {
+    message!(
+        "engine.wrong-format",
+        "its program is built for a different processor, whatever the image's label says, or is a script without \
+         a `#!` line; use an image that is built for this Pi, or add that line"
+    )
 }
 
 #[cfg(test)]

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use api::{Message, human::duration, message};
 
-use crate::engine::ExitInfo;
+use crate::engine::{
+    ExitInfo,
+    last_output::{shows_wrong_format, wrong_format_advice},
+};
 
 /// A replica that exits within this time is reported as having exited "right after starting".
 const EARLY_EXIT: Duration = Duration::from_secs(10);
@@ -83,6 +86,7 @@ fn advice(exit: &ExitInfo) -> Option<Message> {
             "replicas.keep-serving",
             "a function must keep serving HTTP on port 8080"
         ),
+        (false, _, _) if shows_wrong_format(&exit.last_output) => wrong_format_advice(),
         (false, _, _) => return None,
     })
 }
@@ -132,6 +136,22 @@ mod tests {
             exited(&exit, Duration::from_millis(300), 5),
             "it exited with code 1 right after starting (5 times); last output: no such file: handler.py"
         );
+    }
+
+    #[test]
+    fn a_program_for_another_processor_is_recognised_with_runc_and_crun() {
+        for output in [
+            "exec /app: exec format error",
+            "exec container process `/app`: Exec format error",
+        ] {
+            let exit = ExitInfo {
+                code: 1,
+                last_output: output.to_owned(),
+                ..ExitInfo::default()
+            };
+            let text = exited(&exit, Duration::ZERO, 1);
+            assert!(text.contains("built for a different processor"), "{text}");
+        }
     }
 
     #[test]

@@ -144,5 +144,6 @@ pub(super) fn exited(code: i64) -> ContainerState {
     ContainerState::Exited {
         code,
         out_of_memory: false,
+        has_wrong_format: false,
     }
 }

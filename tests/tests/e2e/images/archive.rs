@@ -47,6 +47,16 @@ pub(crate) fn two_layers(name: &str, response_body: &str, padding: usize) -> Vec
     pack(name, architecture(), layers, &program_settings())
 }
 
+/// Returns an image that is labelled for this machine, but whose program is not built for it.
+pub(crate) fn foreign_program(name: &str) -> Vec<u8> {
+    let mut program = std::fs::read(builtin_dir().join("fwatchdog")).unwrap();
+    // The ELF header now names a VAX, for which no machine has an emulator installed.
+    program[18..20].copy_from_slice(&75_u16.to_le_bytes());
+    let mut layer = Builder::new(Vec::new());
+    add_file(&mut layer, "usr/bin/fwatchdog", 0o755, &program);
+    pack(name, architecture(), vec![layer], &program_settings())
+}
+
 fn program_layer(response_body: &str, padding: usize) -> Builder<Vec<u8>> {
     let mut layer = Builder::new(Vec::new());
     add_folder(&mut layer, "tmp/", 0o1777);

@@ -36,10 +36,11 @@ use futures_util::{StreamExt as _, stream::BoxStream};
 use super::{
     DockerEngine,
     client::{ignore_statuses, start_failed, status},
+    ending::read_last_output,
     images::{self, pinned::RequestedImage},
     labels, logs,
 };
-use crate::engine::{EngineError, LogSelection, OutputLine, Progress};
+use crate::engine::{EngineError, LogSelection, OutputLine, Progress, last_output};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
 pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
@@ -78,6 +79,8 @@ pub(crate) enum ContainerState {
     Exited {
         code: i64,
         out_of_memory: bool,
+        /// Whether the kernel could not run its program.
+        has_wrong_format: bool,
     },
 }
 
@@ -156,6 +159,18 @@ impl DockerEngine {
                 Ok(found) => containers.push(parse_container(id, found, &self.config.bramble)),
                 Err(error) if status(&error) == Some(404) => {}
                 Err(error) => return Err(self.app_error(error)),
+            }
+        }
+        for container in &mut containers {
+            // Container runtimes exit with 1 or 255 in that case, and shells with 126.
+            if let ContainerState::Exited {
+                code: 1 | 126 | 255,
+                has_wrong_format,
+                ..
+            } = &mut container.state
+            {
+                let output = read_last_output(&docker, &container.id, None).await;
+                *has_wrong_format = last_output::shows_wrong_format(&output);
             }
         }
         Ok(containers)
@@ -428,6 +443,7 @@ fn parse_container(id: String, details: ContainerInspectResponse, bramble: &str)
             _ => ContainerState::Exited {
                 code: state.exit_code.unwrap_or(-1),
                 out_of_memory: state.oom_killed == Some(true),
+                has_wrong_format: false,
             },
         },
         started_at,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tests::hosts::Host;
 use wait::Wait;
 
-use crate::images::archive::{architecture, build_archive, image};
+use crate::images::archive::{architecture, build_archive, foreign_program, image};
 use school::{Access, FILE_STORE, School};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -194,4 +194,16 @@ fn app_with_a_mislabelled_image_moves_offline() {
 #[test]
 fn app_with_a_multi_platform_image_moves_offline() {
     app_moves_offline(architecture());
+}
+
+#[test]
+fn program_for_another_processor_is_explained_despite_its_label() {
+    let Some(school) = School::start(1) else { return };
+    let image = School::name("1");
+    school.publish("1", &foreign_program(&image));
+    school.deploy_function(&image);
+    school.deploy_app(&image);
+    for path in [FUNCTION, APP] {
+        school.shows(path, "built for a different processor");
+    }
 }
