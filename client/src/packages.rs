@@ -1,9 +1,13 @@
 //! `bramble package`: manages the Python wheels and package indexes used to install a function's `requirements.txt`.
 
-use std::{fs, path::PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use api::{
     packages::{MAX_WHEEL_BYTES, wheel_name},
+    text::glob,
     v1,
 };
 use clap::{Args, Subcommand};
@@ -56,7 +60,7 @@ pub(crate) struct ListArgs {
 
 Wheels with compiled code must match the Python that `bramble package index` shows.")]
 pub(crate) struct UploadArgs {
-    /// Wheel files
+    /// Wheel files; their names may contain * and ? as wildcards
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
 
@@ -141,9 +145,35 @@ fn wheel_path(file: &str) -> Result<String, Failure> {
     Ok(format!("{WHEELS}/{file}"))
 }
 
+/// Expands the wildcards in a file's name, which shells on Windows leave to the program. No wheel's name contains one.
+fn expand(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if !name.contains(['*', '?']) {
+        return Ok(vec![path.to_owned()]);
+    }
+    let pattern = glob::parse(&name.to_lowercase());
+    let folder = path.with_file_name(".");
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files: Vec<_> = entries
+        .map(|entry| entry.file_name())
+        .filter(|name| glob::matches(&pattern, &name.to_string_lossy().to_lowercase()))
+        .map(|name| path.with_file_name(name))
+        .collect();
+    files.sort();
+    if files.is_empty() {
+        return Err(Failure::not_found(format!(
+            "no file matches {}; check the folder and the pattern",
+            path.display()
+        )));
+    }
+    Ok(files)
+}
+
 async fn upload(args: UploadArgs, out: &Out) -> Result<(), Failure> {
+    let files: Result<Vec<_>, _> = args.files.iter().map(|path| expand(path)).collect();
+    let files = files?.concat();
     let api = args.target.connect(None).await?;
-    for path in &args.files {
+    for path in &files {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
         let address = wheel_path(&file)?;
         let unreadable = |error| Failure::not_found(format!("cannot read {}: {error}", path.display()));
@@ -187,4 +217,24 @@ async fn index(args: IndexArgs, out: &Out) -> Result<(), Failure> {
         out.line(format!("Wheels must support Python {version} on {machine}."))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcards_in_a_file_name_are_expanded() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        for name in ["b.whl", "A.WHL", "notes.txt"] {
+            fs::write(path(name), "").unwrap();
+        }
+        assert_eq!(expand(&path("*.whl")).unwrap(), ["A.WHL", "b.whl"].map(path));
+        assert_eq!(expand(&path("missing.whl")).unwrap(), [path("missing.whl")]);
+        for pattern in ["*.zip", "missing/*.whl"] {
+            let failure = expand(&path(pattern)).unwrap_err();
+            assert!(failure.message.starts_with("no file matches"), "{pattern}");
+        }
+    }
 }

@@ -285,7 +285,8 @@ fn uploaded_python_wheels_survive_backup_and_restore() {
         wheel_with("dice", "", "dice/random", 1),
     )
     .unwrap();
-    bramble(&["package", "upload", &wheel_file_name("dice")]);
+    // As on Windows, no shell expands the wildcard.
+    bramble(&["package", "upload", "dice-*.whl"]);
 
     for (name, content, status, reason) in [
         (
