@@ -1,6 +1,6 @@
 //! Command failures. Each has an exit code for scripts, and a message that tells users how to fix the problem.
 
-use std::io;
+use std::{io, path::Path};
 
 use http::StatusCode;
 
@@ -64,6 +64,14 @@ impl Failure {
     /// The item does not exist.
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(Exit::NotFound, message)
+    }
+
+    /// Explains why a file that the user has named cannot be read.
+    pub(crate) fn unreadable(file: &Path, error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::NotFound => Self::not_found(format!("file {} does not exist", file.display())),
+            _ => Self::failed(format!("cannot read {}: {error}", file.display())),
+        }
     }
 
     /// Creates a failure with the given exit code.

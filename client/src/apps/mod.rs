@@ -72,7 +72,7 @@ The current data becomes an earlier copy. To undo the change, use that copy.")]
   bramble app exec shop sh
   bramble app exec --service db shop psql -U postgres < dump.sql
 
-The exit code is that of the command.")]
+The exit code is that of the command. PowerShell has no <, so use Command Prompt for that on Windows.")]
     Exec(exec::ExecArgs),
     /// Copy files between this computer and an app
     #[command(after_help = "Examples:

@@ -26,6 +26,7 @@ use crate::{
         logins::LoginFile,
     },
     failure::{Exit, Failure},
+    os::END_OF_INPUT,
     output::{human, out::Out},
     protection,
 };
@@ -268,19 +269,16 @@ async fn body(
     let mut input: Box<dyn AsyncRead + Send + Unpin> = match &args.file {
         Some(file) => {
             let opened = tokio::fs::File::open(file).await;
-            Box::new(opened.map_err(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => {
-                    Failure::not_found(format!("file {} does not exist", file.display()))
-                }
-                _ => Failure::failed(format!("cannot read {}: {error}", file.display())),
-            })?)
+            Box::new(opened.map_err(|error| Failure::unreadable(file, &error))?)
         }
         None => {
             if std::io::stdin().is_terminal() {
                 if [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS].contains(method) {
                     return Ok(full_body(Bytes::new()));
                 }
-                out.note("Reading the body from standard input. Press Ctrl-D to finish, or use --body.");
+                out.note(format!(
+                    "Reading the body from standard input. Press {END_OF_INPUT} to finish, or use --body."
+                ));
             }
             Box::new(tokio::io::stdin())
         }

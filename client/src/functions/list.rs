@@ -18,7 +18,7 @@ use crate::{
 #[command(after_help = "Examples:
   bramble functions
   bramble functions -n lab
-  bramble functions -q | xargs bramble remove")]
+  bramble remove $(bramble functions -q)")]
 pub(crate) struct FunctionsArgs {
     #[command(flatten)]
     target: Target,

@@ -279,12 +279,7 @@ impl ChangeArgs {
         let read = match &self.from_file {
             Some(file) => std::fs::File::open(file)
                 .and_then(|file| file.take(MAX_VALUE_BYTES + 1).read_to_end(&mut bytes))
-                .map_err(|error| match error.kind() {
-                    io::ErrorKind::NotFound => {
-                        Failure::not_found(format!("file {} does not exist", file.display()))
-                    }
-                    _ => Failure::failed(format!("cannot read {}: {error}", file.display())),
-                }),
+                .map_err(|error| Failure::unreadable(file, &error)),
             None => {
                 if io::stdin().is_terminal() {
                     let value = rpassword::prompt_password(format!("Value of {}: ", self.name));

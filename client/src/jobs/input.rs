@@ -1,7 +1,8 @@
-//! Streams a job's items from standard input.
+//! Streams a job's items from a file or standard input.
 
 use std::{
     io,
+    path::Path,
     sync::{Arc, OnceLock},
 };
 
@@ -9,9 +10,10 @@ use api::jobs::MAX_ITEM_BYTES;
 use bytes::Bytes;
 use clap::ValueEnum;
 use futures_util::{Stream, stream};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
 use super::progress::ItemCounter;
+use crate::failure::Failure;
 
 /// The format of the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -27,10 +29,33 @@ pub(super) enum Format {
 /// Holds the number of items once the input has ended, or the error that stopped the reading.
 pub(super) type InputResult = Arc<OnceLock<io::Result<u64>>>;
 
-/// Streams standard input as the request body. A read error ends the stream cleanly, so that earlier items still get
+/// The source of the items.
+pub(super) type Input = BufReader<Box<dyn AsyncRead + Send + Unpin>>;
+
+/// Opens `file`, or else standard input.
+pub(super) async fn open(file: Option<&Path>) -> Result<Input, Failure> {
+    const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+    let buffered = |source: Box<dyn AsyncRead + Send + Unpin>| Input::with_capacity(64 << 10, source);
+    let Some(file) = file else {
+        return Ok(buffered(Box::new(tokio::io::stdin())));
+    };
+    let unreadable = |error| Failure::unreadable(file, &error);
+    let mut input = buffered(Box::new(tokio::fs::File::open(file).await.map_err(unreadable)?));
+    // Windows PowerShell starts every UTF-8 file with this mark.
+    if input
+        .fill_buf()
+        .await
+        .map_err(unreadable)?
+        .starts_with(BYTE_ORDER_MARK)
+    {
+        input.consume(BYTE_ORDER_MARK.len());
+    }
+    Ok(input)
+}
+
+/// Streams `input` as the request body. A read error ends the stream cleanly, so that earlier items still get
 /// their results.
-pub(super) fn read(format: Format, end: InputResult) -> impl Stream<Item = Bytes> {
-    let input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
+pub(super) fn read(input: Input, format: Format, end: InputResult) -> impl Stream<Item = Bytes> {
     stream::unfold(
         (input, ItemCounter::default(), end),
         move |(mut input, mut counter, end)| async move {

@@ -2,6 +2,7 @@
 
 use std::{
     io::IsTerminal,
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -21,6 +22,7 @@ use super::{
 use crate::{
     connection::connect::{self, Named},
     failure::{Exit, Failure},
+    os::END_OF_INPUT,
     output::out::Out,
 };
 
@@ -30,15 +32,19 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 /// Arguments of `map`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  seq 100 | bramble map square
+  bramble map square --file numbers.json
   echo '[\"one\", \"two\"]' | bramble map figlet --nodes 2
-  bramble map shasum --input text --unordered <words.txt >results.jsonl
+  bramble map shasum --input text --unordered --file words.txt >results.jsonl
 
-Items are read from standard input, and each result is printed as a line of JSON. The exit code is 1
-if an item fails or the job ends early, and 3 if the connection breaks. Ctrl-C cancels the job.")]
+Each result is printed as a line of JSON. The exit code is 1 if an item fails or the job ends early,
+and 3 if the connection breaks. Ctrl-C cancels the job.")]
 pub(crate) struct MapArgs {
     #[command(flatten)]
     function: Named,
+
+    /// Read the items from this file [default: standard input]
+    #[arg(long)]
+    file: Option<PathBuf>,
 
     /// Format of the input
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Format::Json)]
@@ -63,9 +69,11 @@ struct Line {
 /// Runs a job.
 pub(crate) async fn map(args: MapArgs, out: &Out) -> Result<(), Failure> {
     let end = InputResult::default();
-    let is_interactive = std::io::stdin().is_terminal();
+    let is_interactive = args.file.is_none() && std::io::stdin().is_terminal();
     if is_interactive {
-        out.note("Reading items from standard input, one per line. Press Ctrl-D to finish.");
+        out.note(format!(
+            "Reading items from standard input, one per line. Press {END_OF_INPUT} to finish, or use --file."
+        ));
     }
     let started = Instant::now();
     let mut body = start(&args, end.clone()).await?.into_body();
@@ -107,6 +115,7 @@ pub(crate) async fn map(args: MapArgs, out: &Out) -> Result<(), Failure> {
 
 async fn start(args: &MapArgs, end: InputResult) -> Result<Response<Incoming>, Failure> {
     let name = args.function.parse()?;
+    let items = input::open(args.file.as_deref()).await?;
     let api = args.function.target.connect(None).await?;
     let order = if args.unordered { "completion" } else { "input" };
     let nodes = args.nodes.map(|nodes| format!("&nodes={nodes}"));
@@ -119,7 +128,7 @@ async fn start(args: &MapArgs, end: InputResult) -> Result<Response<Incoming>, F
     if args.input != Format::Json {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON_LINES));
     }
-    let body = StreamBody::new(input::read(args.input, end).map(|chunk| Ok(Frame::data(chunk))));
+    let body = StreamBody::new(input::read(items, args.input, end).map(|chunk| Ok(Frame::data(chunk))));
     let response = api
         .open(Method::POST, &path, headers, body.boxed_unsync())
         .await?;

@@ -11,6 +11,9 @@ use std::{
 use rustix::termios::{self, OptionalActions, Termios};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// The keys that end the input at a terminal.
+pub(crate) const END_OF_INPUT: &str = "Ctrl-D";
+
 /// Returns a file's permission bits, if the system has them.
 pub(crate) fn mode(metadata: &Metadata) -> Option<u32> {
     Some(metadata.mode() & 0o777)

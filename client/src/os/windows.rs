@@ -27,6 +27,8 @@ const ENABLE_VIRTUAL_TERMINAL_PROCESSING: u32 = 0x4;
 /// How often the terminal's size is read. Windows has no signal for changes.
 const RESIZE_INTERVAL: Duration = Duration::from_millis(250);
 
+pub(crate) const END_OF_INPUT: &str = "Ctrl-Z and then Enter on a new line";
+
 pub(crate) fn mode(_metadata: &Metadata) -> Option<u32> {
     None
 }

@@ -20,7 +20,7 @@ const HEARTBEAT: &str = "/api/v1/notifications/heartbeat";
 #[command(after_help = "Examples:
   bramble notifications                                      show the status
   bramble notifications --ntfy https://ntfy.sh/TOPIC --test
-  bramble notifications --webhook - < address.txt
+  cat address.txt | bramble notifications --webhook -
   bramble notifications --heartbeat https://hc-ping.com/UUID
 
 Notifications go to one receiver, so a new address replaces the previous one. Addresses are stored

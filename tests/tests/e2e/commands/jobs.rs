@@ -106,6 +106,15 @@ fn map_command_reads_each_input_format_and_reports_failures(demo: &Demo, operato
     check("json", b"1\noops\n", &["1"], "item 1 is not valid JSON");
     check("json", b"plain words\n", &[], "add `--input text`");
 
+    operator.write_file("items.json", "\u{feff}[\"süß\",\r\n2]\r\n");
+    let result = operator.run_with_input(&["map", "repeat", "--file", "items.json"], "\"unread\"");
+    assert_eq!(column(&result, "result"), ["süß", "2"], "{result:?}");
+    let result = operator.run("map repeat --file missing.json");
+    assert!(
+        result.code == 5 && result.err.contains("missing.json does not exist"),
+        "{result:?}"
+    );
+
     // This input is larger than the job's coordinator and the sockets can buffer.
     let large = format!("\"{}\"\n", "x".repeat(200_000)).repeat(150);
     let result = operator.run_with_input(&["map", "repeat", "--nodes=1"], large.clone());
