@@ -8,14 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    Message, NodeId, ReplicaId,
+    Devices, Message, NodeId, ReplicaId,
     access::shares::LOG_SHARE_LABEL,
     apps::HOSTS_LABEL,
     leader::{
         sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
         totals::Totals,
     },
-    nodes::{light::Light, power::PowerAction},
+    nodes::{devices::Device, light::Light, power::PowerAction},
 };
 
 use crate::{
@@ -180,6 +180,12 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
                 hosts if hosts.is_empty() => spec.labels.remove(HOSTS_LABEL),
                 hosts => spec.labels.insert(HOSTS_LABEL.to_owned(), hosts),
             };
+            // The console then warns about GPIO 2 and 3, which are also the I²C bus.
+            let has = |devices: &Devices, wanted| devices.iter().any(|device| device == wanted);
+            if has(&spec.devices(), Device::Gpio) && allowed.is_some_and(|allowed| has(allowed, Device::I2c))
+            {
+                spec.env.insert("BRAMBLE_I2C_ALLOWED".to_owned(), "1".to_owned());
+            }
             let desired = DesiredReplica {
                 version: replica.version,
                 image: function.image_of(replica.version).cloned(),

@@ -129,6 +129,19 @@ mod tests {
     }
 
     #[test]
+    fn a_function_with_pins_learns_whether_its_node_allows_i2c() {
+        for (allowed, is_told) in [("gpio,i2c", true), ("gpio", false)] {
+            let world = bramble()
+                .node_with(1, 924, |facts| facts.devices = "gpio,i2c".parse().unwrap())
+                .allowed(1, allowed)
+                .deployed(r#"pins,"annotations":{"bramble.devices":"gpio"}"#)
+                .planned();
+            let replica = desired(&world.state, pi(1)).into_values().next().unwrap();
+            assert_eq!(replica.spec.env.contains_key("BRAMBLE_I2C_ALLOWED"), is_told);
+        }
+    }
+
+    #[test]
     fn a_reflashed_node_keeps_its_device_permissions() {
         let world = bramble()
             .nodes(3)

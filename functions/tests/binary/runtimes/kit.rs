@@ -170,6 +170,7 @@ fn buses_transfer_data_and_explain_their_errors() {
     assert_eq!([result("i2c()"), result("spi()")], ["ok", "ok"]);
     for (code, advice) in [
         ("smbus.SMBus(1).read_byte(0x27)", "answers at the address 0x27"),
+        ("smbus.SMBus(1).read_byte(0x27)", "stops until the Pi restarts"),
         ("smbus.SMBus(3)", "`dtparam=i2c_arm=on`"),
         ("open('/dev/i2c-3')", "I²C under Devices"),
         ("spidev.SpiDev(0, 1)", "`dtoverlay=spi`"),

@@ -18,7 +18,7 @@ import gpiod
 from gpiozero import exc
 from gpiozero.pins.local import LocalPiFactory, LocalPiPin
 
-from _bramble import in_console
+from _bramble import Mistake, in_console, setting
 from _bramble.kit import Explained
 from _bramble.pins import HEADER, PATIENCE, PULLED_UP, NoPins, TakingTurns, users
 
@@ -98,6 +98,11 @@ class LinePin(LocalPiPin):
         super().__init__(factory, spec)
         if self._number not in HEADER:
             raise NotOnHeader("pins-not-on-header", pin=self._number)
+        # The kernel does not give a pin back to the bus. These pins stay usable, because gpiozero's tutorials use them.
+        if self._number in PULLED_UP and in_console and setting("BRAMBLE_I2C_ALLOWED"):
+            from _bramble.console import notify
+
+            notify(Mistake("pins-stop-i2c", pin=self._number))
         # Guards all fields, and wakes the PWM thread.
         self._lock = threading.Condition(threading.RLock())
         self._request: Any = None

@@ -217,3 +217,26 @@ except KeyboardInterrupt:
     console.interrupt();
     assert!(console.expect_exit(130).contains("held []"));
 }
+
+#[test]
+fn gpio_2_works_with_a_warning_if_the_pi_allows_i2c() {
+    for (allowed, warnings) in [("1", 1), ("", 0)] {
+        let code = format!(
+            "
+import os
+os.environ['BRAMBLE_I2C_ALLOWED'] = '{allowed}'
+from gpiozero import Button, Device
+from _bramble.lines import LineFactory
+Device.pin_factory = LineFactory(['header'])
+print([pin for pin in (2, 4) if Button(pin)])
+"
+        );
+        let files = [
+            ("handler.py", code.as_str()),
+            ("gpiod.py", include_str!("../kit/fake_gpiod.py")),
+        ];
+        let output = Console::with_files(functions(), &files).expect_exit(0);
+        assert!(output.contains("[2, 4]"), "{output}");
+        assert_eq!(output.matches("until it restarts").count(), warnings, "{output}");
+    }
+}
