@@ -28,6 +28,7 @@ pub const FILES: &[File] = &files![
     "usr/lib/modprobe.d/50-bramble-wifi.conf",
     "usr/lib/sysctl.d/50-bramble.conf",
     "usr/lib/systemd/journald.conf.d/50-bramble.conf",
+    "usr/lib/systemd/network/50-bramble-lan78xx.link",
     "usr/lib/systemd/network/80-bramble.network",
     "usr/lib/systemd/network/81-bramble-wifi.network",
     "usr/lib/systemd/resolved.conf.d/50-bramble.conf",
