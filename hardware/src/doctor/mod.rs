@@ -10,9 +10,15 @@ pub mod probes;
 mod tests;
 mod verdicts;
 
-use std::{fmt, net::Ipv4Addr, path::Path, time::Duration};
+use std::{fmt, fs, net::Ipv4Addr, path::Path, time::Duration};
 
-use api::{Memory, Timestamp, nodes::sensors::Sensors};
+use api::{
+    Memory, Timestamp,
+    nodes::{
+        bootloader::{self, Bootloader},
+        sensors::Sensors,
+    },
+};
 
 use crate::{Board, CardSpeed, History, Readings, System, files};
 pub use verdicts::{gateway_blocked, report};
@@ -55,6 +61,8 @@ pub struct Facts {
 pub struct Machine {
     /// The board.
     pub board: Board,
+    /// The bootloader, on boards that store their own.
+    pub bootloader: Option<Bootloader>,
     /// The operating system.
     pub system: System,
     /// The kernel's release.
@@ -91,8 +99,13 @@ impl Machine {
             Some("03") => Some("b"),
             _ => None,
         };
+        let read = |path| fs::read(root.join(path)).unwrap_or_default();
         Self {
             board: crate::board::read(root),
+            bootloader: Bootloader::parse(
+                &read(bootloader::COMPATIBLE_FILE),
+                &read(bootloader::TIMESTAMP_FILE),
+            ),
             system: System::read(root),
             kernel: files::text(&root.join("proc/sys/kernel/osrelease"))
                 .unwrap_or_else(|| rustix::system::uname().release().to_string_lossy().into_owned()),

@@ -115,6 +115,20 @@ fn not_passed(facts: &Facts) -> Vec<(Part, Verdict)> {
 }
 
 #[test]
+fn old_bootloader_is_a_warning() {
+    // These bytes are the timestamps of 24 June 2024 and 5 January 2026.
+    for (timestamp, expected) in [("fy00", vec![(Board, Warning)]), ("i[00", vec![])] {
+        let bootloader = [
+            ("proc/device-tree/compatible", "brcm,bcm2712\0"),
+            ("proc/device-tree/chosen/bootloader/build-timestamp", timestamp),
+        ];
+        let mut facts = healthy();
+        facts.machine = machine(&[PI, &bootloader].concat(), &Sensors::default());
+        assert_eq!(not_passed(&facts), expected);
+    }
+}
+
+#[test]
 fn healthy_pi_passes_the_self_test() {
     assert_eq!(not_passed(&healthy()), []);
     let text = report(&healthy()).to_string();

@@ -1,6 +1,6 @@
 //! Describes the board, power supply, card and watchdog.
 
-use api::{Message, message};
+use api::{Message, message, nodes::bootloader::Bootloader};
 
 use super::Findings;
 use crate::{
@@ -41,6 +41,9 @@ pub(super) fn board(facts: &Facts, findings: &mut Findings) {
     ));
     if !machine.is_pi() {
         findings.note(message!("doctor.not-a-pi", "This machine is not a Raspberry Pi."));
+    }
+    if let Some((problem, fix)) = machine.bootloader.as_ref().and_then(Bootloader::warning) {
+        findings.warn(problem, fix);
     }
     findings.note(match machine.readings.temperature_c {
         Some(celsius) => message!(
