@@ -17,7 +17,7 @@ pub(super) fn is_reversed(root: &Path, name: &str) -> bool {
         return false;
     }
     let (line, is_active_low) = match board::read(root).short.as_str() {
-        // Both Raspberry Pi's and Bramble's device trees declare the LED active low, but it is active high
+        // Raspberry Pi's device tree, and Bramble's before 0.10, declare the LED active low, but it is active high
         // (raspberrypi/linux#6783).
         "pi-5" | "pi-500" => (9, false),
         // The GPIO line, STATUS_LED_N, is active low. A device tree made for the Pi 3 B+ wrongly declares it active
@@ -25,7 +25,7 @@ pub(super) fn is_reversed(root: &Path, name: &str) -> bool {
         "pi-zero-2w" => (29, true),
         _ => return false,
     };
-    // If the device tree cannot be read, assume active low, which is what current trees declare for both boards.
+    // If the device tree cannot be read, assume active low, which is what Raspberry Pi's trees declare for both boards.
     let declared = declared(root, name).unwrap_or(Wiring {
         line,
         is_active_low: true,
