@@ -39,12 +39,13 @@ pub(super) fn config(arch: Arch, kernels: &[Kernel]) -> String {
 /// Returns the command line for booting `kernel` from system slot `a`. `systemd.ssh_auto=no` stops systemd from adding
 /// its own SSH listeners, so only the card's settings can enable SSH.
 pub(super) fn command_line(arch: Arch, kernel: Kernel, version: &str) -> String {
-    let console = match kernel {
-        Kernel::Main => arch.console(),
-        Kernel::Pi5 => "ttyAMA10",
+    let (console, more) = match kernel {
+        Kernel::Main => (arch.console(), ""),
+        // An NVMe drive's buffer could take all the contiguous memory that the screen needs (raspberrypi/linux#6844).
+        Kernel::Pi5 => ("ttyAMA10", " nvme.max_host_mem_size_mb=0"),
     };
     format!(
         "console={console},115200 console=tty1 root=PARTUUID={LABEL_ID:08x}-02 ro bramble.system={version} \
-         fsck.repair=yes net.ifnames=0 cgroup_enable=memory systemd.ssh_auto=no panic=10 quiet loglevel=4\n"
+         fsck.repair=yes net.ifnames=0 cgroup_enable=memory systemd.ssh_auto=no panic=10 quiet loglevel=4{more}\n"
     )
 }
