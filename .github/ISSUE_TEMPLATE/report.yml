@@ -21,8 +21,8 @@ body:
       label: Self-test report
       description: >-
         In the portal, select **Check this Pi** under a Pi's **Details**, or run `bramble doctor --output report.txt`.
-        The report names your Pis, but contains no secrets. If you cannot get one, describe the lights and the screen.
-        If no Pi is involved, write "none".
+        The report names your Pis, but contains no secrets. If the Pi did not start, paste `bramble-report.txt` from its
+        card, and describe the lights and the screen. If no Pi is involved, write "none".
       render: text
     validations:
       required: true

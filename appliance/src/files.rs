@@ -25,6 +25,7 @@ pub const FILES: &[File] = &files![
     "usr/lib/bramble/lend-stick",
     "usr/lib/bramble/repair-docker",
     "usr/lib/bramble/set-clock",
+    "usr/lib/bramble/stage-light",
     "usr/lib/modprobe.d/50-bramble-wifi.conf",
     "usr/lib/sysctl.d/50-bramble.conf",
     "usr/lib/systemd/journald.conf.d/50-bramble.conf",

@@ -5,9 +5,11 @@
 //! - `grow`: extends the last partition and its file system to fill the card.
 //! - `watch`: keeps this Pi's status up to date on the screen and in a status file.
 //! - `wifi-address INTERFACE`: gives a Wi-Fi chip a MAC address that is derived from the serial number.
-//! - `note`: copies the status file to the card, as `bramble-status.txt`.
+//! - `note`: copies the status file to the card, as `bramble-status.txt`, and adds a report after a failure.
+//! - `emergency`: shows and records why the system could not start.
 //! - `system-boot`, `system-trial` and `system-request`: install system updates, and roll them back.
 
+mod note;
 mod settings;
 mod system;
 mod watch;
@@ -21,9 +23,11 @@ use std::{
     process::{Command, ExitCode},
 };
 
+use api::nodes::bootloader::{self, Bootloader};
 use appliance::{
     apply::{self, Applied, CardInput},
     grow,
+    status::Stage,
 };
 use durable::replace;
 
@@ -42,7 +46,8 @@ fn main() -> ExitCode {
         Some("grow") => grow_data_partition(),
         Some("watch") => watch::watch(),
         Some("wifi-address") => set_wifi_address(&std::env::args().nth(2).unwrap_or_default()),
-        Some("note") => copy_status_to_card(),
+        Some("note") => note::copy_status(),
+        Some("emergency") => note::record_emergency(),
         Some("system-boot") => system::boot(),
         Some("system-trial") => system::watch_trial(),
         Some("system-request") => system::serve(),
@@ -123,10 +128,8 @@ fn serial() -> String {
 fn applied() -> Applied {
     let card = Path::new(CARD);
     let mut applied = apply::apply(&found(card));
-    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
-    let mounted = device(card).is_some() && device(card) != card.parent().and_then(device);
     let listed = fs::read_dir(card).and_then(|mut files| files.try_for_each(|file| file.map(drop)));
-    if !mounted || listed.is_err() {
+    if !is_mount_point(card) || listed.is_err() {
         applied.complaints.insert(
             0,
             "the first partition cannot be read, so its settings are ignored: check the card on a computer, \
@@ -144,6 +147,37 @@ fn apply_card() -> io::Result<()> {
     }
     let key = system::provide_key(Path::new(CARD), Path::new("/"));
     settings::write(Path::new("/"), &applied).and(key)
+}
+
+/// Returns the board's name.
+fn board() -> String {
+    fs::read_to_string("/proc/device-tree/model")
+        .map_or_else(|_| "a Pi".to_owned(), |text| text.trim_matches('\0').to_owned())
+}
+
+fn bootloader() -> Option<Bootloader> {
+    let read = |path| fs::read(Path::new("/").join(path)).unwrap_or_default();
+    Bootloader::parse(
+        &read(bootloader::COMPATIBLE_FILE),
+        &read(bootloader::TIMESTAMP_FILE),
+    )
+}
+
+fn is_mount_point(path: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
+    device(path).is_some() && device(path) != path.parent().and_then(device)
+}
+
+/// Makes the on-board LED flash the number of `stage`, or hands it to the node if that has started.
+fn show_on_light(stage: Stage) {
+    let flashes = if stage == Stage::Running {
+        0
+    } else {
+        stage.number()
+    };
+    if let Err(error) = run("/bin/sh", &["/usr/lib/bramble/stage-light", &flashes.to_string()]) {
+        eprintln!("cannot set the LED: {error}");
+    }
 }
 
 fn set_wifi_address(interface: &str) -> io::Result<()> {
@@ -215,37 +249,6 @@ fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     }
 }
 
-fn copy_status_to_card() -> io::Result<()> {
-    let text = fs::read_to_string(NOTE)?;
-    let file = Path::new(CARD).join("bramble-status.txt");
-    // Skip an unchanged file to reduce wear on the card.
-    if fs::read_to_string(&file).is_ok_and(|old| old == text) {
-        return Ok(());
-    }
-    let _lock = update::system::lock_boot_partition(Path::new(CARD))?;
-    with_writable_card(
-        || write_atomically(&file, &text),
-        // Use the current mount options, because `nofail` in fstab would hide a failure.
-        |options| run("mount", &["--options-source", "mtab", "-o", options, CARD]),
-    )
-}
-
-/// Runs `write`. If the card is read-only, remounts it as writable just for the duration of the write. If the card
-/// stayed writable, every power cut would leave it marked as dirty, and computers would offer to repair it.
-fn with_writable_card(
-    write: impl Fn() -> io::Result<()>,
-    mount: impl Fn(&str) -> io::Result<()>,
-) -> io::Result<()> {
-    match write() {
-        Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
-            mount("remount,rw")?;
-            let written = write();
-            mount("remount,ro").and(written)
-        }
-        written => written,
-    }
-}
-
 /// Replaces a file atomically, creating its directory if necessary.
 fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     make_parent(path)?;
@@ -254,8 +257,6 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
-
     use super::*;
 
     #[test]
@@ -267,33 +268,5 @@ mod tests {
         let found = found(card.path());
         assert_eq!(found.files.keys().collect::<Vec<_>>(), ["custom.toml"]);
         assert_eq!(found.unreadable.keys().collect::<Vec<_>>(), ["bramble.toml"]);
-    }
-
-    /// Simulates a write to a card with the given mount mode. Returns the sequence of mount options and whether the
-    /// write succeeded.
-    fn simulate_write(mounted: &str, fails: bool) -> (Vec<String>, bool) {
-        let mounts = RefCell::new(vec![mounted.to_owned()]);
-        let write = || match (mounts.borrow().last().unwrap().ends_with("ro"), fails) {
-            (true, _) => Err(io::ErrorKind::ReadOnlyFilesystem.into()),
-            (false, true) => Err(io::ErrorKind::StorageFull.into()),
-            (false, false) => Ok(()),
-        };
-        let mount = |options: &str| {
-            mounts.borrow_mut().push(options.to_owned());
-            Ok(())
-        };
-        let written = with_writable_card(write, mount).is_ok();
-        (mounts.into_inner(), written)
-    }
-
-    #[test]
-    fn the_card_is_remounted_read_only_even_if_the_write_fails() {
-        for fails in [false, true] {
-            let (mounts, written) = simulate_write("ro", fails);
-            assert_eq!(mounts, ["ro", "remount,rw", "remount,ro"]);
-            assert_eq!(written, !fails);
-        }
-        // Raspberry Pi OS mounts the card as writable, so no remount is needed.
-        assert_eq!(simulate_write("rw", false), (vec!["rw".to_owned()], true));
     }
 }

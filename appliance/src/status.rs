@@ -1,15 +1,24 @@
 //! Builds the status text for a Pi's screen and card. Does no I/O.
 //!
+//! - [`card`]: the files on the card, and when they are written.
 //! - [`fixed`]: reports whether a fixed address is in use.
 //! - [`join`]: explains why a Wi-Fi network was not joined.
+//! - [`progress`]: decides which [`Stage`] a boot has reached, and whether it has failed.
+//! - [`report`]: selects the lines of the journal that may be published.
 
+pub mod card;
 pub mod fixed;
 pub mod join;
+pub mod progress;
+pub mod report;
+mod stage;
 
 use std::{fmt::Write as _, net::IpAddr};
 
-use api::nodes::sensors::ACCESS_POINT_LIMIT;
+use api::nodes::{bootloader::Bootloader, sensors::ACCESS_POINT_LIMIT};
 use qrcode::{QrCode, render::unicode};
+
+pub use stage::{Failure, Stage};
 
 /// Candidate address ranges for containers. At least one is free on any network.
 const BLOCKS: [[u8; 2]; 3] = [[10, 77], [172, 29], [192, 168]];
@@ -61,6 +70,12 @@ pub struct Address {
 pub struct Status {
     /// The board's name.
     pub board: String,
+    /// The bootloader, on boards that store their own.
+    pub bootloader: Option<Bootloader>,
+    /// How far the boot has got.
+    pub stage: Stage,
+    /// The reason why there is no portal, once waiting is unlikely to help.
+    pub failure: Option<Failure>,
     /// Host name.
     pub hostname: String,
     /// The portal's host name, without the `.local` suffix.
@@ -69,6 +84,8 @@ pub struct Status {
     pub name_notes: Vec<String>,
     /// This Pi's addresses, in order of preference.
     pub addresses: Vec<Address>,
+    /// Whether this Pi has an Ethernet interface, with or without a cable.
+    pub has_ethernet: bool,
     /// The Wi-Fi settings and state.
     pub wifi: Wifi,
     /// The problem with this Pi's fixed address, if any.
@@ -95,33 +112,53 @@ impl Status {
         self
     }
 
+    /// Returns whether the boot has an outcome, rather than being on its way to one.
+    pub fn is_final(&self) -> bool {
+        self.failure.is_some() || self.portal_state != Portal::Starting
+    }
+
+    /// Returns the text of the status file.
+    pub fn card_text(&self) -> String {
+        card::with_notes(&self.text(), self.stage, self.failure, self.is_final())
+    }
+
+    fn summary(&self) -> &'static str {
+        match (self.failure, self.addresses.first(), self.portal_state) {
+            (Some(Failure::MissingDriver), ..) => "No network.",
+            (Some(Failure::Crashing | Failure::Silent), ..) | (Some(_), Some(_), Portal::Starting) => {
+                "The portal is not available."
+            }
+            (_, None, _) if self.wifi.networks.is_empty() => {
+                "No network: plug in a cable, or add Wi-Fi to bramble.toml on the card."
+            }
+            (_, None, _) => "No network: plug in a cable, or check the Wi-Fi.",
+            (_, _, Portal::Starting) => "The node is starting. This takes a few minutes on a new card.",
+            (_, _, Portal::Ready) => "The portal is ready. Open one of these addresses in a browser:",
+            (_, _, Portal::Unresponsive) => {
+                "The portal is not responding. It will be back when most Pis are on and online."
+            }
+        }
+    }
+
     /// Returns the status text, in lines of at most 80 characters unless an address is too long.
-    pub fn text(&self) -> String {
-        let mut text = format!("Bramble on {} ({})\n\n", self.board, self.hostname);
-        text += &match (self.addresses.first(), self.portal_state) {
-            (None, _) if self.wifi.networks.is_empty() => {
-                "No network: plug in a cable, or add Wi-Fi to bramble.toml on the card.\n".to_owned()
-            }
-            (None, _) => "No network: plug in a cable, or check the Wi-Fi.\n".to_owned(),
-            (Some(_), Portal::Starting) => {
-                "The node is starting. This takes a few minutes on a new card.\n".to_owned()
-            }
-            (Some(_), Portal::Ready) => {
-                "The portal is ready. Open one of these addresses in a browser:\n".to_owned()
-            }
-            (Some(_), Portal::Unresponsive) => {
-                "The portal is not responding. It will be back when most Pis are on and online.\n".to_owned()
-            }
-        };
+    fn text(&self) -> String {
+        let (stage, summary) = (self.stage.line(), self.summary());
+        let mut text = format!(
+            "Bramble on {} ({})\n{stage}\n\n{summary}\n",
+            self.board, self.hostname
+        );
         if !self.addresses.is_empty() {
             _ = writeln!(text, "  http://{}.local/", self.portal);
         }
         for address in &self.addresses {
             _ = writeln!(text, "  {}", url(address.ip));
         }
+        text.extend(self.failure.map(|failure| failure.advice().text()));
         // Show Wi-Fi problems even while an Ethernet cable is connected, because the cable may be temporary.
         let problems = self.name_notes.iter().cloned().chain(self.wifi_notes());
-        for note in problems.chain(self.fixed.as_ref().map(ToString::to_string)) {
+        let problems = problems.chain(self.fixed.as_ref().map(ToString::to_string));
+        let bootloader = self.bootloader.as_ref().and_then(Bootloader::warning);
+        for note in problems.chain(bootloader.map(|(problem, fix)| format!("{problem} {fix}"))) {
             _ = writeln!(text, "\n{}", wrap(&note));
         }
         if let Some(address) = self
@@ -182,7 +219,8 @@ impl Status {
         }
         // Clear the previous screen, and escape backslashes because agetty interprets them.
         text = format!("{CLEAR}{}", text.replace('\\', "\\\\"));
-        if let Some(address) = self.addresses.first()
+        // The code would push a failure's advice off a small screen.
+        if let (Some(address), None) = (self.addresses.first(), self.failure)
             && let Ok(code) = QrCode::new(url(address.ip))
         {
             // Invert the colours, because the screen has a dark background.
@@ -244,10 +282,14 @@ mod tests {
     fn status() -> Status {
         Status {
             board: "Raspberry Pi 3 Model B".to_owned(),
+            bootloader: None,
+            stage: Stage::Running,
+            failure: None,
             hostname: "pi-7f2a".to_owned(),
             portal: "class-4b".to_owned(),
             name_notes: Vec::new(),
             addresses: vec![cable([192, 168, 1, 20], 24)],
+            has_ethernet: true,
             wifi: Wifi::default(),
             fixed: None,
             containers: [10, 203],
@@ -261,7 +303,7 @@ mod tests {
     fn status_text_shows_portal_addresses_and_card_problems() {
         assert_eq!(
             status().text(),
-            "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
+            "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\nStage 6 of 6: the node has started.\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
         );
     }
 
@@ -273,6 +315,13 @@ mod tests {
         assert!(text.contains("  http://class-4b-2.local/\n"), "{text}");
         assert!(text.contains("\nThe name class-4b.local was in use.\n"), "{text}");
         assert_eq!(status().with_name(""), status());
+    }
+
+    #[test]
+    fn old_bootloader_is_reported() {
+        let mut status = status();
+        status.bootloader = Bootloader::parse(b"brcm,bcm2712\0", &1_700_000_000_u32.to_be_bytes());
+        assert!(status.text().contains("bootloader is older than 2025-02-11"));
     }
 
     #[test]
@@ -402,7 +451,7 @@ mod tests {
         let screen = status().screen();
         assert!(screen.contains('█'));
         assert!(screen.contains("the code k7q2-m9fd."));
-        assert!(!status().text().contains("k7q2"), "not on the card");
+        assert!(!status().card_text().contains("k7q2"), "not on the card");
         assert!(screen.lines().count() <= 30, "{}", screen.lines().count());
     }
 }

@@ -1,4 +1,4 @@
-//! The `watch` command of `bramble-firstboot`: keeps the status text up to date on the screen and in a status file.
+//! The `watch` command of `bramble-firstboot`: keeps the status up to date on the screen, the LED and the card.
 
 mod network;
 mod supplicant;
@@ -13,82 +13,88 @@ use std::{
 
 use appliance::{
     apply::{Applied, HOSTS},
-    status::{Address, Portal, Status},
+    status::{
+        Address, Status, card,
+        progress::{Progress, Response},
+    },
 };
 use if_addrs::IfAddr;
 
-use crate::{NOTE, applied, make_parent, run, write_atomically};
+use crate::{CARD, NOTE, applied, board, bootloader, make_parent, run, show_on_light, write_atomically};
 
 /// The file with the node's message for the screen. The node's systemd unit uses the same path.
 const SIGN_FILE: &str = "/run/bramble/sign";
 /// The file in which the node reports the bramble's current name.
 const NAME_FILE: &str = "/run/bramble/sign.name";
+/// The file that the node's systemd unit touches after each failure.
+const CRASH_FILE: &str = "/run/bramble/crashed";
 /// The interval between checks of the addresses and the node. It is short, because someone may be waiting at the
 /// screen.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a state must last before it is written to the card. This skips transient states, such as a change of
-/// leader.
-const WRITE_DELAY: Duration = Duration::from_secs(30);
 
 pub(crate) fn watch() -> io::Result<()> {
-    let applied = applied();
-    let mut shown = None;
-    let mut changed_at = Instant::now();
-    let mut written = None;
-    let mut has_responded = false;
+    let (applied, started) = (applied(), Instant::now());
+    let recorded = fs::read(Path::new(CARD).join(card::STATUS.name)).unwrap_or_default();
+    let mut recorded = String::from_utf8_lossy(&recorded).into_owned();
+    let mut shown = Status::default();
+    let mut changed_at = started;
+    let mut last_crash = None;
+    let mut progress = Progress::default();
     let mut network = network::Observer::new();
     loop {
-        let addresses = addresses();
-        let (wifi, fixed) = network.check(&applied, &addresses);
-        let is_responding = portal_responds();
-        has_responded |= is_responding;
-        let status = Status {
-            board: fs::read_to_string("/proc/device-tree/model")
-                .map_or_else(|_| "a Pi".to_owned(), |text| text.trim_matches('\0').to_owned()),
-            hostname: fs::read_to_string("/proc/sys/kernel/hostname")
-                .unwrap_or_default()
-                .trim()
-                .to_owned(),
-            portal: applied.portal.clone(),
-            name_notes: Vec::new(),
-            addresses,
-            wifi,
-            fixed,
-            containers: applied.containers,
-            portal_state: match (is_responding, has_responded) {
-                (true, _) => Portal::Ready,
-                (false, true) => Portal::Unresponsive,
-                (false, false) => Portal::Starting,
-            },
-            screen_message: fs::read_to_string(SIGN_FILE)
-                .unwrap_or_default()
-                .trim()
-                .to_owned(),
-            card_problems: applied
-                .complaints
-                .iter()
-                .cloned()
-                .chain(missing_interfaces(&applied))
-                .collect(),
-        };
-        let status = status.with_name(&fs::read_to_string(NAME_FILE).unwrap_or_default());
+        let crash = fs::metadata(CRASH_FILE).and_then(|file| file.modified()).ok();
+        if std::mem::replace(&mut last_crash, crash) != crash {
+            progress.crashed();
+        }
+        let mut status = observe(&applied, &mut network);
+        progress.update(&mut status, check_health(), started.elapsed());
         update_hosts(&applied.hosts(&status.portal));
-        let text = status.text();
-        if shown.as_ref().map(Status::text).as_ref() != Some(&text) {
+        let text = status.card_text();
+        if shown.card_text() != text {
             changed_at = Instant::now();
         }
-        if shown.as_ref() != Some(&status) {
-            show_on_screen(&status);
-            shown = Some(status);
+        if shown.stage != status.stage {
+            show_on_light(status.stage);
         }
-        if written.as_ref() != Some(&text) && (written.is_none() || changed_at.elapsed() >= WRITE_DELAY) {
+        if shown != status {
+            show_on_screen(&status);
+            shown = status;
+        }
+        if card::should_write(&recorded, &text, shown.is_final(), changed_at.elapsed()) {
             if let Err(error) = write_atomically(Path::new(NOTE), &text) {
                 eprintln!("cannot write {NOTE}: {error}");
             }
-            written = Some(text);
+            recorded = String::from_utf8_lossy(&card::STATUS.fill(&text)).into_owned();
         }
         network.wait(POLL_INTERVAL);
     }
+}
+
+/// Returns the status, except for the parts that [`Progress`] decides.
+fn observe(applied: &Applied, network: &mut network::Observer) -> Status {
+    let read = |path| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
+    let addresses = addresses();
+    let (wifi, fixed) = network.check(applied, &addresses);
+    let mut interfaces = fs::read_dir("/sys/class/net").into_iter().flatten().flatten();
+    let complaints = applied.complaints.iter().cloned();
+    let status = Status {
+        board: board(),
+        bootloader: bootloader(),
+        hostname: read("/proc/sys/kernel/hostname"),
+        portal: applied.portal.clone(),
+        addresses,
+        has_ethernet: interfaces.any(|entry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            is_physical(&name) && !name.starts_with("wlan")
+        }),
+        wifi,
+        fixed,
+        containers: applied.containers,
+        screen_message: read(SIGN_FILE),
+        card_problems: complaints.chain(missing_interfaces(applied)).collect(),
+        ..Status::default()
+    };
+    status.with_name(&read(NAME_FILE))
 }
 
 /// Reports an `interfaces` setting that leaves the node without a network.
@@ -156,7 +162,7 @@ fn is_physical(name: &str) -> bool {
     Path::new("/sys/class/net").join(name).join("device").exists()
 }
 
-fn portal_responds() -> bool {
+fn check_health() -> Response {
     let probe = || -> io::Result<bool> {
         let timeout = Duration::from_secs(2);
         let mut stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], 8080)), timeout)?;
@@ -166,5 +172,9 @@ fn portal_responds() -> bool {
         stream.read_exact(&mut head)?;
         Ok(head.starts_with(b"HTTP/1.1 200"))
     };
-    probe().unwrap_or(false)
+    match probe() {
+        Ok(true) => Response::Healthy,
+        Ok(false) => Response::Unavailable,
+        Err(_) => Response::None,
+    }
 }

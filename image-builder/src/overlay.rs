@@ -1,5 +1,10 @@
 //! Lists the files that Bramble adds to the Debian system. Does no I/O.
 
+use appliance::status::{
+    Stage,
+    card::{self, NO_REPORT, REPORT, STATUS},
+};
+
 use crate::{arch::Arch, tree::Tree};
 
 /// The programs of `make dist` that go onto a card.
@@ -99,6 +104,12 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     tree.file("var/.updated", 0o644, "");
     tree.dir("boot/firmware", 0o755);
     tree.file("boot/firmware/bramble.toml", 0o644, settings());
+    for (file, text) in [
+        (STATUS, card::early(Stage::Flashed, None).as_str()),
+        (REPORT, NO_REPORT),
+    ] {
+        tree.file(format!("boot/firmware/{}", file.name), 0o644, file.fill(text));
+    }
     tree
 }
 

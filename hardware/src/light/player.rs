@@ -227,7 +227,7 @@ impl OpenLamp {
             }
         }
         let lamp = self.lamp.as_mut()?;
-        if self.shown == Some(*frame) {
+        if self.shown == Some(*frame) && lamp.keeps_frame() {
             return None;
         }
         match lamp.show(frame) {

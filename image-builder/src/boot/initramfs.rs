@@ -1,10 +1,14 @@
-//! Builds the initramfs from BusyBox, one script, and the drivers that a board needs to mount its system partition.
+//! Builds the initramfs from BusyBox, a script with its status texts, and the drivers that a board needs to mount its system.
 //! This initramfs needs no emulation to build and no udev to run, so it builds and boots faster than one from Debian's
 //! initramfs-tools.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
+use appliance::status::{
+    Failure, Stage,
+    card::{self, REPORT, STATUS},
+};
 
 use crate::{arch::Kernel, tools};
 
@@ -15,6 +19,8 @@ const DRIVERS: &[&str] = &[
     // The SD card, and the regulators that power it.
     "fixed gpio_regulator mmc_block",
     "xhci_pci usb_storage uas sd_mod nvme",
+    // The status file on the boot partition, and the LED. A default trigger is only applied if its driver is loaded.
+    "vfat nls_cp437 nls_ascii ledtrig_heartbeat ledtrig_default_on ledtrig_pattern leds_gpio",
     // Virtual disks in emulators.
     "virtio_mmio virtio_blk",
 ];
@@ -33,11 +39,25 @@ pub(super) fn write(kernel: Kernel, busybox: &Path, modules: &Path, out: &Path) 
     let read = |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
     let list = |name| read(&modules.join(name)).map(|list| String::from_utf8_lossy(&list).into_owned());
     let mut archive = Archive::default();
-    for folder in ["bin", "dev", "modules", "proc", "root", "run", "sys"] {
+    for folder in [
+        "bin", "card", "dev", "modules", "proc", "root", "run", "status", "sys",
+    ] {
         archive.add(folder, 0o040_755, &[]);
     }
     archive.add("init", 0o100_755, include_bytes!("init.sh"));
     archive.add("bin/busybox", 0o100_755, &read(busybox)?);
+    let light = include_bytes!("../../../appliance/files/usr/lib/bramble/stage-light");
+    archive.add("stage-light", 0o100_644, light);
+    for (name, stage, failure) in [
+        ("2", Stage::Linux, None),
+        ("3", Stage::System, None),
+        ("missing", Stage::Linux, Some(Failure::MissingSystem)),
+        ("damaged", Stage::Linux, Some(Failure::DamagedSystem)),
+    ] {
+        let text = STATUS.fill(&card::early(stage, failure));
+        archive.add(&format!("status/{name}"), 0o100_644, &text);
+    }
+    archive.add("status/report", 0o100_644, &REPORT.fill(""));
 
     // Always include the older boards' drivers, so that the Pi 5's kernel can be tested on an emulated Pi 3.
     let mut groups = [DRIVERS, &[OLDER_BOARDS]].concat();

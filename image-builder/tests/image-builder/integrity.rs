@@ -74,7 +74,7 @@ fn boot_partition_passes_fsck_before_and_after_customising() {
         .output()
         .unwrap();
     let listing = String::from_utf8(listing.stdout).unwrap();
-    assert_eq!(listing.matches("2025-12-01").count(), 6, "{listing}");
+    assert_eq!(listing.matches("2025-12-01").count(), 8, "{listing}");
     let mut summary = [0; 4];
     File::open(&class)
         .unwrap()

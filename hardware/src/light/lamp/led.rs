@@ -25,6 +25,10 @@ pub struct Led {
     /// The file that stores the LED's original kernel trigger, so that the trigger can be restored even after a crash.
     trigger_backup: PathBuf,
     original_trigger: String,
+    /// The file that exists while the LED flashes the boot's stage. See `stage-light` in `appliance/files`.
+    stage_file: PathBuf,
+    /// Whether the LED has been taken over from the kernel.
+    is_ours: bool,
 }
 
 impl Led {
@@ -55,21 +59,20 @@ impl Led {
             .unwrap_or("none");
         // Prefer the saved trigger. After a crash, the current trigger is the one that Bramble set, not the original.
         let original_trigger = files::text(&trigger_backup).unwrap_or_else(|| current_trigger.to_owned());
-        let led = Self {
+        let mut led = Self {
             name: name.to_owned(),
             max_brightness: files::number(&directory.join("max_brightness")).unwrap_or(1),
             directory,
             inverted: inverted || polarity::is_reversed(root, name),
+            stage_file: root.join("run/bramble").join(format!("stage-{name}")),
+            is_ours: false,
             trigger_backup,
             original_trigger,
         };
         // Ignore errors, because the light works without the backup.
         let _ = fs::create_dir_all(root.join("run/bramble"))
             .and_then(|()| fs::write(&led.trigger_backup, &led.original_trigger));
-        if led.directory.join("trigger").exists() {
-            led.write("trigger", "none")?;
-        }
-        led.write_level(0)?;
+        led.show(&Frame::DARK)?;
         Ok(led)
     }
 
@@ -95,13 +98,28 @@ impl Led {
 
 impl Lamp for Led {
     fn show(&mut self, frame: &Frame) -> Result<(), LightError> {
+        if self.stage_file.exists() {
+            self.is_ours = false;
+            return Ok(());
+        }
+        if !self.is_ours && self.directory.join("trigger").exists() {
+            self.write("trigger", "none")?;
+        }
+        self.is_ours = true;
         self.write_level(frame.level)
+    }
+
+    fn keeps_frame(&self) -> bool {
+        self.is_ours && !self.stage_file.exists()
     }
 }
 
 /// Turns the LED off and restores its original trigger.
 impl Drop for Led {
     fn drop(&mut self) {
+        if self.stage_file.exists() {
+            return;
+        }
         let restored = self.write_level(0).and_then(|()| {
             if self.directory.join("trigger").exists() {
                 self.write("trigger", &self.original_trigger)
@@ -180,6 +198,24 @@ mod tests {
         let root = leds(&["ACT"], "1");
         let _led = Led::onboard(root.path(), false).unwrap();
         assert!(attribute(&root, "ACT", "trigger").starts_with("none"));
+    }
+
+    #[test]
+    fn led_is_left_alone_while_it_flashes_the_boot_stage() {
+        let root = leds(&["ACT"], "1");
+        let stage_file = root.path().join("run/bramble/stage-ACT");
+        fs::create_dir_all(root.path().join("run/bramble")).unwrap();
+        fs::write(&stage_file, "4").unwrap();
+        let state = || ["trigger", "brightness"].map(|file| attribute(&root, "ACT", file));
+        fs::write(root.path().join("sys/class/leds/ACT/trigger"), "[pattern]").unwrap();
+        drop(Led::onboard(root.path(), false).unwrap());
+        let mut led = Led::onboard(root.path(), false).unwrap();
+        show(&mut led, 0);
+        assert_eq!(state(), ["[pattern]", "1"]);
+        fs::remove_file(stage_file).unwrap();
+        assert!(!led.keeps_frame());
+        show(&mut led, 0);
+        assert!(state()[0].starts_with("none") && state()[1] == "0" && led.keeps_frame());
     }
 
     #[test]

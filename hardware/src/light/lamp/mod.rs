@@ -32,6 +32,11 @@ pub trait Lamp: Send {
     ///
     /// If the device cannot be written to.
     fn show(&mut self, frame: &Frame) -> Result<(), LightError>;
+
+    /// Returns whether the lamp still shows the last frame. It does not while something else is using it.
+    fn keeps_frame(&self) -> bool {
+        true
+    }
 }
 
 /// An error from a status light. It does not affect the node's health.
