@@ -79,6 +79,7 @@ pub fn assemble(
         .args([
             "--xattrs",
             "--xattrs-include=*",
+            "--anchored",
             "--exclude=./dev/*",
             "--exclude=dev/*",
         ])

@@ -30,9 +30,11 @@ exceptions='/(bcm|broadcom/(genet|brcm80211)|cadence|gspca|raspberrypi|uvc|v3d|v
 depmod --basedir "$root/usr" "$version"
 mkdir -p "$out/usr/lib/modules/$version" "$boot"
 cd "$modules"
-awk -F : -v unused="$unused" -v exceptions="$exceptions" '$1 !~ unused || $1 ~ exceptions { print $1 $2 }' modules.dep |
-  tr ' ' '\n' | sort -u | xargs cp --parents --target-directory "$out/usr/lib/modules/$version" \
-  modules.builtin modules.builtin.modinfo modules.order
+# modprobe also lists soft dependencies. Without the HDMI codec, for example, vc4 takes over the screen and then leaves it black.
+awk -F : -v unused="$unused" -v exceptions="$exceptions" '$1 !~ unused || $1 ~ exceptions { print $1 }' modules.dep |
+  sed 's|.*/||; s|\.ko.*||' | xargs modprobe --dirname "$root/usr" --set-version "$version" --config /dev/null --show-depends --all |
+  awk -v folder="$modules/" '$1 == "insmod" { print substr($2, length(folder) + 1) }' | sort -u |
+  xargs cp --parents --target-directory "$out/usr/lib/modules/$version" modules.builtin modules.builtin.modinfo modules.order
 depmod --basedir "$out/usr" "$version"
 
 # Newer packages keep the kernel beside its modules.
