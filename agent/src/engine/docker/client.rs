@@ -100,13 +100,32 @@ pub(super) fn docker_message(error: &Error) -> Option<&str> {
     }
 }
 
+const WRONG_PLATFORM: &[&str] = &[
+    "no matching manifest",
+    "does not match the specified platform",
+    "no match for platform",
+];
+const RATE_LIMITED: &[&str] = &["toomanyrequests", "too many requests", "rate limit"];
+const NO_SPACE: &[&str] = &["no space left"];
+
+/// Returns whether Docker's error contains any of these lower-case phrases.
+fn mentions(error: &Error, phrases: &[&str]) -> bool {
+    let lower = docker_message(error).unwrap_or_default().to_lowercase();
+    phrases.iter().any(|phrase| lower.contains(phrase))
+}
+
 /// Explains a failed pull of `reference` if its registry works, but a host that the registry relies on does not. `image`
 /// is the name that the user knows. Docker's own error would mislead, because it may quote a filter's web page.
 pub(super) async fn blocked_host(
     image: &str,
     reference: &str,
     credentials: Option<&RegistryCredentials>,
+    pull_error: &Error,
 ) -> Option<EngineError> {
+    // These causes are certain, and the check counts towards the registry's download limit.
+    if mentions(pull_error, &[WRONG_PLATFORM, RATE_LIMITED, NO_SPACE].concat()) {
+        return None;
+    }
     let reference = reference.parse().ok()?;
     let error = Box::pin(check_download(&reference, credentials)).await.err()?;
     let RegistryError::OtherHost { host, .. } = &error else {
@@ -130,13 +149,8 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             source: Box::new(error),
         };
     };
-    let lower = detail.to_lowercase();
-    let contains_any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
-    if contains_any(&[
-        "no matching manifest",
-        "does not match the specified platform",
-        "no match for platform",
-    ]) {
+    let contains_any = |phrases: &[&str]| mentions(&error, phrases);
+    if contains_any(WRONG_PLATFORM) {
         EngineError::PullRefused(message!(
             "images.pull-wrong-platform",
             "image `{image}` is not built for this kind of Pi ({platform}); build it for multiple platforms",
@@ -165,7 +179,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             "image `{image}` does not exist or is private; check its name and tag",
             image
         ))
-    } else if contains_any(&["toomanyrequests", "too many requests", "rate limit"]) {
+    } else if contains_any(RATE_LIMITED) {
         EngineError::PullRefused(message!(
             "images.pull-rate-limited",
             "the registry's download limit for image `{image}` has been reached; retrying",
@@ -182,7 +196,7 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             "the registry denied access to image `{image}`: it is private, or its name is wrong",
             image
         ))
-    } else if contains_any(&["no space left"]) {
+    } else if contains_any(NO_SPACE) {
         EngineError::Refused(message!(
             "images.card-full",
             "there is no space for image `{image}`: this Pi's card is full",

@@ -379,7 +379,7 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
         let message = match message {
             Ok(message) => message,
             Err(error) => {
-                let blocked = blocked_host(image, image, None).await;
+                let blocked = blocked_host(image, image, None, &error).await;
                 return Err(blocked.unwrap_or_else(|| pull_failed(image, platform, error)));
             }
         };

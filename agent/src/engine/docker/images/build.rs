@@ -151,7 +151,7 @@ impl Images {
                 Ok(message) => output.add(&message),
                 Err(error) => {
                     if let Some(base) = output.base()
-                        && let Some(blocked) = blocked_host(base, base, None).await
+                        && let Some(blocked) = blocked_host(base, base, None, &error).await
                     {
                         return Err(blocked.message());
                     }

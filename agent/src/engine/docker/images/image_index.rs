@@ -74,14 +74,15 @@ impl ImageIndex {
             let Some(mut image) = self.describe(docker, image).await? else {
                 continue;
             };
+            let is_listed = |need| listings.iter().any(|listing| listing.matches(need));
+            if need.is_some_and(|need| !need.matches(&image) && !is_listed(need)) {
+                continue;
+            }
             // The leader knows an image by the platform under which it is listed.
             if let Some(platform) = listings.iter().map(|listing| &listing.platform).max() {
                 image.platform = platform.clone();
             }
-            let is_listed = |need| listings.iter().any(|listing| listing.matches(need));
-            if need.is_none_or(|need| need.matches(&image) || is_listed(need)) {
-                images.push(image);
-            }
+            images.push(image);
         }
         let is_present = |id: &String| present.contains(id);
         self.properties.lock().retain(|id, _| is_present(id));

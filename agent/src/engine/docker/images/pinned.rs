@@ -307,7 +307,7 @@ impl Images {
             let message = match message {
                 Ok(message) => message,
                 Err(error) => {
-                    let blocked = blocked_host(image, &pinned_name, login.as_ref()).await;
+                    let blocked = blocked_host(image, &pinned_name, login.as_ref(), &error).await;
                     return Err(blocked.unwrap_or_else(|| pull_failed(image, &text, error)));
                 }
             };
