@@ -164,7 +164,8 @@ fn is_physical(name: &str) -> bool {
 
 fn check_health() -> Response {
     let probe = || -> io::Result<bool> {
-        let timeout = Duration::from_secs(2);
+        // A node that cannot reach its controllers tries each of them before it responds.
+        let timeout = Duration::from_secs(8);
         let mut stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], 8080)), timeout)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;

@@ -11,6 +11,14 @@ partition_start() { od -An -tu4 -j $((438 + 16 * $2)) -N 4 "$work/$1/card.img" |
 # erase NAME SECTOR COUNT: overwrites a part of the card with zeros.
 erase() { fallocate --punch-hole --offset $(($2 * 512)) --length $(($3 * 512)) "$work/$1/card.img"; }
 
+# add_to_command_line NAME WORDS
+add_to_command_line() {
+  echo "$(card_file "$work/$1" a/cmdline.txt -) $2" >"$work/cmdline.txt"
+  mcopy -o -i "$work/$1/card.img@@4194304" "$work/cmdline.txt" ::/a/cmdline.txt
+}
+
+unplug_cable() { echo "set_link inside off" | socat - "unix-connect:$work/$1/monitor"; }
+
 # boot_partition NAME: prints the contents of the card's first partition.
 boot_partition() {
   dd if="$work/$1/card.img" bs=4M iflag=skip_bytes,count_bytes skip=4M count=$(($(partition_start "$1" 2) * 512 - 4194304)) status=none
@@ -69,8 +77,7 @@ fails_early() {
   repeats_silently early "data partition is damaged"
 
   blank early
-  card_file "$work/early" a/cmdline.txt - | sed 's/$/ module_blacklist=virtio_net/' >"$work/cmdline.txt"
-  mcopy -o -i "$work/early/card.img@@4194304" "$work/cmdline.txt" ::/a/cmdline.txt
+  add_to_command_line early module_blacklist=virtio_net
   power_on early
   leaves_advice early 4 "a driver or its firmware is missing" "Network interfaces: Devices"
 }
@@ -121,20 +128,26 @@ crashes_and_recovers() {
   card_says late report "keeps crashing" >/dev/null || fail "the report was not kept"
 }
 
+# The Pi boots without a cable. A unit from the command line simulates its radio and the school's access point.
 has_wrong_wifi_password() {
-  on late 'mount -o remount,exec /run'
+  local unit
   debian_program late hostapd
-  on late 'sh -es' <<'SH'
+  on late 'cp -a /run/test /var && cat >/var/test/school && sync' <<'SH'
+mount -o remount,exec /run
+cp -a /var/test /run
 modprobe mac80211_hwsim radios=2
 udevadm settle
 ip netns add school
 iw phy "phy$(cat /sys/class/net/wlan1/phy80211/index)" set netns name school
 printf '%s\n' interface=wlan1 hw_mode=g channel=1 wpa=2 rsn_pairwise=CCMP ssid=School wpa_passphrase=the-password >/run/test/hostapd.conf
-ip netns exec school /run/test/usr/sbin/hostapd -B /run/test/hostapd.conf >/dev/null
+exec ip netns exec school /run/test/usr/sbin/hostapd /run/test/hostapd.conf
 SH
-  echo "set_link inside off" | socat - "unix-connect:$work/late/monitor" >/dev/null
-  leaves_advice late 6 "could not join the Wi-Fi" "wlan0: "
-  card_says late status "Wi-Fi School: wrong password" >/dev/null || fail "the status does not name the wrong password"
+  cut_power late
+  unit=$(printf '[Service]\nExecStart=/bin/sh -e /var/test/school\n' | base64 -w 0)
+  add_to_command_line late "systemd.set_credential_binary=systemd.extra-unit.school.service:$unit systemd.wants=school.service"
+  power_on late
+  until_it 60 "an unplugged cable" unplug_cable late
+  leaves_advice late 4 "Wi-Fi School: wrong password" "could not join the Wi-Fi"
 }
 
 part_failures() {

@@ -103,7 +103,10 @@ pub fn failure_in(text: &str) -> Option<String> {
 /// Progress is recorded only beyond the recorded stage. A boot that follows a success, or that repeats a failure,
 /// therefore writes nothing until its outcome differs.
 pub fn should_write(recorded: &str, text: &str, is_final: bool, age: Duration) -> bool {
-    Stage::number_in(text) > Stage::number_in(recorded)
+    let stage = Stage::number_in(text);
+    // A node that keeps crashing may respond for a moment each time.
+    let may_relapse = stage == Stage::Running.number() && failure_in(recorded).is_some();
+    stage > Stage::number_in(recorded) && !may_relapse
         || is_final && age >= WRITE_DELAY && STATUS.fill(text) != recorded.as_bytes()
 }
 

@@ -88,8 +88,8 @@ fn offline_cause(status: &Status) -> Failure {
     let has_no_socket = ["Zero", "Model A"].iter().any(|name| status.board.contains(name));
     match (wants_wifi, status.wifi.works) {
         (true, true) => Failure::Wifi,
-        (true, false) => Failure::MissingDriver,
+        (true, false) if status.has_ethernet => Failure::NoWifi,
         (false, _) if status.has_ethernet || has_no_socket => Failure::NoCable,
-        (false, _) => Failure::MissingDriver,
+        _ => Failure::MissingDriver,
     }
 }

@@ -53,7 +53,7 @@ impl Log {
     pub fn section(self, journal: impl Iterator<Item = String>) -> String {
         let (title, quote): (_, fn(&Entry) -> Option<String>) = match self {
             Self::Units => ("Failed units", unit_line),
-            Self::Node => ("The node's errors (only where they occurred)", node_line),
+            Self::Node => ("Where the node's errors occurred", node_line),
             Self::Kernel => ("The kernel's messages about hardware", kernel_line),
         };
         let mut lines: Vec<(String, u32)> = Vec::new();

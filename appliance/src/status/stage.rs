@@ -78,6 +78,8 @@ pub enum Failure {
     MissingDriver,
     /// No Wi-Fi network could be joined.
     Wifi,
+    /// There is no cable, and the Wi-Fi settings need hardware that does not work.
+    NoWifi,
     /// There is neither a cable nor a Wi-Fi setting.
     NoCable,
     /// The node keeps failing.
@@ -106,8 +108,9 @@ impl Failure {
             Self::DamagedSystem => (
                 "The system's partition is damaged. Flashing was interrupted, a computer formatted it, or the card is \
                  faulty.",
-                "Copy bramble.toml and bramble-report.txt to your computer, and flash the card again, which erases \
-                 its data. If this happens again, use another card.",
+                "If this followed an update, restart the Pi to undo it. Otherwise, copy bramble.toml and \
+                 bramble-report.txt to your computer, and flash the card again, which erases its data. If this \
+                 happens again, use another card.",
             ),
             Self::DamagedData => (
                 "The data partition is damaged and could not be repaired. The card may be worn out or counterfeit.",
@@ -116,8 +119,8 @@ impl Failure {
             ),
             Self::Emergency => (
                 "A part of the system failed to start.",
-                "Try another power supply. If that does not help, copy bramble.toml and bramble-report.txt to your \
-                 computer, and flash a new card.",
+                "Restart the Pi, which also undoes a failed update, and then try another power supply. If neither \
+                 helps, copy bramble.toml and bramble-report.txt to your computer, and flash a new card.",
             ),
             Self::MissingDriver => (
                 "Linux found no working network hardware, so a driver or its firmware is missing, or the board is \
@@ -128,14 +131,20 @@ impl Failure {
                 "The Pi could not join the Wi-Fi.",
                 "Follow the advice on Wi-Fi below, or plug in a network cable.",
             ),
+            Self::NoWifi => (
+                "No network cable is connected, and this Pi has no working Wi-Fi.",
+                "Plug in a cable. If this board should have Wi-Fi, its driver or firmware is missing, so please \
+                 report this problem.",
+            ),
             Self::NoCable => (
                 "No network cable is connected, and bramble.toml names no Wi-Fi network.",
                 "Check both ends of the cable and that the switch is on, or add Wi-Fi to bramble.toml.",
             ),
             Self::Crashing => (
                 "The node keeps crashing. Its data may be damaged, or this is a bug in Bramble.",
-                "Copy bramble.toml and bramble-report.txt to your computer, and please report this problem. To get \
-                 the Pi working, flash a new card. If this was your only Pi, restore a backup afterwards.",
+                "Restart the Pi, which also undoes a failed update. If that does not help, copy bramble.toml and \
+                 bramble-report.txt to your computer, flash a new card, and please report this problem. If this \
+                 was your only Pi, restore a backup afterwards.",
             ),
             Self::Silent => (
                 "The node has not responded for five minutes. The card may be very slow, or the power supply too weak.",

@@ -101,7 +101,8 @@ until find_disk $preferred || { [ "$seconds" -gt 10 ] && find_disk mmcblk nvme s
 done
 mount_card "${partitions}1"
 record 2
-mount -t squashfs -o ro "/dev/$partitions$slot" /root && chroot /root /usr/lib/systemd/systemd --version >/dev/null || fail damaged
+mount -t squashfs -o ro "/dev/$partitions$slot" /root || fail damaged
+chroot /root /usr/lib/systemd/systemd --version >/dev/null || fail damaged
 show 3 3
 record 3
 umount /card 2>/dev/null

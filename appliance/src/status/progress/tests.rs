@@ -120,8 +120,8 @@ fn a_failure_is_written_once_and_so_is_its_end() {
             card.boot(failing);
             assert!(card.says(stage) && card.says(cause), "{}", card.text);
             assert!(card::failure_in(&card.text).is_some() && !card.says("node is starting"));
-            // The text differs only while the node works.
-            let works_for_a_while = failing.len() > 1;
+            // The text differs only if the portal works for long enough.
+            let works_for_a_while = matches!(failing[0], (Online(Response::Healthy), _));
             assert_eq!(
                 card.boot(failing).len(),
                 2 * usize::from(works_for_a_while),
@@ -151,6 +151,7 @@ fn a_missing_driver_is_not_blamed_on_the_cable() {
             "a driver or its firmware is missing",
         ),
         ("Zero 2 W", false, None, "names no Wi-Fi network"),
+        ("2 Model B", true, Some(false), "No network cable is connected"),
         ("4 Model B", true, Some(true), "could not join the Wi-Fi"),
     ] {
         let mut card = Card::new();
@@ -161,7 +162,7 @@ fn a_missing_driver_is_not_blamed_on_the_cable() {
         card.boot(&[(Offline, 120)]);
         assert!(card.says(cause), "{}", card.text);
         assert!(
-            !(card.says("driver") && card.says("plug in a cable")),
+            !(card.says("no working network hardware") && card.says("plug in a cable")),
             "{}",
             card.text
         );
