@@ -17,11 +17,11 @@ add_to_command_line() {
   mcopy -o -i "$work/$1/card.img@@4194304" "$work/cmdline.txt" ::/a/cmdline.txt
 }
 
-unplug_cable() { echo "set_link inside off" | socat - "unix-connect:$work/$1/monitor"; }
-
 # boot_partition NAME: prints the contents of the card's first partition.
 boot_partition() {
-  dd if="$work/$1/card.img" bs=4M iflag=skip_bytes,count_bytes skip=4M count=$(($(partition_start "$1" 2) * 512 - 4194304)) status=none
+  local sectors
+  sectors=$(od -An -tu4 -j 458 -N 4 "$work/$1/card.img")
+  dd if="$work/$1/card.img" bs=4M iflag=skip_bytes,count_bytes skip=4M count=$((sectors * 512)) status=none
 }
 
 # is_clean NAME: whether a computer would find nothing to repair on the first partition.
@@ -67,7 +67,7 @@ fails_early() {
   blank early
   erase early "$(partition_start early 2)" 2048
   power_on early
-  leaves_advice early 2 "system's partition is damaged" "SQUASHFS"
+  leaves_advice early 2 "system's partition is damaged" "vda: vda1 vda2"
   repeats_silently early "system's partition is damaged"
 
   blank early
@@ -128,7 +128,7 @@ crashes_and_recovers() {
   card_says late report "keeps crashing" >/dev/null || fail "the report was not kept"
 }
 
-# The Pi boots without a cable. A unit from the command line simulates its radio and the school's access point.
+# The Pi boots without Ethernet, like a Zero 2 W. A unit from the command line simulates its radio and the school's access point.
 has_wrong_wifi_password() {
   local unit
   debian_program late hostapd
@@ -145,9 +145,10 @@ SH
   cut_power late
   unit=$(printf '[Service]\nExecStart=/bin/sh -e /var/test/school\n' | base64 -w 0)
   add_to_command_line late "systemd.set_credential_binary=systemd.extra-unit.school.service:$unit systemd.wants=school.service"
+  add_to_command_line late module_blacklist=virtio_net
   power_on late
-  until_it 60 "an unplugged cable" unplug_cable late
-  leaves_advice late 4 "Wi-Fi School: wrong password" "could not join the Wi-Fi"
+  leaves_advice late 4 "could not join the Wi-Fi" "wlan0: "
+  card_says late status "Wi-Fi School: wrong password" >/dev/null || fail "the status does not name the wrong password"
 }
 
 part_failures() {

@@ -13,10 +13,14 @@ deploy_with_right() {
   until_it "$patience" "$1" tunnel_app_is "$1" running
 }
 
-# through_tunnel: whether the client, which has no other interface, gets the portal's page.
+# through_tunnel: whether the client, which has no other interface, gets the portal's sign-in page.
 through_tunnel() {
-  on vpn "ip netns exec client python3 -c 'import urllib.request as r; print(r.urlopen(\"http://$(subnet vpn).15/ui/\", timeout=20).read())'" |
-    grep -io '<title>[^<]*'
+  on vpn "ip netns exec client python3 - $(subnet vpn).15" <<'PYTHON' | grep -io '<title>[^<]*'
+import http.client, sys
+portal = http.client.HTTPConnection(sys.argv[1], timeout=20)
+portal.request("GET", "/ui/")
+print(portal.getresponse().read())
+PYTHON
 }
 
 part_tunnel() {
@@ -35,7 +39,7 @@ part_tunnel() {
   tar -c -C "$work/packages" lib run usr/lib usr/bin usr/sbin |
     on vpn 'mkdir /var/wireguard && tar -x -m -C /var/wireguard && tar -c -C /var/wireguard . | docker import - wireguard:test' ||
     fail "the image could not be imported"
-  on vpn "cd /var/wireguard && $wg genkey >server && $wg genkey >client"
+  on vpn "cd /var/wireguard && umask 077 && $wg genkey >server && $wg genkey >client"
   server=$(on vpn "$wg pubkey </var/wireguard/server") client=$(on vpn "$wg pubkey </var/wireguard/client")
 
   # Like wg-easy, this uses the kernel's WireGuard and the legacy iptables, and lists no NET_RAW.
