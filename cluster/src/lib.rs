@@ -86,6 +86,7 @@ pub use leader::memory::LeaderMemory;
 pub use lessons::LessonAction;
 pub use lessons::drafts::DraftAction;
 pub use lessons::progress::ProgressAction;
+pub use lessons::reviews::ReviewAction;
 pub use merges::MergeAction;
 pub use nodes::NodeAction;
 pub use nodes::apply::recovering::Recovery;

@@ -1,4 +1,5 @@
-//! Pupils' drafts and progress.
+//! Pupils' drafts and progress, and the teacher's reviews.
 
 pub mod drafts;
 pub mod progress;
+pub mod reviews;

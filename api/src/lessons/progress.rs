@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Timestamp,
+    lessons::reviews::Acceptance,
     runs::{RunError, RunOutcome},
 };
 
@@ -89,6 +90,12 @@ pub struct Progress {
     /// The last score.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checks: Option<Score>,
+    /// Present if the teacher has accepted the answer. This does not change the score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<Acceptance>,
+    /// The teacher's comment, as plain text. Only the pupil and admins receive it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 /// The pupil's most recent run, excluding runs that the pupil stopped.

@@ -46,6 +46,7 @@ impl Change<'_> {
             Item::Setting(setting) => setting.restore(self),
             Item::Namespace { name, namespace }
             | Item::PupilNamespace { name, namespace }
+            | Item::ReviewedNamespace { name, namespace }
             | Item::ProtectedNamespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }

@@ -112,6 +112,14 @@ pub enum Item {
         /// The namespace.
         namespace: Arc<Namespace>,
     },
+    /// The namespace of a pupil whose answers the teacher has reviewed. This is a separate variant so that earlier
+    /// releases reject it instead of losing the reviews.
+    ReviewedNamespace {
+        /// The namespace's name.
+        name: String,
+        /// The namespace.
+        namespace: Arc<Namespace>,
+    },
 }
 
 /// A function and its data.
@@ -144,6 +152,7 @@ impl ToMessage for Item {
             Self::Setting(setting) => setting.message(),
             Self::Namespace { name, .. }
             | Self::PupilNamespace { name, .. }
+            | Self::ReviewedNamespace { name, .. }
             | Self::ProtectedNamespace { name, .. } => {
                 message!("backup.item-namespace", "namespace {name}", name)
             }
@@ -216,6 +225,7 @@ impl Item {
             Self::Class { .. } | Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => {
                 Release::V0_8
             }
+            Self::ReviewedNamespace { .. } => Release::V0_10,
         };
         kind.max(self.contents_release())
     }
@@ -228,6 +238,7 @@ impl Item {
             Self::Function(function) | Self::FunctionWithData(function) => spec_release(&function.spec),
             Self::Namespace { namespace, .. }
             | Self::PupilNamespace { namespace, .. }
+            | Self::ReviewedNamespace { namespace, .. }
             | Self::ProtectedNamespace { namespace, .. } => namespace.release(),
             _ => Release::V0_1,
         }

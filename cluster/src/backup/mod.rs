@@ -23,6 +23,7 @@ pub use item::{Item, SavedFunction};
 pub use pupils::DisplacedPupils;
 
 use crate::{
+    lessons::Pupil,
     settings::SavedSetting,
     state::{State, versions::Release},
 };
@@ -64,7 +65,10 @@ impl Item {
             Self::Function(_) | Self::FunctionWithData(_) | Self::ProtectedFunction(_) => 0,
             Self::Secret { .. } => 1,
             Self::User { .. } => 2,
-            Self::Namespace { .. } | Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => 3,
+            Self::Namespace { .. }
+            | Self::PupilNamespace { .. }
+            | Self::ReviewedNamespace { .. }
+            | Self::ProtectedNamespace { .. } => 3,
             Self::Lesson { .. } | Self::Class { .. } => 4,
             Self::Setting(_) | Self::PackageIndex(_) => 5,
             Self::Wheel { .. } => 6,
@@ -78,13 +82,12 @@ pub fn items(state: &State) -> Vec<Item> {
     let settings = SavedSetting::all(state).map(Item::Setting);
     let namespaces = state.namespaces.iter().map(|(name, namespace)| {
         let (name, namespace) = (name.clone(), Arc::clone(namespace));
-        if namespace.auth_required {
+        let release = namespace.pupil.as_ref().map(Pupil::release);
+        if release >= Some(Release::V0_10) {
+            Item::ReviewedNamespace { name, namespace }
+        } else if namespace.auth_required {
             Item::ProtectedNamespace { name, namespace }
-        } else if namespace
-            .pupil
-            .as_ref()
-            .is_some_and(|pupil| pupil.release() >= Release::V0_8)
-        {
+        } else if release >= Some(Release::V0_8) {
             Item::PupilNamespace { name, namespace }
         } else {
             Item::Namespace { name, namespace }
@@ -181,6 +184,7 @@ pub fn already_exists(state: &State, item: &Item) -> bool {
         Item::Setting(setting) => setting.is_set_in(state),
         Item::Namespace { name, .. }
         | Item::PupilNamespace { name, .. }
+        | Item::ReviewedNamespace { name, .. }
         | Item::ProtectedNamespace { name, .. } => state.namespaces.contains_key(name),
         Item::Lesson { code, .. } | Item::Class { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),

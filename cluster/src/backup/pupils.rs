@@ -130,6 +130,7 @@ impl DisplacedPupils {
         match &mut item {
             Item::Namespace { name, namespace }
             | Item::PupilNamespace { name, namespace }
+            | Item::ReviewedNamespace { name, namespace }
             | Item::ProtectedNamespace { name, namespace } => {
                 if let Some(place) = self.0.get(name.as_str())
                     && let Some(pupil) = &mut Arc::make_mut(namespace).pupil
@@ -200,6 +201,7 @@ fn namespace_of(item: &Item) -> Option<(&String, &Arc<Namespace>)> {
     match item {
         Item::Namespace { name, namespace }
         | Item::PupilNamespace { name, namespace }
+        | Item::ReviewedNamespace { name, namespace }
         | Item::ProtectedNamespace { name, namespace } => Some((name, namespace)),
         _ => None,
     }

@@ -141,6 +141,7 @@ impl Change<'_> {
         self.state.totals.remove(name);
         self.state.kv.remove(name);
         self.forget_progress(name);
+        self.forget_review(name);
         self.forget_task(name);
         self.forget_subscriber(name);
         self.remove_drafts(name, |_| true);

@@ -9,6 +9,7 @@ mod erase;
 pub mod progress;
 mod pupils;
 pub mod requests;
+pub mod reviews;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ pub use settings::ClassChange;
 use crate::state::{State, versions::Release};
 use drafts::Draft;
 use progress::Progress;
+use reviews::Review;
 
 /// Maximum number of lessons.
 pub const MAX_LESSONS: usize = 32;
@@ -97,6 +99,9 @@ pub struct Pupil {
     /// The pupil's latest run and check results, keyed by function name without the namespace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub progress: BTreeMap<String, Arc<Progress>>,
+    /// The teacher's acceptances and comments, keyed like `progress`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reviews: BTreeMap<String, Arc<Review>>,
     /// The names of the handouts that the pupil has received, without their namespace. This stops a task from being
     /// delivered again after the pupil has deleted it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -110,7 +115,11 @@ impl Pupil {
             || !self.drafts.is_empty()
             || !self.progress.is_empty()
             || !self.tasks.is_empty();
-        Release::V0_8.when(has_class_data).max(Release::V0_6)
+        Release::newest([
+            Release::V0_6,
+            Release::V0_8.when(has_class_data),
+            Release::V0_10.when(!self.reviews.is_empty()),
+        ])
     }
 }
 

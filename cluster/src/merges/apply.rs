@@ -79,12 +79,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Moves the drafts and the progress of the function `old`, or drops them if it has no `new` name.
+    /// Moves the drafts, the progress and the review of the function `old`, or drops them if it has no `new` name.
     fn move_results(&mut self, old: &FunctionName, new: Option<&FunctionName>) {
-        let (mut drafts, mut progress) = (Vec::new(), None);
+        let (mut drafts, mut progress, mut review) = (Vec::new(), None, None);
         self.with_pupil(old.namespace(), |pupil| {
             drafts.extend(pupil.drafts.extract_if(.., |draft| draft.function == old.name()));
             progress = pupil.progress.remove(old.name());
+            review = pupil.reviews.remove(old.name());
         });
         let Some(new) = new else { return };
         for draft in &mut drafts {
@@ -95,6 +96,9 @@ impl Change<'_> {
             pupil
                 .progress
                 .extend(progress.map(|progress| (new.name().to_owned(), progress)));
+            pupil
+                .reviews
+                .extend(review.map(|review| (new.name().to_owned(), review)));
         });
     }
 

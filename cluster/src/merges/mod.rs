@@ -180,8 +180,8 @@ fn is_edited(state: &State, function: &Function) -> bool {
         || drafts.any(|draft| draft.function == name.name())
 }
 
-/// Whether `copy` can be dropped: the pupil has not edited it, and its code, files and settings also exist in `other`
-/// or `task`. The contents are compared because a teacher may have changed `copy` while helping the pupil.
+/// Whether `copy` can be dropped: it has been neither edited nor reviewed, and its code, files and settings also exist
+/// in `other` or `task`. The contents are compared because a teacher may have changed `copy` while helping the pupil.
 fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
     let retained: Vec<_> = [other]
         .into_iter()
@@ -206,6 +206,7 @@ fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&
     survives
         && (has_settings(other) || task.is_some_and(has_settings))
         && !is_edited(state, copy)
+        && state.review(&copy.spec.name).is_none()
         && copy
             .earlier_files
             .sets

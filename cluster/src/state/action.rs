@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, EarlierFilesAction, FallbackAction, FunctionAction,
     KvAction, LeaderAction, LessonAction, MergeAction, NodeAction, PackageAction, PlacementAction,
-    ProblemAction, ProgressAction, QueueAction, ReplacementAction, SettingsAction, TaskAction, UpdateAction,
+    ProblemAction, ProgressAction, QueueAction, ReplacementAction, ReviewAction, SettingsAction, TaskAction,
+    UpdateAction,
     protection::ProtectionAction,
     roles::Requirement,
     state::{
@@ -124,6 +125,7 @@ actions! {
     Protection(ProtectionAction),
     Queue(QueueAction),
     Replacement(ReplacementAction),
+    Review(ReviewAction),
     Settings(SettingsAction),
     Task(TaskAction),
     Update(UpdateAction),

@@ -21,7 +21,7 @@ pub enum Release {
     V0_8,
     /// Adds replacing a Pi, earlier copies and files, an app's extra names, and the cache of sleeping replicas.
     V0_9,
-    /// Adds the fallback of a function's update.
+    /// Adds the fallback of a function's update, and the teacher's reviews of answers.
     V0_10,
 }
 

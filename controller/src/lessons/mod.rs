@@ -1,6 +1,7 @@
 //! Lessons: a class joins with a code, and each pupil gets a namespace (docs/teaching/lessons.md).
 //!
 //! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes; [`progress`]: their results
+//! - [`reviews`]: accepting an answer, and commenting on it
 //! - [`devices`]: approving a new device; [`names`]: reading and comparing pupils' names
 //! - [`codes`], [`seats`]: pure logic for lesson codes and pupils' namespaces
 //! - [`tasks`], [`copies`]: handing out a task or another function; [`export`], [`archive`]: downloading work
@@ -18,6 +19,7 @@ mod join;
 pub(crate) mod names;
 mod progress;
 mod pupils;
+mod reviews;
 mod seats;
 mod tasks;
 
@@ -87,6 +89,7 @@ impl Lessons {
                 devices::routes(),
                 drafts::routes(),
                 progress::routes(),
+                reviews::routes(),
                 copies::routes(),
                 export::http::routes(),
                 tasks::http::routes(),

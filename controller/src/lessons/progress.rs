@@ -9,7 +9,10 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::access::{
-    permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
+    permissions::{
+        Permission::{ChangeFunctions, Teach, ViewFunctions},
+        allows,
+    },
     visibility::manages_namespace,
 };
 use http::StatusCode;
@@ -72,6 +75,11 @@ pub(super) fn check_reader(state: &cluster::State, user: &str, namespace: &str) 
     )))
 }
 
+/// Whether `user` may read the teacher's comments in `namespace`. Other staff can see results, but not comments.
+pub(super) fn reads_comments(state: &cluster::State, user: &str, namespace: &str) -> bool {
+    user == namespace || allows(state, user, Teach, None).is_ok()
+}
+
 /// Returns the function's name if `user` may see its results.
 fn own_function(
     state: &cluster::State,
@@ -92,7 +100,11 @@ async fn function_progress(
     let unsaved = bramble.unsaved_progress().clone();
     let state = bramble.state();
     let name = own_function(&state, &user, &path)?;
-    Ok(Json(unsaved.of_function(&state, &name).unwrap_or_default()))
+    let mut progress = unsaved.of_function(&state, &name).unwrap_or_default();
+    if !reads_comments(&state, &user, name.namespace()) {
+        progress.comment = None;
+    }
+    Ok(Json(progress))
 }
 
 async fn report_run(

@@ -70,7 +70,7 @@ pub struct Score {
 pub struct Fingerprint(u32);
 
 impl Fingerprint {
-    fn of(source: &Source, checks: &str) -> Self {
+    pub(super) fn of(source: &Source, checks: &str) -> Self {
         let mut hash = Sha256::new();
         let texts = source.files.iter().flat_map(|(name, text)| [name, text]);
         for text in texts.map(String::as_str).chain([checks]) {
@@ -213,10 +213,14 @@ impl UnsavedProgress {
         })
     }
 
-    /// Returns a function's latest results, whether or not they have been stored.
+    /// Returns a function's latest results, whether or not they have been stored, and the teacher's review.
     pub fn of_function(&self, state: &State, name: &FunctionName) -> Option<view::Progress> {
-        let progress = self.latest(state, name)?;
-        let last_run = progress.last_run.as_ref().map(|run| view::LastRun {
+        let (progress, review) = (self.latest(state, name), state.review(name));
+        if progress.is_none() && review.is_none() {
+            return None;
+        }
+        let last_run = progress.and_then(|progress| progress.last_run.as_ref());
+        let last_run = last_run.map(|run| view::LastRun {
             at: run.at,
             outcome: RunOutcome {
                 ok: run.outcome.ok,
@@ -224,16 +228,19 @@ impl UnsavedProgress {
             },
             outdated: Fingerprint::of_code(state, name) != Some(run.code),
         });
-        let checks = progress.score.map(|score| view::Score {
+        let score = progress.and_then(|progress| progress.score);
+        let checks = score.map(|score| view::Score {
             passed: score.passed,
             total: score.total,
             outdated: Fingerprint::of_code(state, name) != Some(score.code)
                 || score.subject.is_outdated(state, name),
         });
         Some(view::Progress {
-            at: Some(progress.at),
+            at: progress.map(|progress| progress.at),
             last_run,
             checks,
+            accepted: review.and_then(|review| review.acceptance(state, name)),
+            comment: review.and_then(|review| review.comment.clone()),
         })
     }
 

@@ -1,13 +1,15 @@
-//! Golden files for pupils' results.
+//! Golden files for pupils' results, and the teacher's reviews.
 
 use std::sync::Arc;
 
 use api::{Timestamp, encoding::versioned::Versioned as _, functions::source::Runtime, runs::RunError};
 use cluster::{
-    Action, Command, FunctionAction, LessonAction, State,
+    Action, BackupAction, Command, FunctionAction, LessonAction, ReviewAction, State,
+    backup::{self, Item},
     lessons::{
         Lesson, Pupil,
         progress::{Fingerprint, Score, UnsavedProgress},
+        reviews::Review,
     },
     state::command::Expect,
 };
@@ -16,8 +18,8 @@ use super::{matches_golden, source, spec};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
-#[test]
-fn pupil_results_match_their_golden_files() {
+/// Returns a class in which Ada has written the function `game`, and the function's name.
+fn class() -> (State, api::FunctionName) {
     let code = || "silver-otter".to_owned();
     let start = LessonAction::StartLesson {
         code: code(),
@@ -47,7 +49,12 @@ fn pupil_results_match_their_golden_files() {
             .into_result()
             .unwrap();
     }
+    (state, name)
+}
 
+#[test]
+fn pupil_results_match_their_golden_files() {
+    let (mut state, name) = class();
     let error = RunError {
         file: Some("handler.py".to_owned()),
         line: Some(2),
@@ -67,4 +74,26 @@ fn pupil_results_match_their_golden_files() {
     state.apply(command).into_result().unwrap();
     assert_eq!(state.version(), 7);
     matches_golden("state-progress", &state);
+}
+
+#[test]
+fn reviews_match_their_golden_files() {
+    let (mut state, function) = class();
+    let review = Review {
+        accepted: Fingerprint::of_code(&state, &function),
+        comment: Some("Well done!".to_owned()),
+    };
+    let command = Command::by_bramble(AT, ReviewAction::SetReview { function, review });
+    assert_eq!(command.version(), 5);
+    matches_golden("command-review", &command);
+    state.apply(command).into_result().unwrap();
+    assert_eq!(state.version(), 9);
+    matches_golden("state-review", &state);
+
+    let mut items = backup::items(&state);
+    items.retain(|item| matches!(item, Item::ReviewedNamespace { .. }));
+    let revision = state.revision();
+    let restore = Command::by_bramble(AT, BackupAction::Restore { revision, items });
+    assert_eq!(restore.version(), 5);
+    matches_golden("command-review-restore", &restore);
 }

@@ -7,7 +7,7 @@ use api::{
     lessons::progress::{LastRun, Progress},
 };
 
-const COLUMNS: [&str; 9] = [
+const COLUMNS: [&str; 11] = [
     "Pupil",
     "Function",
     "Checks passed",
@@ -17,6 +17,8 @@ const COLUMNS: [&str; 9] = [
     "Outcome",
     "Error",
     "Line",
+    "Accepted",
+    "Comment",
 ];
 
 /// Words that English or German spreadsheets convert to Boolean values.
@@ -42,6 +44,7 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
     csv.write_record(COLUMNS)?;
     for row in rows {
         let (score, run) = (row.progress.checks, row.progress.last_run.as_ref());
+        let (accepted, comment) = (row.progress.accepted, row.progress.comment.as_deref());
         let current = run.filter(|run| !run.outdated);
         let error = current.and_then(|run| run.outcome.error.as_ref());
         let time =
@@ -59,6 +62,8 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
             run.map(|run| outcome(run).to_owned()),
             error.map(|error| escape_formula(&error.error)),
             error.and_then(|error| error.line).map(|line| line.to_string()),
+            accepted.map(|accepted| if accepted.outdated { "changed" } else { "yes" }.to_owned()),
+            comment.map(escape_formula),
         ];
         csv.write_record(cells.map(Option::unwrap_or_default))?;
     }
@@ -104,7 +109,11 @@ fn escape_formula(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::{Message, Timestamp, lessons::progress::Score, runs::RunError};
+    use api::{
+        Message, Timestamp,
+        lessons::{progress::Score, reviews::Acceptance},
+        runs::RunError,
+    };
 
     use super::*;
 
@@ -139,11 +148,11 @@ mod tests {
             },
         };
         let text = String::from_utf8(csv(vec![row], b',', &jiff::tz::TimeZone::UTC).unwrap()).unwrap();
-        assert!(text.ends_with(",changed,,\r\n"), "{text}");
+        assert!(text.ends_with(",changed,,,,\r\n"), "{text}");
     }
 
     #[test]
-    fn csv_row_contains_the_score_and_the_last_run() {
+    fn csv_row_contains_the_score_the_last_run_and_the_review() {
         let function = "greet.zoe".parse().unwrap();
         let row = Row {
             pupil: "Zoë",
@@ -161,11 +170,13 @@ mod tests {
                     total: 4,
                     outdated: false,
                 }),
+                accepted: Some(Acceptance { outdated: false }),
+                comment: Some("+1 for the loop".to_owned()),
             },
         };
         let text = String::from_utf8(csv(vec![row], b',', &jiff::tz::TimeZone::UTC).unwrap()).unwrap();
         assert!(text.starts_with("\u{feff}Pupil,Function,"), "{text}");
-        let expected = "\r\nZoë,greet,3,4,no,2027-01-15 08:00,error,\"'=1, oops\",\r\n";
+        let expected = "\r\nZoë,greet,3,4,no,2027-01-15 08:00,error,\"'=1, oops\",,yes,'+1 for the loop\r\n";
         assert!(text.ends_with(expected), "{text}");
     }
 }

@@ -20,7 +20,10 @@ use super::http::{function_name, no_such_task, view};
 use crate::{
     http::{ApiError, SignedIn, V1Error},
     leader::Bramble,
-    lessons::{http::no_such_lesson, progress::check_reader},
+    lessons::{
+        http::no_such_lesson,
+        progress::{check_reader, reads_comments},
+    },
     storage::Storage,
 };
 
@@ -57,7 +60,13 @@ pub(super) async fn pupil_tasks(
     let state = bramble.state();
     check_reader(&state, &user, &pupil)?;
     let tasks = state.lesson_of(&pupil).map(|class| described(&state, class));
-    Ok(Json(copies(&state, &results, &tasks.unwrap_or_default(), &pupil)))
+    let mut copies = copies(&state, &results, &tasks.unwrap_or_default(), &pupil);
+    if !reads_comments(&state, &user, &pupil) {
+        for copy in &mut copies {
+            copy.progress.comment = None;
+        }
+    }
+    Ok(Json(copies))
 }
 
 pub(super) async fn class_tasks(
