@@ -10,7 +10,7 @@ import { pageOf } from "../format.js";
  * @property {string} title
  * @property {number} checks
  * @property {"missing" | "untouched" | "started" | "unrelated"} copy
- * @property {{ last_run?: object, checks?: { passed: number, total: number, outdated: boolean } }} [progress]
+ * @property {import("../lessons/progress.js").Result} [progress]
  */
 
 /** The pupil's namespace. */

@@ -13,12 +13,20 @@ import { editorOf, fetchTasks, namespace } from "./page.js";
 const TICK = "M5 13l4 4L19 7";
 
 /** Whether the last check was a full score. Experimenting afterwards does not take the tick away. @param {Task} task */
-const isDone = ({ progress }) => Boolean(progress?.checks?.total && progress.checks.passed === progress.checks.total);
+const hasPassed = ({ progress }) => Boolean(progress?.checks?.total && progress.checks.passed === progress.checks.total);
+
+/** Whether the teacher has accepted the current code. @param {Task} task */
+const isAccepted = ({ progress }) => progress?.accepted?.outdated === false;
+
+/** @param {Task} task */
+const isDone = (task) => hasPassed(task) || isAccepted(task);
 
 /** @param {Entry} task */
 function describe(task) {
   const score = task.progress?.checks;
   if (task.copy === "unrelated") return t("home.name_taken", { name: task.name });
+  if (isAccepted(task)) return t("home.accepted");
+  if (task.progress?.accepted && !hasPassed(task)) return t("home.accepted_earlier");
   if (!score) return task.isStarted ? t("home.started") : t("home.not_started");
   const checks = t("home.checks", { passed: score.passed, count: score.total });
   if (score.outdated) return t("home.outdated", { checks });
@@ -30,7 +38,8 @@ function row(task) {
   const [step, note, filled] = [h("span", { class: "step", "aria-hidden": "true" }), h("span", { class: "note" }), h("span", { class: "filled" })];
   const [link, tick] = [h("a", { dir: "auto", onclick: fetchIfMissing }), drawing(TICK)];
   const [track, action] = [h("span", { class: "track" }, filled), h("span", { class: "button primary", "aria-hidden": "true" })];
-  const element = h("li", { "data-name": task.name }, step, h("div", { class: "about" }, link, note, track), action, tick);
+  const comment = h("p", { class: "comment" });
+  const element = h("li", { "data-name": task.name }, step, h("div", { class: "about" }, link, note, track, comment), action, tick);
 
   /** @param {Event} event */
   function fetchIfMissing(event) {
@@ -53,6 +62,7 @@ function row(task) {
     say(step, task.number);
     set(say(link, task.title), "href", task.copy !== "unrelated" && editorOf(task.name));
     say(note, describe(task));
+    say(comment, task.progress?.comment && t("home.comment", { comment: task.progress.comment })).hidden = !task.progress?.comment;
     say(action, task.isStarted ? t("home.continue") : t("home.start")).hidden = !task.isNext;
     set(tick, "hidden", !isDone(task));
     track.hidden = !score || isDone(task);
@@ -75,11 +85,11 @@ export function showTasks(tasks, drafted) {
     number: index + 1,
     isStarted: task.copy === "started" || Boolean(task.progress?.last_run ?? task.progress?.checks) || drafted.includes(task.name),
   }));
-  // A task without checks is never done, so it gives way as soon as it has been started.
-  const next = entries.find((task) => task.copy !== "unrelated" && !(task.checks ? isDone(task) : task.isStarted));
+  // A task without checks is done only when the teacher accepts it, so it gives way as soon as it has been started.
+  const next = entries.find((task) => task.copy !== "unrelated" && !isDone(task) && (task.checks || !task.isStarted));
   if (next) next.isNext = true;
   showRows(entries);
-  const checked = tasks.filter(({ checks }) => checks);
+  const checked = tasks.filter((task) => task.checks || isAccepted(task));
   say(part("tasks-done"), checked.length ? t("home.tasks_done", { done: checked.filter(isDone).length, count: checked.length }) : "");
   part("no-tasks").hidden = tasks.length > 0;
   part("new-program").classList.toggle("primary", !next);

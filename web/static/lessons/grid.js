@@ -6,15 +6,16 @@ import { t } from "../texts.js";
 import { offerCheck } from "./check-everyone.js";
 import { nameButton } from "./names.js";
 import { part } from "./parts.js";
-import { describe, hasPassed, latest, needsHelp } from "./progress.js";
+import { describe, isDone, latest, needsHelp } from "./progress.js";
 import { addressOf } from "./pupil-dialog.js";
+import { closeReview, openReview } from "./review.js";
 import { offerTasks, taskTitle } from "./task-choice.js";
 
 /** @typedef {import("./classes.js").Lesson} Lesson */
 /** @typedef {import("./progress.js").Seat} Seat */
 /** @typedef {import("./progress.js").Work} Work */
 /** @typedef {{ name: string, title: string, isSelected: boolean }} Column */
-/** @typedef {Column & { fn?: Work }} Cell */
+/** @typedef {Column & { pupil: string, fn?: Work }} Cell */
 /** @typedef {Seat & { cells: Cell[] }} Row */
 
 /** The column for programs that belong to no task. No function can have this name. */
@@ -38,7 +39,7 @@ let revealed = "";
 function markOf(fn) {
   if (!fn || fn.stage === "not_started") return ["idle", "–"];
   if (needsHelp(fn)) return [fn.stage, "!"];
-  if (hasPassed(fn)) return ["passed", "✓"];
+  if (isDone(fn)) return ["passed", "✓"];
   if (!fn.checks) return ["working", "•"];
   const score = `${fn.checks.passed}/${fn.checks.total}`;
   return ["working", fn.checks.outdated ? `(${score})` : score];
@@ -47,24 +48,29 @@ function markOf(fn) {
 /** @param {Cell} cell */
 function wordsOf({ name, fn }) {
   if (name === OTHER) return fn ? `${fn.name} · ${describe(fn)}` : t("lessons.nothing");
-  return fn ? describe(fn) : t("lessons.no_copy");
+  if (!fn) return t("lessons.no_copy");
+  return fn.comment ? `${describe(fn)} · ${t("lessons.quoted", { comment: fn.comment })}` : describe(fn);
 }
 
 /** @param {Cell} first */
 function cell({ name }) {
   const link = h("a");
-  const element = h("td", { "data-column": name }, link);
+  const review = h("button", { type: "button", class: "review" }, t("lessons.review"));
+  const element = h("td", { "data-column": name }, h("div", null, link, review));
   return {
     element,
     update(/** @type {Cell} */ now) {
-      const { fn, isSelected } = now;
+      const { fn, isSelected, pupil, title } = now;
       const [[style, mark], words] = [markOf(fn), wordsOf(now)];
       set(element, "class", isSelected ? `${style} selected` : style);
       set(say(link, isSelected ? words : mark), "href", fn && addressOf(fn));
-      set(link, "title", `${now.title}: ${words}`);
+      set(link, "title", `${title}: ${words}`);
       set(link, "aria-label", fn && !isSelected && words);
       // The Tab key visits one column, instead of more than a thousand cells.
       set(link, "tabindex", fn && !isSelected && "-1");
+      set(review, "hidden", !fn || !isSelected || name === OTHER);
+      set(review, "aria-label", t("lessons.review_named", { name: pupil }));
+      review.onclick = () => fn && openReview(fn, t("lessons.review_title", { name: pupil, title }));
     },
   };
 }
@@ -126,10 +132,10 @@ function draw() {
   const workIn = ({ work }, name) => (name === OTHER ? latest(work.filter((fn) => !tasks.includes(fn.name))) : work.find((fn) => fn.name === name));
   part("grid").classList.toggle("many", columns.length > MAX_WIDE_COLUMNS);
   showHeadings(columns);
-  showRows(seats.map((seat) => ({ ...seat, cells: columns.map((column) => ({ ...column, fn: workIn(seat, column.name) })) })));
+  showRows(seats.map((seat) => ({ ...seat, cells: columns.map((column) => ({ ...column, pupil: seat.name, fn: workIn(seat, column.name) })) })));
 
   const inTrouble = seats.filter((seat) => needsHelp(workIn(seat, selected))).map(({ name }) => name);
-  const passed = seats.filter((seat) => hasPassed(workIn(seat, selected))).length;
+  const passed = seats.filter((seat) => isDone(workIn(seat, selected))).length;
   say(part("passed"), passed && selected !== OTHER ? t("lessons.passed", { passed, total: seats.length }) : "");
   say(part("need-help"), inTrouble.length ? t("lessons.need_help", { names: inTrouble.join(", ") }) : "");
   offerCheck(lesson, selected);
@@ -150,5 +156,6 @@ export function showGrid(lesson, seats) {
 export function clearGrid() {
   [shown, revealed] = [undefined, ""];
   showRows([]);
+  closeReview();
   for (const id of ["passed", "need-help"]) say(part(id), "");
 }

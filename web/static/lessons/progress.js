@@ -4,7 +4,10 @@ import { compare } from "../lists/sort.js";
 import { t } from "../texts.js";
 
 /** @typedef {{ at: number, ok: boolean, error?: string, file?: string, line?: number, outdated?: boolean }} Run */
-/** @typedef {{ last_run?: Run, checks?: { passed: number, total: number, outdated?: boolean } }} Result */
+/**
+ * @typedef {{ last_run?: Run, checks?: { passed: number, total: number, outdated?: boolean },
+ *   accepted?: { outdated: boolean }, comment?: string }} Result
+ */
 /** @typedef {Record<string, Record<string, Result>>} Results By namespace, and then by function. */
 /**
  * @typedef {{ name: string, namespace: string, image: string, status: string, sentence: string, error?: string,
@@ -14,13 +17,13 @@ import { t } from "../texts.js";
 /** @typedef {import("./classes.js").Pupil & { namespace: string, work: Work[] }} Seat */
 
 /**
- * A full score counts for more than the pupil's last run, and that run for more than the calls that anyone can make.
+ * A full score or an acceptance counts for more than the pupil's last run, and that run for more than the calls that anyone can make.
  * @param {Summary & Result} fn
  * @param {boolean} isSuspended Whether the whole class is paused or closed, so that waiting is to be expected.
  * @returns {Work["stage"]}
  */
 function stageOf(fn, isSuspended) {
-  if (hasPassed(fn)) return "working";
+  if (isDone(fn)) return "working";
   if (fn.last_run ? !fn.last_run.ok && !fn.last_run.outdated : fn.status === "failing" || fn.error) return "failing";
   if (fn.status === "waiting" && !isSuspended) return "stuck";
   return fn.last_run || fn.checks || fn.invocationCount ? "working" : "not_started";
@@ -36,8 +39,8 @@ function stageOf(fn, isSuspended) {
  */
 function workOf(lesson, namespace, functions, results) {
   return functions.filter((fn) => fn.namespace === namespace).map((summary) => {
-    const { last_run: lastRun, checks } = results[namespace]?.[summary.name] ?? {};
-    const fn = { ...summary, last_run: lastRun, checks };
+    const { last_run: lastRun, checks, accepted, comment } = results[namespace]?.[summary.name] ?? {};
+    const fn = { ...summary, last_run: lastRun, checks, accepted, comment };
     return { ...fn, stage: stageOf(fn, lesson.paused || Boolean(lesson.closed)) };
   });
 }
@@ -84,10 +87,22 @@ function outcomeOf({ stage, last_run: run, error, sentence }) {
 }
 
 /**
- * Describes a function by its score and any error, or by its last run if it has no score.
+ * Describes a function by its score and any error, or by its last run if it has no score. An acceptance comes first.
  * @param {Work} fn
  */
-export const describe = (fn) => (fn.checks && needsHelp(fn) ? `${checksOf(fn)} · ${outcomeOf(fn)}` : checksOf(fn) || outcomeOf(fn));
+export function describe(fn) {
+  const showsOutcome = !isAccepted(fn) && (!fn.checks || needsHelp(fn));
+  return [acceptanceOf(fn), checksOf(fn), showsOutcome && outcomeOf(fn)].filter(Boolean).join(" · ");
+}
+
+/**
+ * Describes the teacher's acceptance, or returns an empty string if there is none.
+ * @param {Result} [fn]
+ */
+export function acceptanceOf({ accepted } = {}) {
+  if (!accepted) return "";
+  return accepted.outdated ? t("lessons.accepted_earlier") : t("lessons.accepted");
+}
 
 /**
  * Returns the file and line of the last run's error, unless the code has changed since.
@@ -106,4 +121,10 @@ function checksOf({ checks } = {}) {
 }
 
 /** Whether the function's current code has passed every check. */
-export const hasPassed = (/** @type {Result} */ { checks } = {}) => Boolean(checks && !checks.outdated && checks.passed === checks.total);
+const hasPassed = (/** @type {Result} */ { checks } = {}) => Boolean(checks && !checks.outdated && checks.passed === checks.total);
+
+/** Whether the teacher has accepted the function's current code. */
+export const isAccepted = (/** @type {Result} */ { accepted } = {}) => Boolean(accepted && !accepted.outdated);
+
+/** @param {Result} [fn] */
+export const isDone = (fn) => hasPassed(fn) || isAccepted(fn);

@@ -5,7 +5,7 @@ import { Refusal, get, may } from "../api.js";
 import { h, say, set } from "../dom.js";
 import { onClasses, refreshClasses, shownClass } from "../lessons/classes.js";
 import { RUNTIMES, classPath, copiesOf, inParallel, offerDownload, part } from "../lessons/parts.js";
-import { describe, errorPlace, seatsOf } from "../lessons/progress.js";
+import { acceptanceOf, describe, errorPlace, seatsOf } from "../lessons/progress.js";
 import { offerTasks, taskTitle } from "../lessons/task-choice.js";
 import { choice } from "../lists/choice.js";
 import { compare } from "../lists/sort.js";
@@ -71,6 +71,7 @@ function program(lesson, fn) {
   return [
     h("h3", null, title ?? fn.name),
     h("p", { class: fn.stage === "failing" ? "problem" : "faint" }, describe(fn)),
+    h("p", null, fn.comment && t("report.comment", { comment: fn.comment })),
     h("p", { class: "problem" }, fn.problem),
     files.flatMap(([file, text]) => {
       const marked = place?.file === file && place.line;
@@ -88,9 +89,11 @@ function program(lesson, fn) {
  */
 function summary(lesson, pupils, tasks) {
   /** @param {import("../lessons/progress.js").Result} [fn] */
-  function cell({ checks } = {}) {
-    const score = checks ? `${checks.passed}/${checks.total}` : "–";
-    return h("td", null, checks?.outdated ? t("lessons.outdated", { checks: score }) : score);
+  function cell(fn) {
+    const checks = fn?.checks;
+    const score = checks ? `${checks.passed}/${checks.total}` : "";
+    const words = [acceptanceOf(fn), checks?.outdated ? t("lessons.outdated", { checks: score }) : score];
+    return h("td", null, words.filter(Boolean).join(" · ") || "–");
   }
   return h("table", null,
     h("thead", null, h("tr", null, [t("lessons.pupil_name"), ...tasks.map((task) => taskTitle(lesson, task))].map((text) => h("th", { scope: "col" }, text)))),
@@ -113,7 +116,7 @@ async function report(lesson) {
   await markUntouched(lesson, everything);
 
   const filter = choice("task", offerTasks(select, lesson, show));
-  const isShown = (/** @type {Work} */ fn) => (filter.get() ?? fn.name) === fn.name && (starters.checked || !fn.isUntouched);
+  const isShown = (/** @type {Work} */ fn) => (filter.get() ?? fn.name) === fn.name && (starters.checked || !fn.isUntouched || Boolean(fn.accepted ?? fn.comment));
   let turns = 0;
   async function show() {
     const turn = ++turns;
@@ -124,7 +127,7 @@ async function report(lesson) {
     const all = offerTasks(select, lesson, show);
     select.value = filter.get() ?? "";
     select.hidden = !all.length;
-    const scored = all.filter((task) => (filter.get() ?? task) === task && everything.some((fn) => fn.name === task && fn.checks));
+    const scored = all.filter((task) => (filter.get() ?? task) === task && everything.some((fn) => fn.name === task && (fn.checks || fn.accepted)));
     part("summary").hidden = !scored.length;
     part("summary").replaceChildren();
     while (scored.length) part("summary").append(summary(lesson, pupils, scored.splice(0, TABLE_COLUMNS)));

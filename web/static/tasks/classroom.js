@@ -11,6 +11,7 @@ import { checkButtons } from "./check.js";
 import { handouts } from "./handouts.js";
 import { part, shortName } from "./page.js";
 import { taskPane } from "./pane.js";
+import { showReview } from "./review.js";
 
 /** @typedef {import("../lessons/classes.js").Lesson} Lesson */
 
@@ -28,6 +29,7 @@ export function classroom(page) {
   part("#send").after(check);
   const again = isOwn ? startAgain(page, () => pane.view("task")) : undefined;
   const announce = isOwn ? handouts(page) : undefined;
+  const refreshReview = isOwn || may("teach") ? showReview(fn, pane.element, isOwn) : undefined;
   const helping = may("teach") ? import("./helping.js").then((module) => module.helping(page)) : undefined;
   /** @type {Lesson | undefined} */
   let lesson;
@@ -45,6 +47,7 @@ export function classroom(page) {
     if (isTask !== pane.element.hidden) return;
     check.hidden = true;
     pane.show(isTask);
+    refreshReview?.();
   }
 
   on("lessons", (/** @type {Lesson[]} */ lessons) => {

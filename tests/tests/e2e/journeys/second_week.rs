@@ -11,7 +11,7 @@ use crate::portal::{
     beginner::paste,
     code::wait_for_code,
     console::{reply_to_prompt, start, wait_for_exit},
-    home::{check, open_from_home, wait_for_editor},
+    home::{check, open_from_home, toggle_acceptance, wait_for_editor},
 };
 
 /// Teaches a short lesson to Class 8a. That class's Zoë uses the same device as before, so the teacher does not need to
@@ -73,6 +73,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     check(pupil, "1 of 3 checks");
     room.wait_for_result("li", "greeting", "1 of 3 checks");
     room.screenshot(pupil, "pupil-arrives-late");
+    accept_by_hand(room);
     teacher.click(&format!("{} th button", row("li")));
     teacher.click("#pupil-merge summary");
     teacher.choose("#pupil-merge select", "李");
@@ -83,7 +84,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
         "document.querySelectorAll('#grid-rows > tr').length === 3",
     );
     target.expect("dice.li", "", "");
-    room.wait_for_result("li", "greeting", "1 of 3 checks");
+    room.wait_for_result("li", "greeting", "Accepted · 1 of 3 checks");
 
     teacher.click("#report");
     teacher.wait_for_text("#work", "print('Welcome!')");
@@ -93,6 +94,18 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     room.scan(pupil, code, "zoë b.");
     pupil.click("#yes");
     pupil.wait_for_text("#tasks-done", "1 of 3 done");
+}
+
+/// The teacher accepts Li's answer although two checks fail, and Li reads the comment beside the task.
+fn accept_by_hand(room: &Classroom) {
+    let Classroom { teacher, pupil, .. } = room;
+    toggle_acceptance(teacher, "li", "A good start for your first day.");
+    room.wait_for_result("li", "greeting", "Accepted");
+    teacher.wait_for_text("#passed", "3 of 4 done");
+    room.screenshot(teacher, "teacher-accepts-answer");
+    pupil.wait_for_text("#acceptance", "has accepted");
+    pupil.wait_for_text("#teacher-comment", "A good start");
+    room.screenshot(pupil, "pupil-reads-comment");
 }
 
 /// Deletes Class 7b, and checks that the Zoë in Class 8a is unaffected.

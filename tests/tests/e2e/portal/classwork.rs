@@ -1,5 +1,7 @@
 //! Tests the editor's classroom features: tasks, and drafts that are available on any device a pupil uses.
 
+mod reviews;
+
 use serde_json::{Value, json};
 use tests::{
     browser::{Browser, Screen},

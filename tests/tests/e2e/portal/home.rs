@@ -52,6 +52,16 @@ pub(crate) fn hand_out_first_tasks(teacher: &Browser) {
     }
 }
 
+/// Accepts a pupil's answer to the task that is selected in the grid of results, or takes the acceptance back.
+pub(crate) fn toggle_acceptance(teacher: &Browser, namespace: &str, comment: &str) {
+    teacher.click(&format!("#grid [data-namespace={namespace}] .selected .review"));
+    teacher.wait("the review", "document.querySelector('#review').open");
+    teacher.click("#review-accepted");
+    teacher.fill("#review-comment", comment);
+    teacher.click("#review-save");
+    teacher.wait("the saved review", "!document.querySelector('#review').open");
+}
+
 pub(crate) fn wait_for_editor(device: &Browser) {
     device.wait("the editor", "!!document.querySelector('.cm-line span')");
 }
