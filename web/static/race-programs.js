@@ -1,4 +1,4 @@
-// The programs that can race: the parallel examples, and users' own functions.
+// The programs that can race: the parallel examples, and users' own functions that use `bramble.map`.
 
 import { h, list } from "./dom.js";
 import { HOME, get, send } from "./api.js";
@@ -9,7 +9,7 @@ import { compare } from "./lists/sort.js";
 import { on } from "./live.js";
 import { part } from "./race-common.js";
 
-/** @typedef {import("./race-common.js").Program & { image: string, pupil?: { name: string } }} Deployed */
+/** @typedef {import("./race-common.js").Program & { image: string, uses_map?: boolean, pupil?: { name: string } }} Deployed */
 /** @typedef {{ name: string, title: string, envVars: object, source: { files: Record<string, string> } }} Example */
 
 /** The images of the runtimes that have `bramble.map`. */
@@ -30,6 +30,9 @@ function labelOf(fn) {
   return fn.namespace === DEFAULT_NAMESPACE ? fn.name : keyOf(fn);
 }
 
+/** A leader with release 0.9 does not report `uses_map`. @param {Deployed} fn */
+const canRace = (fn) => RUNTIMES.test(fn.image) && fn.uses_map !== false && inCurrentClass(fn.namespace, fn.pupil);
+
 /** @type {(a: Deployed, b: Deployed) => number} */
 const ownFirst = (a, b) => Number(b.namespace === HOME) - Number(a.namespace === HOME) || compare(labelOf(a), labelOf(b));
 
@@ -46,7 +49,7 @@ export async function offerPrograms() {
   /** @type {Deployed[]} */
   let functions = [];
   function show() {
-    showFunctions(functions.filter(({ image, namespace, pupil }) => RUNTIMES.test(image) && inCurrentClass(namespace, pupil)).sort(ownFirst));
+    showFunctions(functions.filter(canRace).sort(ownFirst));
     part("written").hidden = !part("written").children.length;
   }
   onClasses(show);

@@ -127,6 +127,9 @@ pub struct FunctionSummary {
     /// time are filled in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
+    /// Whether the source code appears to use `bramble.map`. Omitted for an image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uses_map: Option<bool>,
 }
 
 /// A summary of one replica.

@@ -6,6 +6,7 @@ mod deployment;
 mod engine;
 mod fallback;
 mod health_check;
+mod map_use;
 mod memory_use;
 pub mod problems;
 mod residence;

@@ -94,6 +94,7 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
         error: None,
         pupil: summary.pupil.clone(),
         private: true,
+        uses_map: None,
     }
 }
 

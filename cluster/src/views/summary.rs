@@ -10,7 +10,7 @@ use api::{
     v1,
 };
 
-use super::{count, engine, last_error, refusals, residence, sentences, status};
+use super::{count, engine, last_error, map_use::uses_map, refusals, residence, sentences, status};
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
@@ -73,6 +73,7 @@ pub fn function_summaries_where<'a>(
             error: last_error(memory, name, function),
             pupil: owner(state, name.namespace()),
             private: false,
+            uses_map: function.source.as_ref().map(|current| uses_map(&current.source)),
         }
     };
     let functions = state.functions().iter().filter(|(name, _)| wanted(name));

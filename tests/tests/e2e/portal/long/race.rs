@@ -115,11 +115,20 @@ fn job_on_the_race_page_finishes_after_a_pi_loses_power() {
 fn race_page_does_not_overwrite_a_function_with_an_example() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
-    deploy_python(demo, "race-amdahl", "print('mine')");
+    deploy_python(
+        demo,
+        "race-amdahl",
+        "import bramble\nif False: bramble.map(abs, [])\nprint('mine')",
+    );
+    deploy_python(demo, "plain", "print('no job')");
     visit.open("/ui/");
     visit.sign_in();
     visit.open("/ui/race");
     browser.wait_for_text("#written", "race-amdahl");
+    assert_eq!(
+        browser.value("document.querySelector('#written').children.length"),
+        1
+    );
     browser.choose("#program", "race-amdahl");
     browser.click("#race:enabled");
     browser.wait_for_text("#output", "race-amdahl did not start a job");
