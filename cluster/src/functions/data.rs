@@ -13,6 +13,7 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::Path,
     sync::Arc,
 };
 
@@ -181,6 +182,12 @@ pub fn check_path(source: &Source, path: &str) -> Result<(), Message> {
         ));
     }
     check_data_name(path)
+}
+
+/// Whether `path` is the handler, `requirements.txt` or another file in the language of `source`.
+fn is_code(source: &Source, path: &str) -> bool {
+    check_path(source, path).is_err()
+        || Path::new(path).extension() == Path::new(source.runtime.handler()).extension()
 }
 
 /// Checks that no file in `paths` has the same path as another file's folder.

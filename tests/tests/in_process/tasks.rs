@@ -259,6 +259,58 @@ fn a_pupil_gets_missing_files_and_can_start_again() {
 }
 
 #[test]
+fn code_that_starting_again_replaced_outlasts_the_history() {
+    let mut nodes = fresh_bramble();
+    write_task(&mut nodes, CHECKS);
+    let (code, class) = create_class(&mut nodes);
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    hand_out(&mut nodes, &class);
+    let ask = |nodes: &mut Nodes, method: &str, path: &str, body: &Value| {
+        let response = nodes.request_as(&ada, method, &format!("{copy}/{path}"), body);
+        assert!(response.status.is_success(), "{path}: {}", response.text());
+        response
+    };
+    let sets = |nodes: &mut Nodes| ask(nodes, "GET", "earlier-files", NONE).json()["sets"].clone();
+    let work = json!({"handler.py": "import dice", "dice.py": "SIDES = 6", "requirements.txt": "# none"});
+    ask(&mut nodes, "PUT", "source", &json!({"files": work}));
+    ask(&mut nodes, "POST", "task/reset", NONE);
+    for number in 0..25 {
+        let files = json!({"handler.py": number.to_string()});
+        ask(&mut nodes, "PUT", "source", &json!({"files": files}));
+    }
+
+    // Restoring can be undone, and so can the undoing.
+    for expected in [&work, &json!({"handler.py": "24"}), &work] {
+        let set = sets(&mut nodes)[0]["id"].clone();
+        ask(&mut nodes, "POST", &format!("earlier-files/{set}/restore"), NONE);
+        let source = ask(&mut nodes, "GET", "source", NONE).json();
+        assert_eq!(&source["files"], expected);
+        assert!(!source["superseded"].to_string().contains(".py"), "{source}");
+    }
+    ask(
+        &mut nodes,
+        "PUT",
+        "source",
+        &json!({"files": {"handler.py": "last"}}),
+    );
+    assert_eq!(sets(&mut nodes).as_array().unwrap().len(), 1);
+
+    let source = json!({"runtime": "shell", "files": {"handler.sh": "echo"}});
+    let task = json!({"service": "greet", "annotations": {"bramble.task": "true"}, "source": source});
+    nodes.change(0, "PUT", "/system/functions", &task);
+    ask(&mut nodes, "POST", "task/reset", NONE);
+    let set = sets(&mut nodes)[0]["id"].clone();
+    let kept = ask(
+        &mut nodes,
+        "GET",
+        &format!("earlier-files/{set}/files/handler.py"),
+        NONE,
+    );
+    assert_eq!(kept.text(), "last");
+    node::traces::forget_secrets(node_id(&mut nodes));
+}
+
+#[test]
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     let mut nodes = fresh_bramble();
     write_task(&mut nodes, CHECKS);

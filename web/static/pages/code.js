@@ -69,7 +69,7 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   run: () => panel.run(),
   save: () => attempt(save),
 });
-const replaced = earlierFiles(fn, () => (begun ? look() : location.reload()));
+const replaced = earlierFiles(fn, () => (begun ? showRestored() : location.reload()));
 $("file-notices").append(replaced.notice);
 const data = dataFiles({ fn, text, locked, save, refresh: look, earlier: replaced.button });
 const mode = runMode();
@@ -431,6 +431,12 @@ async function look() {
   const [{ by }] = newest.versions;
   if (isPupil) notify(typed ? t("pupil_editor.changed_typed") : t("pupil_editor.changed"));
   else notify(typed ? t("code.others_saved_typed", { by }) : t("code.others_saved", { by }));
+}
+
+/** Shows the files that this person has restored, which may include code. */
+async function showRestored() {
+  const newest = await get(source());
+  if (newest.version > begun.version && !adopt(newest)) replaceWith(newest);
 }
 
 let heard;

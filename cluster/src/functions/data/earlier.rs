@@ -7,13 +7,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     FunctionName, Message, Timestamp,
-    functions::source::{DataFile, database_files},
+    functions::source::{DataFile, database_files, is_file_name},
     message,
     v1::EarlierFilesCause as Cause,
 };
 use serde::{Deserialize, Serialize};
 
-use super::origins::Origins;
+use super::{is_code, origins::Origins};
 use crate::{
     Moment,
     functions::source::SourceVersion,
@@ -59,6 +59,14 @@ impl FileSet {
         self.files
             .iter()
             .filter_map(|(path, file)| Some((path, file.as_ref()?)))
+    }
+
+    /// Whether the file `path` becomes part of the code again when the set is restored to `current`.
+    pub fn holds_code(&self, current: &SourceVersion, path: &str) -> bool {
+        matches!(self.cause, Cause::Reset | Cause::Restore)
+            && is_file_name(path)
+            && is_code(&current.source, path)
+            && !current.data.contains_key(path)
     }
 
     /// Returns the total size of the files.

@@ -15,7 +15,7 @@ use api::{
 use super::{
     FileChanges, admit, check_path,
     earlier::{Contents, FileSet},
-    origins,
+    is_code, origins,
 };
 use crate::{
     Action, FunctionAction,
@@ -97,14 +97,21 @@ impl<'a> Planner<'a> {
         self.change(changes, Some(Cause::Handout))
     }
 
-    /// Swaps the set `id` with the current files. `texts` has the set's contents for paths that are now text files.
+    /// Swaps the set `id` with the current files. `texts` has the set's code, and its contents for paths that are now
+    /// text files.
     pub fn restore(&self, id: u64, texts: &BTreeMap<String, Vec<u8>>) -> Result<FilePlan, Message> {
         let (current, set) = (
             self.current()?,
             self.function.earlier_files.set(id).ok_or_else(no_such_set)?,
         );
-        for path in set.files.keys() {
-            check_path(&current.source, path)?;
+        let code = |path: &String| {
+            let text = str::from_utf8(texts.get(path)?).ok();
+            text.filter(|text| is_text(text) && set.holds_code(current, path))
+        };
+        for (path, file) in &set.files {
+            if code(path).is_none() && (file.is_some() || !set.holds_code(current, path)) {
+                check_path(&current.source, path)?;
+            }
             // A node with release 0.8 sends a journal without its unchanged database.
             if !set.files.contains_key(database_of(path)) && current.file(database_of(path)).is_some() {
                 return Err(message!(
@@ -119,7 +126,16 @@ impl<'a> Planner<'a> {
             ..FileChanges::default()
         };
         for (path, file) in set.restored() {
-            changes.write(current, &path, file, texts.get(&path).map(Vec::as_slice));
+            match code(&path).filter(|_| current.file(&path) != file) {
+                Some(text) => {
+                    let source = changes.source.get_or_insert_with(|| Arc::clone(&current.source));
+                    Arc::make_mut(source).files.insert(path, text.to_owned());
+                }
+                None => changes.write(current, &path, file, texts.get(&path).map(Vec::as_slice)),
+            }
+        }
+        if let Some(source) = &changes.source {
+            source.check().map_err(|error| error.message())?;
         }
         self.change(changes, Some(Cause::Restore))
     }
@@ -138,6 +154,10 @@ impl<'a> Planner<'a> {
                 changes.data.insert(member.clone(), Some(stored.file.clone()));
                 files.insert(member, Some(stored.file.clone()));
             }
+        }
+        if changes.restored.is_some() {
+            // With an origin, restored code would count as a run's output.
+            files.retain(|path, _| changes.data.contains_key(path) || !is_code(&current.source, path));
         }
         if self.supports_sets {
             changes.origins = if changes.by_run || changes.restored.is_some() {
@@ -260,9 +280,9 @@ impl FileChanges {
     /// Returns the new contents of the data files and text files that change.
     fn contents(&self, current: &SourceVersion) -> Contents {
         let (mut files, source) = (self.data.clone(), self.source.as_ref().unwrap_or(&current.source));
-        for (path, old) in &current.source.files {
+        for path in current.source.files.keys().chain(source.files.keys()) {
             let new = source.files.get(path);
-            if new != Some(old) {
+            if new != current.source.files.get(path) {
                 files
                     .entry(path.clone())
                     .or_insert_with(|| new.map(|text| DataFile::of(text.as_bytes())));

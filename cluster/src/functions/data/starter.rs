@@ -1,6 +1,6 @@
 //! Plans how a task's starter reaches a copy on which a pupil has already worked.
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 use api::{
     Message, ToMessage as _,
@@ -9,8 +9,9 @@ use api::{
 };
 
 use super::{
-    FileChanges, admit, check_path,
-    earlier::FileSet,
+    FileChanges, admit,
+    earlier::{EarlierFilesAction, FileSet},
+    is_code,
     plan::{FilePlan, Planner},
 };
 use crate::{
@@ -47,8 +48,9 @@ impl Planner<'_> {
         })
     }
 
-    /// Replaces all files with those of `starter`. The code becomes an earlier version, and the rest earlier files.
-    pub fn start_again(&self, starter: &SourceVersion) -> Result<FilePlan, Message> {
+    /// Replaces all files with those of `starter`, and keeps them as earlier files. The code also becomes an earlier
+    /// version. Release 0.9 cannot restore a set that contains code, so that is included only `with_code`.
+    pub fn start_again(&self, starter: &SourceVersion, with_code: bool) -> Result<FilePlan, Message> {
         let current = self.current()?;
         let mut changes = FileChanges {
             is_reset: true,
@@ -79,7 +81,7 @@ impl Planner<'_> {
             .source
             .files
             .keys()
-            .filter(|path| !is_code(&current.source, path));
+            .filter(|path| with_code || !is_code(&current.source, path));
         let replaced = texts.chain(current.data.keys()).filter(|path| differs(path));
         let set = FileSet::of(current, replaced, Cause::Reset);
         let (texts, has_set) = (self.texts(&set), !set.files.is_empty());
@@ -88,6 +90,19 @@ impl Planner<'_> {
             action: self.action(changes),
             texts,
             has_set,
+            notice: None,
+        })
+    }
+
+    /// Copies the text files to a set, before a task starts again in another language.
+    pub fn set_code_aside(&self) -> Result<FilePlan, Message> {
+        let current = self.current()?;
+        let set = FileSet::of(current, current.source.files.keys(), Cause::Reset);
+        let (name, texts) = (self.name().clone(), self.texts(&set));
+        Ok(FilePlan {
+            action: Some(EarlierFilesAction::SetFilesAside { name, set }.into()),
+            texts,
+            has_set: true,
             notice: None,
         })
     }
@@ -103,9 +118,4 @@ impl Planner<'_> {
             .check(namespace, new.bytes().saturating_sub(history) as u64)
             .map_err(|exhausted| exhausted.message())
     }
-}
-
-fn is_code(source: &Source, path: &str) -> bool {
-    check_path(source, path).is_err()
-        || Path::new(path).extension() == Path::new(source.runtime.handler()).extension()
 }

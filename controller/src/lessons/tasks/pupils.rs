@@ -112,9 +112,14 @@ async fn reset(
         let teacher = state.lesson_of(pupil).map_or(user, |class| class.by.as_str());
         return bramble.change_as(teacher, action.into()).await.map(drop);
     };
-    let starter = task.starter();
+    let (starter, with_code) = (task.starter(), bramble.all_controllers_have(Release::V0_10));
     // Another language needs another runtime, and so a deployment.
     if function.spec.image != task.spec.image {
+        if with_code && function.source.is_some() {
+            storage
+                .change_files(user, &copy, Vec::new(), |planner| planner.set_code_aside())
+                .await?;
+        }
         let deploy = FunctionAction::DeploySource {
             spec: state.copy_spec(task, pupil),
             source: Arc::clone(&starter.source),
@@ -123,7 +128,9 @@ async fn reset(
         bramble.change_as(user, deploy.into()).await?;
     }
     storage
-        .change_files(user, &copy, Vec::new(), |planner| planner.start_again(&starter))
+        .change_files(user, &copy, Vec::new(), |planner| {
+            planner.start_again(&starter, with_code)
+        })
         .await
         .map(drop)
 }

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use api::{FunctionName, FunctionSpec, functions::source::MAX_SOURCE_BYTES, message, v1};
+use api::{
+    FunctionName, FunctionSpec, functions::source::MAX_SOURCE_BYTES, message, packages::REQUIREMENTS_FILE, v1,
+};
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},
@@ -161,7 +163,8 @@ async fn restore(
         let Some(file) = file else { continue };
         // Open every file, so that a damaged set never replaces intact files.
         let mut opened = open(&storage, path, file).await?;
-        if current.source.files.contains_key(path) && file.bytes <= MAX_SOURCE_BYTES as u64 {
+        let is_text = current.source.files.contains_key(path) || set.holds_code(&current, path);
+        if is_text && file.bytes <= MAX_SOURCE_BYTES as u64 {
             let mut bytes = Vec::new();
             opened
                 .read_to_end(&mut bytes)
@@ -169,6 +172,19 @@ async fn restore(
                 .map_err(|_| unavailable(path))?;
             texts.insert(path.clone(), bytes);
         }
+    }
+    if let Some(requirements) = texts.get(REQUIREMENTS_FILE) {
+        let mut source = Arc::clone(&current.source);
+        let text = String::from_utf8_lossy(requirements).into_owned();
+        Arc::make_mut(&mut source)
+            .files
+            .insert(REQUIREMENTS_FILE.to_owned(), text);
+        let change = FunctionAction::ChangeSource {
+            name: name.clone(),
+            source,
+            based_on: None,
+        };
+        storage.prepare(&user, &change.into()).await?;
     }
     let restored = storage.change_files(&user, &name, Vec::new(), |planner| planner.restore(id, &texts));
     Ok(Json(restored.await?))

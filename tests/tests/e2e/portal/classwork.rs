@@ -166,6 +166,16 @@ fn starting_again_keeps_unsaved_code_as_a_version(pupil: &Browser) {
     pupil.click("#saved > summary");
     pupil.click("#versions > li:nth-child(2) button");
     wait_for_code(pupil, "never run");
+
+    paste(pupil, "print('saved later')");
+    pupil.wait_for_text("#state", "Draft saved");
+    pupil.click("#save");
+    pupil.wait_for_text("#state", "Saved.");
+    paste(pupil, "print('typed later')");
+    pupil.click("#show-earlier-files");
+    pupil.click("#earlier-files .restore");
+    wait_for_code(pupil, "never run");
+    pupil.wait_for_text("#offers", "Open");
 }
 
 fn messages_avoid_an_operators_terms(pupil: &Browser) {
