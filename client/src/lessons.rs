@@ -255,6 +255,11 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
     for name in &report.kept {
         out.note(plain(&format!("{name}: the edited copy was kept")));
     }
+    for (name, new) in &report.renamed {
+        out.note(plain(&format!(
+            "{name}: another function had this name, and is now called {new}"
+        )));
+    }
     for name in &report.unrelated {
         out.note(plain(&format!(
             "{name}: another function has this name; the task arrives when it is deleted"

@@ -95,9 +95,12 @@ pub struct Copied {
     /// only adds the files that they lack.
     pub kept: Vec<String>,
     /// The pupils who did not get a task because they already have an unrelated function with the same name. They get
-    /// the task once that function is deleted. They are not listed in `kept`.
+    /// the task once that function is deleted, or all controllers have release 0.10. They are not listed in `kept`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrelated: Vec<String>,
+    /// The pupils whose own function had the task's name, each with that function's new name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
     /// The pupils for whom copying failed, each with the reason.
     #[serde(flatten, with = "i18n::refused::or_empty")]
     #[schemars(!flatten, with = "BTreeMap<String, Message>", default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -25,7 +25,9 @@ enum Risk {
 fn risk(state: &State, action: &Action) -> Risk {
     let (name, source) = match action {
         Action::Leader(LeaderAction::Admitted { action, .. }) => return risk(state, action),
-        Action::Task(_) if state.data_in_use().next().is_some() => return Risk::Possible,
+        Action::Task(action) if action.may_replace_files() && state.data_in_use().next().is_some() => {
+            return Risk::Possible;
+        }
         Action::Function(FunctionAction::PutFunction { spec, .. })
             if state
                 .function(&spec.name)

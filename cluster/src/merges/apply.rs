@@ -51,7 +51,7 @@ impl Change<'_> {
         for (old, new) in &merge.functions {
             self.move_results(old, new.as_ref());
             match new {
-                Some(new) => self.move_function(old, new, &merge),
+                Some(new) => self.merge_function(old, new, &merge),
                 None => self.delete_function(old),
             }
         }
@@ -80,7 +80,7 @@ impl Change<'_> {
     }
 
     /// Moves the drafts, the progress and the review of the function `old`, or drops them if it has no `new` name.
-    fn move_results(&mut self, old: &FunctionName, new: Option<&FunctionName>) {
+    pub(crate) fn move_results(&mut self, old: &FunctionName, new: Option<&FunctionName>) {
         let (mut drafts, mut progress, mut review) = (Vec::new(), None, None);
         self.with_pupil(old.namespace(), |pupil| {
             drafts.extend(pupil.drafts.extract_if(.., |draft| draft.function == old.name()));
@@ -102,35 +102,47 @@ impl Change<'_> {
         });
     }
 
+    fn merge_function(&mut self, old: &FunctionName, new: &FunctionName, merge: &Merge) {
+        let requires_auth = self.state.requires_auth(&merge.from);
+        self.move_function(old, new, |function| {
+            let spec = Arc::make_mut(&mut function.spec);
+            if old.namespace() == merge.from {
+                let renamed = |name: &String| {
+                    merge
+                        .secrets
+                        .get(name)
+                        .map_or(name.as_str(), |(new, _)| new.name())
+                        .to_owned()
+                };
+                spec.secrets = spec.secrets.iter().map(renamed).collect();
+            }
+            if requires_auth {
+                spec.require_auth();
+            }
+            change_author(
+                &mut function.source,
+                &mut function.earlier_sources,
+                &mut function.earlier_files,
+                &merge.from,
+                &merge.into,
+            );
+        });
+    }
+
     /// Moves a function with its history, data files and key-value data. The moved function sleeps until it is called.
-    fn move_function(&mut self, old: &FunctionName, new: &FunctionName, merge: &Merge) {
+    pub(crate) fn move_function(
+        &mut self,
+        old: &FunctionName,
+        new: &FunctionName,
+        adapt: impl FnOnce(&mut Function),
+    ) {
         let Some(mut function) = self.state.function(old).cloned() else {
             return;
         };
         let keys = self.state.kv.get(old).cloned();
         self.delete_function(old);
-        let spec = Arc::make_mut(&mut function.spec);
-        spec.name = new.clone();
-        if old.namespace() == merge.from {
-            let renamed = |name: &String| {
-                merge
-                    .secrets
-                    .get(name)
-                    .map_or(name.as_str(), |(new, _)| new.name())
-                    .to_owned()
-            };
-            spec.secrets = spec.secrets.iter().map(renamed).collect();
-        }
-        if self.state.requires_auth(&merge.from) {
-            Arc::make_mut(&mut function.spec).require_auth();
-        }
-        change_author(
-            &mut function.source,
-            &mut function.earlier_sources,
-            &mut function.earlier_files,
-            &merge.from,
-            &merge.into,
-        );
+        Arc::make_mut(&mut function.spec).name = new.clone();
+        adapt(&mut function);
         let function = Function {
             version: self.revision,
             wanted: 0,

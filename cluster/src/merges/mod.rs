@@ -102,7 +102,7 @@ impl Merge {
 }
 
 /// Appends the lowest number to `name` that gives a name not in `used`. Adds the result to `used` and returns it.
-fn numbered(name: &str, used: &mut BTreeSet<String>) -> String {
+pub(crate) fn numbered(name: &str, used: &mut BTreeSet<String>) -> String {
     let stem: String = name.chars().take(MAX_STEM).collect();
     let mut names = (2..).map(|number: u32| format!("{stem}-{number}"));
     let free = names.find(|name| used.insert(name.clone()));

@@ -58,6 +58,20 @@ pub enum TaskAction {
         /// The task and its recipients.
         delivery: Delivery,
     },
+    /// Rename the programs of pupils that have a task's name, and then deliver the tasks.
+    RenameAndDeliver {
+        /// The old and new name of each program.
+        renames: Vec<(FunctionName, FunctionName)>,
+        /// The tasks to copy, each with its recipients.
+        deliveries: Vec<Delivery>,
+    },
+}
+
+impl TaskAction {
+    /// Whether the action may replace the files of a copy. Those of a renamed program move with it instead.
+    pub(crate) fn may_replace_files(&self) -> bool {
+        !matches!(self, Self::RenameAndDeliver { .. })
+    }
 }
 
 impl FeatureAction for TaskAction {
@@ -89,6 +103,12 @@ impl FeatureAction for TaskAction {
                 change.deliver_task(&delivery, true);
                 Ok(())
             }
+            Self::RenameAndDeliver { renames, deliveries } => {
+                for (old, new) in &renames {
+                    change.rename_program(old, new);
+                }
+                Self::DeliverTasks { deliveries }.apply(change)
+            }
         }
     }
 
@@ -100,6 +120,7 @@ impl FeatureAction for TaskAction {
         match self {
             Self::HandOutTask { .. } | Self::DeliverTasks { .. } | Self::WithdrawTask { .. } => Release::V0_8,
             Self::ExemptHandouts {} | Self::MarkHandouts { .. } | Self::RedeliverTask { .. } => Release::V0_9,
+            Self::RenameAndDeliver { .. } => Release::V0_10,
         }
     }
 
@@ -117,6 +138,9 @@ impl fmt::Display for TaskAction {
             Self::ExemptHandouts {} => f.write_str("exempt handouts from quotas"),
             Self::MarkHandouts { copies } => write!(f, "mark {} handouts", copies.len()),
             Self::RedeliverTask { delivery } => write!(f, "deliver the task {} again", delivery.task),
+            Self::RenameAndDeliver { renames, .. } => {
+                write!(f, "rename {} programs for tasks", renames.len())
+            }
         }
     }
 }

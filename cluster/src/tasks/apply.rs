@@ -114,6 +114,24 @@ impl Change<'_> {
         }
     }
 
+    /// Renames a pupil's program, provided that it is still in the way of a task and the new name is still free.
+    pub(super) fn rename_program(&mut self, old: &FunctionName, new: &FunctionName) {
+        let task = self.state.task_of(old);
+        let copy = task.map(|task| self.state.copy_state(task, old.namespace()));
+        if copy != Some(CopyState::Unrelated) || self.state.function(new).is_some() {
+            return;
+        }
+        self.move_results(old, Some(new));
+        self.move_function(old, new, |_| {});
+        let text = message!(
+            "tasks.program-renamed",
+            "The program {old} was renamed to {new}, because a task needs its name.",
+            old,
+            new = new.name()
+        );
+        self.record(Some(old.clone()), None, text);
+    }
+
     pub(super) fn mark_handout(&mut self, pupil: &str, name: &str) {
         if let Some(pupil) = self.recipient_mut(pupil) {
             pupil.tasks.insert(name.to_owned());

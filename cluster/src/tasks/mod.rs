@@ -9,6 +9,7 @@ pub mod check_files;
 pub mod customised;
 pub mod handouts;
 pub mod plan;
+pub mod renames;
 #[cfg(test)]
 mod tests;
 

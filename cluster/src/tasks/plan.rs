@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{Message, Timestamp, ToMessage, message, v1};
 
-use super::{CopyState, Delivery, Task, TaskAction, customised::is_customised};
+use super::{CopyState, Delivery, Task, TaskAction, customised::is_customised, renames::Renames};
 use crate::{
     Actor, Command, FunctionAction,
     functions::{
@@ -22,16 +22,18 @@ const QUOTA_STEP: u32 = 5;
 /// The number of copies after which further tasks wait for the next command, so that planning does not stall a slow Pi.
 const COPIES_PER_COMMAND: usize = 200;
 
-/// Returns the action that hands out `task` to the class `code`, and the report for the teacher.
+/// Returns the actions that hand out `task` to the class `code`, and the report for the teacher. `may_rename` is whether
+/// all controllers can rename a program that has the task's name.
 ///
 /// # Errors
-/// If the action would be refused.
+/// If the first action would be refused.
 pub fn hand_out(
     state: &State,
     code: &str,
     task: Task<'_>,
     raise_quota: bool,
-) -> Result<(TaskAction, v1::Copied), Refusal> {
+    may_rename: bool,
+) -> Result<(Vec<TaskAction>, v1::Copied), Refusal> {
     let lesson = state.lessons().get(code).ok_or(Refusal::NoSuchLesson)?;
     let quota = lesson.quota.functions.filter(|_| raise_quota);
     let action = |pupils| TaskAction::HandOutTask {
@@ -45,12 +47,16 @@ pub fn hand_out(
     let mut trial = state.clone();
     apply_to_trial(&mut trial, action(Vec::new()))?;
 
-    let (mut pupils, mut report) = (Vec::new(), v1::Copied::default());
+    let (mut pupils, mut renames, mut report) = (Vec::new(), Renames::default(), v1::Copied::default());
     for (namespace, pupil) in state.pupils(code) {
         let name = pupil.name.clone();
         match state.copy_state(task, namespace) {
             CopyState::Edited => report.kept.push(name),
             CopyState::Starter if is_customised(state, task, namespace) => report.kept.push(name),
+            CopyState::Unrelated if may_rename => match renames.add(&mut trial, task, namespace) {
+                Ok(new) => _ = report.renamed.insert(name, new),
+                Err(reason) => _ = report.refused.insert(name, reason),
+            },
             CopyState::Unrelated => report.unrelated.push(name),
             CopyState::Missing | CopyState::Starter => match try_copy(&mut trial, task, namespace) {
                 Ok(()) => pupils.push(namespace.to_owned()),
@@ -58,8 +64,9 @@ pub fn hand_out(
             },
         }
     }
-    report.copied = pupils.len();
-    Ok((action(pupils), report))
+    report.copied = pupils.len() + report.renamed.len();
+    let actions = [action(pupils)].into_iter().chain(renames.action());
+    Ok((actions.collect(), report))
 }
 
 /// Returns the action that gives pupils the tasks that they have not received yet, if any such pupil has room. Closed
@@ -118,7 +125,7 @@ pub fn redeliver(state: &State, task: Task<'_>, pupil: &str) -> Result<TaskActio
     Ok(TaskAction::RedeliverTask { delivery })
 }
 
-fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
+pub(super) fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
     let command = Command::by_bramble(Timestamp::default(), action);
     trial.apply(command).into_result().map(drop)
 }
@@ -130,7 +137,7 @@ fn reached_quota(state: &State, pupil: &str) -> Option<u32> {
 }
 
 /// Checks that `pupil` has room for a copy of `task`, and adds the copy to `trial`.
-fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Message> {
+pub(super) fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Message> {
     let spec = trial.copy_spec(task, pupil);
     let (name, starter) = (spec.name.clone(), task.starter());
     if trial.function(&name).is_none()

@@ -75,8 +75,8 @@ fn class(pupils: &[&str]) -> World {
 
 fn hand_out(world: &mut World, function: &str, raise_quota: bool) -> Result<v1::Copied, Refusal> {
     let task = world.state.task(&name(function)).unwrap();
-    let (action, report) = plan::hand_out(&world.state, CODE, task, raise_quota)?;
-    world.apply(action).into_result().map(|_| report)
+    let (mut actions, report) = plan::hand_out(&world.state, CODE, task, raise_quota, false)?;
+    world.apply(actions.remove(0)).into_result().map(|_| report)
 }
 
 fn catch_up(world: World) -> World {
@@ -137,6 +137,43 @@ fn handing_out_a_task_again_replaces_only_unedited_copies() {
         code_of(&catch_up(world.does(remove("greet.dora"))), "greet.dora"),
         "second"
     );
+}
+
+#[test]
+fn a_program_in_the_way_gets_a_name_that_no_function_or_task_has() {
+    let mut world = class(&["ada"])
+        .does(TaskAction::ExemptHandouts {})
+        .does(task("greet-3", "third"));
+    world = world
+        .does(program("greet.ada", "hers"))
+        .does(program("greet-2.ada", "second"));
+    hand_out(&mut world, "greet-3", false).unwrap();
+    hand_out(&mut world, "greet", false).unwrap();
+    let action = renames::pending(&world.state).unwrap();
+    let world = world.does(action.clone()).does(action);
+    let codes =
+        ["greet", "greet-2", "greet-3", "greet-4"].map(|name| code_of(&world, &format!("{name}.ada")));
+    assert_eq!(codes, ["first", "second", "third", "hers"]);
+    assert!(world.state.is_counted(&name("greet-4.ada")));
+    assert_eq!(renames::pending(&world.state), None);
+}
+
+#[test]
+fn a_program_keeps_its_name_if_the_task_cannot_arrive_or_the_plan_is_outdated() {
+    let mut world = class(&["ada"]).does(program("greet.ada", "hers"));
+    hand_out(&mut world, "greet", false).unwrap();
+    let outdated = renames::pending(&world.state).unwrap();
+    let world = world.does(program("greet-2.ada", "newer")).does(outdated);
+    assert_eq!(
+        [code_of(&world, "greet.ada"), code_of(&world, "greet-2.ada")],
+        ["hers", "newer"]
+    );
+
+    // The quota is now used up.
+    assert_eq!(renames::pending(&world.state), None);
+    let task = world.state.task(&name("greet")).unwrap();
+    let (actions, report) = plan::hand_out(&world.state, CODE, task, false, true).unwrap();
+    assert_eq!((actions.len(), report.refused.len()), (1, 1));
 }
 
 #[test]

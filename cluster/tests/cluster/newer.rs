@@ -237,6 +237,7 @@ const NEW: &[&str] = &[
     "command-task-hand-out",
     "command-task-mark",
     "command-task-redeliver",
+    "command-task-rename",
     "command-task-reset",
     "command-task-withdraw",
     "command-update-address",

@@ -311,6 +311,50 @@ fn code_that_starting_again_replaced_outlasts_the_history() {
 }
 
 #[test]
+fn a_program_with_a_tasks_name_is_renamed_with_its_files_and_data() {
+    let mut nodes = fresh_bramble();
+    write_task(&mut nodes, CHECKS);
+    let (code, class) = create_class(&mut nodes);
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    let ask = |nodes: &mut Nodes, method: &str, path: &str, body: &Value| {
+        let response = nodes.request_as(&ada, method, path, body);
+        assert!(response.status.is_success(), "{path}: {}", response.text());
+        response
+    };
+    let source = |code: &str| json!({"runtime": "python", "files": {"handler.py": code}});
+    let program = json!({"service": "greet", "namespace": "ada", "source": source("hers")});
+    ask(&mut nodes, "POST", "/system/functions", &program);
+    for path in ["files/own.csv", "kv/best"] {
+        ask(&mut nodes, "PUT", &format!("{copy}/{path}"), &json!(42));
+    }
+    let draft = json!({"function": "greet", "source": source("typed")});
+    ask(&mut nodes, "PUT", "/api/v1/drafts/ada/tablet", &draft);
+
+    let report = hand_out(&mut nodes, &class).json();
+    assert_eq!(
+        report,
+        json!({"copied": 1, "kept": [], "renamed": {"Ada": "greet-2"}})
+    );
+    for (path, expected) in [("source", "hers"), ("files/own.csv", "42"), ("kv/best", "42")] {
+        let kept = ask(&mut nodes, "GET", &format!("{copy}-2/{path}"), NONE).text();
+        assert!(kept.contains(expected), "{path}: {kept}");
+    }
+    assert_eq!(
+        ask(&mut nodes, "GET", "/api/v1/drafts/ada", NONE).json()[0]["function"],
+        "greet-2"
+    );
+    assert_eq!(
+        ask(&mut nodes, "GET", "/api/v1/namespaces/ada/tasks", NONE).json()[0]["copy"],
+        "untouched"
+    );
+    assert_eq!(
+        ask(&mut nodes, "GET", &format!("{copy}/earlier-files"), NONE).json()["sets"],
+        json!([])
+    );
+    node::traces::forget_secrets(node_id(&mut nodes));
+}
+
+#[test]
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     let mut nodes = fresh_bramble();
     write_task(&mut nodes, CHECKS);

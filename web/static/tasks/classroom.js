@@ -12,6 +12,7 @@ import { handouts } from "./handouts.js";
 import { part, shortName } from "./page.js";
 import { taskPane } from "./pane.js";
 import { showReview } from "./review.js";
+import { announceRename } from "./renamed.js";
 
 /** @typedef {import("../lessons/classes.js").Lesson} Lesson */
 
@@ -30,6 +31,7 @@ export function classroom(page) {
   const again = isOwn ? startAgain(page, () => pane.view("task")) : undefined;
   const announce = isOwn ? handouts(page) : undefined;
   const refreshReview = isOwn || may("teach") ? showReview(fn, pane.element, isOwn) : undefined;
+  if (isOwn) announceRename(fn);
   const helping = may("teach") ? import("./helping.js").then((module) => module.helping(page)) : undefined;
   /** @type {Lesson | undefined} */
   let lesson;

@@ -37,8 +37,8 @@ fn class() -> World {
     let task = save(r#"greet,"annotations":{"bramble.task":"true"}"#, "start");
     let world = bramble().current_node(1).lesson(&["ada", "ben"]).does(task);
     let task = world.state.task(&name("greet")).unwrap();
-    let (action, _) = tasks::plan::hand_out(&world.state, "class", task, false).unwrap();
-    world.does(action)
+    let (mut actions, _) = tasks::plan::hand_out(&world.state, "class", task, false, false).unwrap();
+    world.does(actions.remove(0))
 }
 
 fn change(json: &str) -> ChangeReview {

@@ -104,6 +104,12 @@ fn tasks_match_their_golden_files() {
             &Command::by_user("admin", AT, action),
         );
     }
+    let [old, new] = ["a.ada", "a-2.ada"].map(|name| name.parse().unwrap());
+    let rename = TaskAction::RenameAndDeliver {
+        renames: vec![(old, new)],
+        deliveries: vec![delivery("ada")],
+    };
+    matches_golden("command-task-rename", &Command::by_user("admin", AT, rename));
     let exempt = Command::by_user("admin", AT, TaskAction::ExemptHandouts {});
     matches_golden("command-task-exempt", &exempt);
     state.apply(exempt).into_result().unwrap();

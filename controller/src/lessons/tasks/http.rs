@@ -12,7 +12,7 @@ use axum::{
 use cluster::{
     Action, FunctionAction,
     access::permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
-    state::command::Expect,
+    state::{command::Expect, versions::Release},
     tasks::{Task, TaskAction, plan},
 };
 use http::StatusCode;
@@ -132,8 +132,11 @@ pub(in crate::lessons) async fn hand_out(
             problem
         )));
     }
-    let (action, mut report) = plan::hand_out(&state, code, task, raise_quota)?;
-    bramble.change(user, action).await?;
+    let may_rename = bramble.all_controllers_have(Release::V0_10);
+    let (actions, mut report) = plan::hand_out(&state, code, task, raise_quota, may_rename)?;
+    for action in actions {
+        bramble.change(user, action).await?;
+    }
     let starter = task.starter();
     let kept: Vec<_> = state
         .pupils(code)

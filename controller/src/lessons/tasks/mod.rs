@@ -14,7 +14,7 @@ use api::Revision;
 use cluster::{
     leader::replaced_files::keep_replaced,
     state::versions::{Release, controllers_without},
-    tasks::{handouts, plan},
+    tasks::{handouts, plan, renames},
 };
 
 use crate::leader::{Bramble, LeaderTask};
@@ -38,8 +38,8 @@ pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
 #[derive(Debug)]
 pub(super) struct Latecomers {
     bramble: Bramble,
-    /// The last revision at which there was nothing to deliver.
-    settled: Option<Revision>,
+    /// The last revision at which there was nothing to deliver, and whether programs could be renamed at the time.
+    settled: Option<(Revision, bool)>,
 }
 
 impl Latecomers {
@@ -59,12 +59,14 @@ impl LeaderTask for Latecomers {
         if handouts::is_awaited(&self.bramble.state()) {
             self.bramble.exempt_handouts().await;
         }
+        let may_rename = self.bramble.all_controllers_have(Release::V0_10);
         let state = self.bramble.state();
-        if self.settled == Some(state.revision()) {
+        if self.settled == Some((state.revision(), may_rename)) {
             return None;
         }
-        let Some(action) = plan::pending_deliveries(&state) else {
-            self.settled = Some(state.revision());
+        let renames = || may_rename.then(|| renames::pending(&state)).flatten();
+        let Some(action) = plan::pending_deliveries(&state).or_else(renames) else {
+            self.settled = Some((state.revision(), may_rename));
             return None;
         };
         let action = keep_replaced(&state, action.into(), || {
