@@ -157,6 +157,13 @@ export function editor(place, { describedBy, locked, changed, run, save }) {
       view.dispatch({ effects, selection: focus ? { anchor: line.to } : undefined });
       if (focus) view.focus();
     },
+    /** Inserts a paragraph after the cursor's line, or at the end if the cursor has not been placed. */
+    addParagraph(words) {
+      const { doc, selection: { main: { head } } } = view.state;
+      const line = doc.lineAt(head || doc.length);
+      const insert = `${line.length ? "\n" : ""}\n${words}\n`;
+      view.dispatch({ changes: { from: line.to, insert }, selection: { anchor: line.to + insert.length }, scrollIntoView: true });
+    },
     unmark: () => view.dispatch({ effects: setWrong.of(null) }),
   };
 }

@@ -105,6 +105,12 @@ export function files({ names, tools, place }, { locked, changed, chosen, ...key
       }
       changed();
     },
+    /** Shows a file, which is created if necessary, and inserts a paragraph. */
+    addParagraph(name, words) {
+      if (!texts.has(name)) texts.set(name, text.text(name, ""));
+      choose(name);
+      text.addParagraph(words);
+    },
     /** Prevents text files from taking the names of these data files. */
     reserve(taken) {
       reserved = taken;

@@ -74,7 +74,7 @@ pub use source::{
     EarlierFileSet, EarlierFiles, EarlierFilesCause, FilesSaved, FunctionSource, NewSource, SavedSource,
     SourceConflict, SourceInUse, SourceSaved, SourceVersion,
 };
-pub use tasks::{FunctionTask, Markup, MarkupElement, PupilTask, Task, TaskCopy};
+pub use tasks::{FunctionTask, Markup, MarkupElement, PupilTask, Task, TaskCopy, TaskPicture};
 pub use updates::{NodeVersion, StartedUpdate, UpdateAddress, UpdatePhase, Updates};
 pub use users::{
     CreatedToken, FirstVisit, NewPassword, NewToken, NewUser, OpenSession, Session, Token, User, UserChange,

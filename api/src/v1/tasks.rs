@@ -20,7 +20,8 @@ pub struct Task {
     #[serde(flatten, with = "i18n::problem")]
     #[schemars(!flatten, with = "Option<Message>")]
     pub problem: Option<Message>,
-    /// One message for each check that cannot fail. These are hidden from pupils too.
+    /// One message for each check that cannot fail, and each picture that cannot be shown. These are hidden from pupils
+    /// too.
     #[serde(flatten, with = "i18n::warnings::or_empty")]
     #[schemars(!flatten, with = "Vec<Message>", default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
@@ -86,6 +87,20 @@ pub struct MarkupElement {
     /// The first number of a numbered list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<u64>,
+    /// The picture to show in place of the contents, which describe it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub picture: Option<TaskPicture>,
     /// The element's contents.
     pub children: Vec<Markup>,
+}
+
+/// A picture in a task's instructions, available at GET `…/task/pictures/{file}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TaskPicture {
+    /// The path among the task's files.
+    pub file: String,
+    /// The media type, such as `image/png`.
+    pub media_type: String,
+    /// The SHA-256 hash of the contents.
+    pub sha256: String,
 }

@@ -39,13 +39,14 @@ fn is_written_by_hand(task: Task<'_>, path: &str) -> bool {
 }
 
 impl Task<'_> {
-    /// Returns a text that changes with the data that the task supplies to checks. It is empty if there is none.
-    pub(crate) fn data_signature(self) -> String {
+    /// Returns a text that changes with the data that the task supplies to checks, apart from the `omitted` files. It is
+    /// empty if there is none.
+    pub(crate) fn data_signature(self, omitted: &[&str]) -> String {
         let mut signature = String::new();
         for path in self.source.source.files.keys().chain(self.source.data.keys()) {
             let is_hidden = is_for_teacher(path) || path == INSTRUCTIONS_FILE;
             let is_code = has_extension(path, &PROGRAMS) || path == REQUIREMENTS_FILE;
-            if is_hidden || is_code || is_written_by_hand(self, path) {
+            if is_hidden || is_code || omitted.contains(&path.as_str()) || is_written_by_hand(self, path) {
                 continue;
             }
             if let Some(file) = self.source.file(path) {

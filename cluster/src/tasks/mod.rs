@@ -8,6 +8,7 @@ mod apply;
 pub mod check_files;
 pub mod customised;
 pub mod handouts;
+pub mod pictures;
 pub mod plan;
 pub mod renames;
 #[cfg(test)]

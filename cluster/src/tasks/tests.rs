@@ -366,3 +366,89 @@ fn changed_data_outdates_only_the_scores_that_cover_it() {
     assert!(subject.is_outdated(&world.state, &copy));
     assert!(!without_data.is_outdated(&world.state, &copy));
 }
+
+fn upload(world: World, path: &str, contents: Option<&[u8]>) -> World {
+    let based_on = world.state.current_source(&name("greet")).unwrap().version;
+    world.does(FunctionAction::ChangeFiles {
+        name: name("greet"),
+        based_on,
+        changes: FileChanges {
+            data: [(path.to_owned(), contents.map(DataFile::of))].into(),
+            ..FileChanges::default()
+        },
+    })
+}
+
+#[test]
+fn an_address_leads_only_to_the_tasks_own_pictures() {
+    let paths = [
+        "Größe 1.PNG",
+        "a.png",
+        "A.png",
+        "b/c.svg",
+        "words.txt",
+        "teacher/x.png",
+        "TEACHER/y.png",
+    ];
+    let world = paths
+        .iter()
+        .fold(class(&[]), |world, path| upload(world, path, Some(b"1")));
+    let task = world.state.task(&name("greet")).unwrap();
+    for (address, path) in [
+        ("Gr%C3%B6%C3%9Fe%201.PNG", "Größe 1.PNG"),
+        ("gro\u{308}ße 1.png", "Größe 1.PNG"),
+        ("a.png", "a.png"),
+        ("A.png", "A.png"),
+        ("./b/c.svg", "b/c.svg"),
+    ] {
+        assert_eq!(task.picture_at(address), Some(path));
+    }
+    for address in [
+        "words.txt",
+        "teacher/x.png",
+        "./Teacher/x.png",
+        "TEACHER/y.png",
+        "%74eacher%2Fx.png",
+        "b/../teacher/x.png",
+        "teacher\\x.png",
+        "/a.png",
+        "http://example.com/a.png",
+        "",
+    ] {
+        assert_eq!(task.picture_at(address), None, "{address}");
+    }
+}
+
+#[test]
+fn pictures_outdate_a_score_only_if_a_program_may_read_them() {
+    let showing = |markdown| checked_task(&[("README.md", markdown), ("guests.txt", "cat.png")]);
+    let (world, copy) = (class(&["ada"]).does(showing("")), name("greet.ada"));
+    let mut world = ["old.png", "cat.png"]
+        .iter()
+        .fold(world, |world, path| upload(world, path, Some(b"1")));
+    hand_out(&mut world, "greet", false).unwrap();
+    let score = |world: &World| Fingerprint::of_code_and_checks(&world.state, &copy).unwrap();
+    // This covers every picture, as the scores of release 0.9 do.
+    let complete = score(&world);
+    let world = world.does(showing("![](old.png) ![](cat.png)"));
+    let scores = [complete, score(&world)];
+    let outdated = |world: &World| scores.map(|subject| subject.is_outdated(&world.state, &copy));
+    assert_eq!(outdated(&world), [false; 2]);
+
+    let world = upload(world, "a new one.png", Some(b"2"));
+    assert_eq!(outdated(&world), [false; 2]);
+    let markdown = "![](old.png) ![](cat.png) ![](a new one.png) ![](shape.svg)";
+    let files = [
+        ("README.md", markdown),
+        ("guests.txt", "cat.png"),
+        ("shape.svg", "<svg/>"),
+    ];
+    let world = world.does(checked_task(&files));
+    assert_eq!(outdated(&world), [false; 2]);
+    let additions = world.state.task(&name("greet")).unwrap().additions();
+    assert!(additions.source.files.keys().eq(["guests.txt", "handler.py"]));
+
+    let world = upload(upload(world, "old.png", None), "a new one.png", Some(b"3"));
+    assert_eq!(outdated(&world), [true, false]);
+    assert_eq!(outdated(&upload(world, "cat.png", Some(b"4"))), [true; 2]);
+}

@@ -22,6 +22,7 @@ use crate::{
     leader::{Bramble, Vault, run_while_leading},
     mirror,
 };
+pub(crate) use data::http::{BYTES, as_attachment};
 pub(crate) use packages::index::{open_index, seal_index};
 use packages::{http, locking};
 pub(crate) use store::Incoming;

@@ -355,6 +355,94 @@ fn a_program_with_a_tasks_name_is_renamed_with_its_files_and_data() {
 }
 
 #[test]
+fn only_the_pictures_in_the_instructions_are_served() {
+    const SHAPE: &str = "<svg xmlns='http://www.w3.org/2000/svg'><script>alert(1)</script></svg>";
+    let mut nodes = fresh_bramble();
+    write_task(&mut nodes, CHECKS);
+    let (code, class) = create_class(&mut nodes);
+    nodes.change(0, "PATCH", &class, &json!({"private": true}));
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    let (ben, _) = join(&mut nodes, &code, "Ben");
+    hand_out(&mut nodes, &class);
+    let mut illustrated = files(CHECKS);
+    illustrated["README.md"] =
+        json!("![A](Größe 1.png)![B](shape.svg)![C](teacher/solved.png)![D](handler.py)");
+    illustrated["shape.svg"] = json!(SHAPE);
+    nodes.change(
+        0,
+        "PUT",
+        &format!("{GREET}/source"),
+        &json!({"files": illustrated}),
+    );
+    let size = "Gr%C3%B6%C3%9Fe%201.png";
+    nodes.change(0, "PUT", &format!("{GREET}/files/{size}"), &json!(7));
+    nodes.change(
+        0,
+        "PUT",
+        &format!("{copy}/files/{size}"),
+        &json!("the copy's own"),
+    );
+
+    let task = nodes
+        .request_as(&ada, "GET", &format!("{copy}/task"), NONE)
+        .json();
+    let shown = [0, 1, 2, 3].map(|index| &task["instructions"][0]["children"][index]["picture"]["file"]);
+    assert_eq!(json!(shown), json!(["Größe 1.png", "shape.svg", null, null]));
+    assert!(!task.to_string().contains("solved"), "{task}");
+    assert_eq!(
+        nodes.list(0, "/api/v1/tasks")[0]["warnings"]
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
+
+    let fetch = |nodes: &mut Nodes, client: &Client, function: &str, file: &str| {
+        nodes.request_as(client, "GET", &format!("{function}/task/pictures/{file}"), NONE)
+    };
+    for (file, contents) in [(size, "7"), ("shape.svg", SHAPE)] {
+        let picture = fetch(&mut nodes, &ada, &copy, file);
+        assert_eq!(picture.text(), contents);
+        assert_eq!(picture.header("content-type"), "application/octet-stream");
+        assert_eq!(picture.header("content-disposition"), "attachment");
+        assert_eq!(picture.header("x-content-type-options"), "nosniff");
+    }
+    for file in [
+        "cat.png",
+        "handler.py",
+        "teacher%2Fsolved.png",
+        "Teacher%2Fsolved.png",
+        "x%2F..%2Fteacher%2Fsolved.png",
+        "teacher%2Fanswer.py",
+    ] {
+        assert_eq!(fetch(&mut nodes, &ada, &copy, file).status, 404, "{file}");
+    }
+    let visitor = nodes.visitor(0);
+    for (client, function, status) in [
+        (&ben, copy.as_str(), 403),
+        (&ada, GREET, 403),
+        (&visitor, &copy, 401),
+    ] {
+        assert_eq!(fetch(&mut nodes, client, function, size).status, status);
+    }
+
+    let exported = nodes.request(0, "GET", "/api/v1/tasks/openfaas-fn/greet/export", NONE);
+    nodes.upload(0, "/api/v1/tasks/import?name=again", exported.body.to_vec());
+    let again = "/api/v1/functions/openfaas-fn/again";
+    for (file, contents) in [(size, "7"), ("shape.svg", SHAPE)] {
+        assert_eq!(
+            nodes
+                .request(0, "GET", &format!("{again}/task/pictures/{file}"), NONE)
+                .text(),
+            contents
+        );
+    }
+    nodes.change(0, "DELETE", &format!("{class}/tasks/greet"), NONE);
+    assert_eq!(fetch(&mut nodes, &ada, &copy, size).status, 404);
+    node::traces::forget_secrets(node_id(&mut nodes));
+}
+
+#[test]
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     let mut nodes = fresh_bramble();
     write_task(&mut nodes, CHECKS);

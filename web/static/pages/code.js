@@ -88,6 +88,7 @@ const page = {
   fn,
   text,
   save,
+  refresh: look,
   prepare,
   replace,
   stop: panel.stop,

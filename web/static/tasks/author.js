@@ -2,6 +2,7 @@
 
 import { h, say, withCode } from "../dom.js";
 import { t } from "../texts.js";
+import { addPictures } from "./add-picture.js";
 import { checkButtons } from "./check.js";
 import { checkEditor } from "./check-editor.js";
 import { CHECKS_FILE, writeCheck } from "./checks-file.js";
@@ -48,5 +49,6 @@ export function authorTools(page) {
   part("#code").addEventListener("saved", pane.refresh);
   // Typing, drafts and earlier versions can all change the file.
   for (const selector of ["#text", "#state"]) new MutationObserver(checks.refresh).observe(part(selector), { childList: true, characterData: true, subtree: true });
+  addPictures(page, pane);
   pane.show(true);
 }

@@ -7,8 +7,10 @@ import { useStyles } from "../dom.js";
  * @typedef {object} Page
  * @property {Fn} fn Its name is empty until the function exists.
  * @property {{ read(): Record<string, string>, write(name: string, content: string): void, show(name: string): void,
+ *   addParagraph(name: string, words: string): void,
  *   mark(place: { file: string, line: number }, words?: string, options?: { focus: boolean }): void }} text
  * @property {() => Promise<unknown>} save
+ * @property {() => Promise<unknown>} refresh Loads the newest version and its data files.
  * @property {() => Promise<unknown>} prepare Saves the code, and waits until it can run.
  * @property {(change: () => Promise<unknown>) => Promise<void>} replace Saves the code, and opens the result of `change`.
  * @property {() => Promise<unknown>} stop Ends the run in the console.

@@ -5,6 +5,7 @@ import { h, say, set } from "../dom.js";
 import { t } from "../texts.js";
 import { markdown } from "./markdown.js";
 import { apiOf, part } from "./page.js";
+import { showPicture } from "./picture.js";
 
 /** @typedef {{ title: string, instructions: any, checks: number, has_answer?: boolean, problem?: string }} Task */
 
@@ -44,7 +45,7 @@ export function taskPane(fn, loaded) {
     shown = JSON.stringify(task);
     say(title, task.title);
     showTitle(task.title);
-    instructions.replaceChildren(...markdown(task.instructions));
+    instructions.replaceChildren(...markdown(task.instructions, (picture, place) => showPicture(fn, picture, place)));
     loaded(task);
   }
 

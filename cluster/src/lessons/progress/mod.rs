@@ -26,6 +26,9 @@ use crate::state::State;
 /// The maximum number of functions in one batch.
 const MAX_BATCH: usize = 400;
 
+/// How many added pictures are considered when a score does not match, which bounds the work for each score.
+const MAX_NEW_PICTURES: usize = 16;
+
 /// The latest results of one function.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
@@ -88,7 +91,8 @@ impl Fingerprint {
 
     /// Returns the fingerprint of a function's code together with its task's checks and data.
     pub fn of_code_and_checks(state: &State, name: &FunctionName) -> Option<Self> {
-        Self::with_data(state, name, &state.task_of(name)?.data_signature())
+        let task = state.task_of(name)?;
+        Self::with_data(state, name, &task.data_signature(&task.illustrations()))
     }
 
     fn with_data(state: &State, name: &FunctionName, data: &str) -> Option<Self> {
@@ -101,6 +105,23 @@ impl Fingerprint {
     pub(crate) fn is_outdated(self, state: &State, name: &FunctionName) -> bool {
         Self::of_code_and_checks(state, name).is_some_and(|now| now != self)
             && Self::with_data(state, name, "") != Some(self)
+            && !self.differs_only_in_pictures(state, name)
+    }
+
+    /// Whether the subject is the current one without the task's newest pictures. A picture is uploaded before the
+    /// instructions show it, and the scores of release 0.9 also cover the illustrations that existed at the time.
+    fn differs_only_in_pictures(self, state: &State, name: &FunctionName) -> bool {
+        let Some(task) = state.task_of(name) else {
+            return false;
+        };
+        let (pictures, illustrations) = (task.unnamed_pictures(), task.illustrations());
+        let matches =
+            |omitted: &[&str]| Self::with_data(state, name, &task.data_signature(omitted)) == Some(self);
+        !pictures.is_empty()
+            && (0..=pictures.len().min(MAX_NEW_PICTURES)).any(|count| {
+                let added = &pictures[..count];
+                matches(added) || matches(&[added, &illustrations].concat())
+            })
     }
 }
 

@@ -26,7 +26,7 @@ use api::{
     packages::REQUIREMENTS_FILE,
     tasks, text,
 };
-use cluster::tasks::Task;
+use cluster::tasks::{Task, pictures::media_type};
 use icu_normalizer::ComposingNormalizerBorrowed;
 use zip::ZipArchive;
 
@@ -245,7 +245,7 @@ fn settings(bytes: &[u8]) -> Result<FunctionDeployment, Message> {
     Ok(deployment)
 }
 
-/// Divides a task's files into source code and data files.
+/// Divides a task's files into source code and data files. Pictures are always data files, even an SVG.
 fn split_source_and_data(files: Files, runtime: Runtime) -> Result<(Source, Files), Message> {
     let extension = |path: &str| path.rsplit('.').next().map(str::to_lowercase);
     let is_code = |path: &str| {
@@ -268,7 +268,7 @@ fn split_source_and_data(files: Files, runtime: Runtime) -> Result<(Source, File
     for (path, bytes) in others {
         if let Some(text) = str::from_utf8(&bytes)
             .ok()
-            .filter(|text| text.len() <= MAX_TEXT_BYTES)
+            .filter(|text| text.len() <= MAX_TEXT_BYTES && media_type(&path).is_none())
         {
             source.files.insert(path.clone(), text.to_owned());
             if source.check().is_ok() {

@@ -22,13 +22,13 @@ use tokio::task::spawn_blocking;
 
 use super::{
     folder::{self, Files, MAX_UNPACKED_BYTES, Unpacked},
-    markup, pupils,
+    markup, pictures, pupils,
 };
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::Bramble,
     lessons::{Lessons, archive::ZIP, http::no_such_lesson},
-    storage::Storage,
+    storage::{BYTES, Storage},
 };
 
 pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
@@ -45,6 +45,13 @@ pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
             Tag::Lessons,
             "Get the instructions for a task or a pupil's copy of it",
         ),
+        get(
+            "/api/v1/functions/{namespace}/{name}/task/pictures/{file}",
+            ViewFunctions,
+            pictures::download,
+        )
+        .doc(Tag::Lessons, "Download a picture that a task's instructions show")
+        .describe(|op| op.returns_file(BYTES)),
         post(
             "/api/v1/functions/{namespace}/{name}/task/reset",
             ChangeFunctions,
@@ -78,7 +85,7 @@ pub(super) fn function_name(namespace: &str, name: &str) -> Result<FunctionName,
 
 pub(super) fn view(task: Task<'_>) -> v1::FunctionTask {
     let source = &task.source.source;
-    let instructions = markup::read(tasks::instructions(source));
+    let instructions = markup::read(&task.markdown(), |address| pictures::find(task, address));
     v1::FunctionTask {
         task: v1::Task {
             function: task.name.clone(),
@@ -86,7 +93,7 @@ pub(super) fn view(task: Task<'_>) -> v1::FunctionTask {
             checks: tasks::checks(source).map_or(0, |checks| checks.len()),
             has_answer: tasks::answer(source).is_some(),
             problem: task.problem(),
-            warnings: tasks::warnings(source),
+            warnings: [tasks::warnings(source), pictures::warnings(&instructions.missing)].concat(),
         },
         instructions: instructions.body,
     }
@@ -137,7 +144,7 @@ pub(in crate::lessons) async fn hand_out(
     for action in actions {
         bramble.change(user, action).await?;
     }
-    let starter = task.starter();
+    let starter = task.additions();
     let kept: Vec<_> = state
         .pupils(code)
         .filter(|(_, pupil)| report.kept.contains(&pupil.name))

@@ -1,8 +1,9 @@
 //! Turns a task's Markdown instructions into a tree of plain elements, because the portal never inserts raw HTML. Does
 //! no I/O.
 
-use api::v1::{Markup, MarkupElement};
-use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag};
+use api::v1::{Markup, MarkupElement, TaskPicture};
+use cluster::tasks::pictures::MARKDOWN;
+use pulldown_cmark::{Event, HeadingLevel, Parser, Tag};
 
 /// The maximum nesting depth, which bounds recursion. Deeper elements lose their formatting.
 const MAX_DEPTH: usize = 12;
@@ -17,18 +18,22 @@ pub(super) struct Instructions {
     pub(super) title: Option<String>,
     /// The instructions without the title.
     pub(super) body: Vec<Markup>,
+    /// The addresses of the images for which there is no picture.
+    pub(super) missing: Vec<String>,
 }
 
-/// Parses Markdown. Raw HTML is treated as text, images are replaced with their alt text, and only links to web pages
-/// are kept. Line breaks are kept too, because teachers paste text that was not written as Markdown.
-pub(super) fn read(markdown: &str) -> Instructions {
-    let mut tree = Tree::default();
-    for (event, place) in
-        Parser::new_ext(markdown, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH).into_offset_iter()
-    {
+/// Parses Markdown. Raw HTML is treated as text, an image is its alt text with the picture that `find` returns, and only
+/// links to web pages are kept. Line breaks are kept too, because teachers paste text that was not written as Markdown.
+pub(super) fn read(markdown: &str, find: impl Fn(&str) -> Option<TaskPicture>) -> Instructions {
+    let (mut tree, mut missing) = (Tree::default(), Vec::new());
+    for (event, place) in Parser::new_ext(markdown, MARKDOWN).into_offset_iter() {
         match event {
             Event::Start(tag) => {
-                let element = tree.element(&tag);
+                let mut element = tree.element(&tag);
+                if let Tag::Image { dest_url, .. } = &tag {
+                    element.picture = find(dest_url);
+                    missing.extend(element.picture.is_none().then(|| dest_url.to_string()));
+                }
                 tree.open(element);
             }
             Event::End(_) => tree.close(),
@@ -49,15 +54,22 @@ pub(super) fn read(markdown: &str) -> Instructions {
         |part| matches!(part, Markup::Element(element) if ["h3", "h4"].contains(&element.tag.as_str())),
     );
     let title = heading.map(|index| {
-        text_of(&body.remove(index))
-            .trim()
-            .chars()
-            .take(MAX_TITLE)
-            .collect()
+        // The title is plain text, so the pictures in its heading stay in the body.
+        let parts = match body.remove(index) {
+            Markup::Element(heading) => heading.children,
+            text @ Markup::Text(_) => vec![text],
+        };
+        let is_picture =
+            |part: &Markup| matches!(part, Markup::Element(element) if element.picture.is_some());
+        let (pictures, words): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_picture);
+        body.splice(index..index, pictures);
+        let title: String = words.iter().map(text_of).collect();
+        title.trim().chars().take(MAX_TITLE).collect()
     });
     Instructions {
         title: title.filter(|title: &String| !title.is_empty()),
         body,
+        missing,
     }
 }
 
@@ -178,6 +190,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn read(markdown: &str) -> Instructions {
+        super::read(markdown, |address| {
+            (address == "led.png").then(|| TaskPicture {
+                file: address.to_owned(),
+                media_type: "image/png".to_owned(),
+                sha256: String::new(),
+            })
+        })
+    }
+
+    #[test]
+    fn a_picture_in_the_title_stays_in_the_body() {
+        let instructions = read("# Blink ![An LED](led.png)\n\n![A wire](wire.png)");
+        assert_eq!(instructions.title.as_deref(), Some("Blink"));
+        assert_eq!(json!(instructions.body)[0]["picture"]["file"], "led.png");
+        assert_eq!(instructions.missing, ["wire.png"]);
+    }
 
     #[test]
     fn the_first_heading_is_the_title() {

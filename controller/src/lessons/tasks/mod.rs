@@ -1,11 +1,13 @@
 //! Tasks (docs/teaching/tasks.md). `cluster::tasks` decides who gets a copy.
 //!
-//! - [`http`], [`pupils`]: the routes; [`Latecomers`]: the loop that gives pupils the tasks that they have missed
+//! - [`http`], [`pictures`], [`pupils`]: the routes
+//! - [`Latecomers`]: the loop that gives pupils the tasks that they have missed
 //! - [`markup`], [`folder`]: pure logic for instructions, and for exporting and importing a task
 
 mod folder;
 pub(super) mod http;
 mod markup;
+mod pictures;
 mod pupils;
 
 use std::time::Duration;

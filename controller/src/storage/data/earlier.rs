@@ -25,7 +25,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::io::AsyncReadExt as _;
 
-use super::http::{BYTES, accessible, attachment, no_such_file, open, unavailable};
+use super::http::{BYTES, accessible, no_such_file, open, unavailable};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::{Bramble, LeaderTask},
@@ -93,7 +93,7 @@ async fn download(
         .remove(&path)
         .flatten()
         .ok_or_else(|| no_such_file(&path))?;
-    Ok(attachment(open(&storage, &path, &file).await?))
+    Ok(storage.download(&path, &file).await?)
 }
 
 async fn remove(

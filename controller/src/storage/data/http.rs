@@ -27,7 +27,7 @@ use crate::{
 
 const PATH: &str = "/api/v1/functions/{namespace}/{name}/files/{file}";
 
-pub(super) const BYTES: &str = "application/octet-stream";
+pub(crate) const BYTES: &str = "application/octet-stream";
 
 pub(in crate::storage) fn routes() -> Vec<Route<Storage>> {
     vec![
@@ -137,20 +137,25 @@ async fn download(
     Path(path): Path<(String, String, String)>,
 ) -> Result<Response, V1Error> {
     let target = Target::new(&storage, user, path)?;
-    Ok(attachment(
-        open(&storage, &target.path, target.existing()?).await?,
-    ))
+    Ok(storage.download(&target.path, target.existing()?).await?)
 }
 
-pub(super) fn attachment(file: tokio::fs::File) -> Response {
-    // A browser must never treat a user's file as a page of the portal.
+impl Storage {
+    /// Returns the response that downloads `file`. The caller must have checked the user's permissions.
+    pub(crate) async fn download(&self, path: &str, file: &DataFile) -> Result<Response, ApiError> {
+        Ok(as_attachment(streamed(open(self, path, file).await?)))
+    }
+}
+
+/// Responds with a user's file, which a browser must never treat as a page of the portal.
+pub(crate) fn as_attachment(contents: Body) -> Response {
     let headers = [
         (header::CONTENT_TYPE, BYTES),
         (header::CONTENT_DISPOSITION, "attachment"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (headers, streamed(file)).into_response()
+    (headers, contents).into_response()
 }
 
 async fn upload(

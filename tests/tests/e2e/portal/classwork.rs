@@ -16,7 +16,7 @@ use super::{
 };
 
 /// Starts a class, and returns its join code.
-fn start_class(visit: &Visit) -> String {
+pub(super) fn start_class(visit: &Visit) -> String {
     let class = visit
         .demo
         .client()
@@ -25,7 +25,7 @@ fn start_class(visit: &Visit) -> String {
 }
 
 /// Sends a request with the browser's session, and returns the status.
-fn send(browser: &Browser, method: &str, path: &str, body: &Value) -> Value {
+pub(super) fn send(browser: &Browser, method: &str, path: &str, body: &Value) -> Value {
     let script = "const [method, path, body] = arguments;
         const headers = { 'x-bramble-session-key': sessionKey() };
         return fetch(path, { method, headers, body: JSON.stringify(body) }).then(({ status }) => status);";
@@ -33,7 +33,7 @@ fn send(browser: &Browser, method: &str, path: &str, body: &Value) -> Value {
 }
 
 /// Signs Ada in on a device that has none of her work, and opens `path`.
-fn join(visit: &Visit, browser: &Browser, code: &str, path: &str) {
+pub(super) fn join(visit: &Visit, browser: &Browser, code: &str, path: &str) {
     browser.open(&format!("{}/ui/join", visit.origin));
     browser.value("localStorage.clear()");
     let ada = json!({"code": code, "name": "Ada", "again": true});

@@ -15,7 +15,8 @@ const FUNCTIONS: &str = "/api/v1/functions/openfaas-fn";
 pub(crate) fn drop_file(browser: &Browser, name: &str, content: &str) {
     let script = format!(
         "const dataTransfer = new DataTransfer();
-        dataTransfer.items.add(new File([{content}], arguments[0]));
+        const type = {{ svg: 'image/svg+xml', gif: 'image/gif' }}[arguments[0].split('.').pop()];
+        dataTransfer.items.add(new File([{content}], arguments[0], {{ type }}));
         document.querySelector('.cm-content').dispatchEvent(new DragEvent('drop', {{ dataTransfer, bubbles: true, cancelable: true }}));"
     );
     browser.run(&script, vec![json!(name)]);

@@ -19,6 +19,7 @@ mod long;
 mod membership;
 mod newcomer;
 mod pages;
+pub(crate) mod pictures;
 mod preview;
 mod safety;
 mod settings;
