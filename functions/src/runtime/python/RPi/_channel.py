@@ -62,8 +62,6 @@ class Channel:
 
     def read(self) -> int:
         self.mention_missing_pull()
-        if in_check and not self.is_output:
-            loops.count_read(self.number)
         return int(self.pin.state >= 0.5)
 
     def write(self, level: bool) -> None:

@@ -4,6 +4,7 @@
 import functools
 import glob
 import os
+import sys
 import threading
 import time
 import weakref
@@ -93,6 +94,11 @@ def mock_factory() -> Any:
             super().input_with_pull(pull)
             if pull == "floating":
                 self.drive_low()
+
+        def _get_state(self) -> Any:
+            if in_check and self.function == "input":
+                sys.modules["_bramble.check.loops"].count_read(self._number)
+            return super()._get_state()
 
         def _set_function(self, value: str) -> None:
             super()._set_function(value)

@@ -10,7 +10,8 @@ import linecache
 import signal
 import threading
 from collections.abc import Callable
-from types import FrameType
+from types import FrameType, ModuleType
+from typing import Any
 
 from _bramble import folder
 from _bramble.check import clock
@@ -55,6 +56,25 @@ def wait_for(number: int, edge: threading.Event, seconds: "float | None") -> boo
         let_pass(min(POLL_S, end - clock.now))
         reads[number] += 1
     return edge.is_set()
+
+
+def simulate_waits(gpiozero: ModuleType) -> None:
+    """Makes `wait_for_press` and its other names wait on the simulated clock."""
+
+    def simulated(original: Callable[..., bool], event: str) -> Callable[..., bool]:
+        def wait(device: Any, timeout: "float | None" = None) -> bool:
+            number = getattr(getattr(device, "pin", None), "_number", None)
+            return original(device, timeout) if number is None else wait_for(number, getattr(device, event), timeout)
+
+        return wait
+
+    base = gpiozero.EventsMixin
+    events = {base.wait_for_active: "_active_event", base.wait_for_inactive: "_inactive_event"}
+    for kind in vars(gpiozero).values():
+        if isinstance(kind, type) and issubclass(kind, base):
+            for name, method in list(vars(kind).items()):
+                if name.startswith("wait_for_") and method in events:
+                    setattr(kind, name, simulated(method, events[method]))
 
 
 def examine(conclude: Callable[[], object]) -> None:

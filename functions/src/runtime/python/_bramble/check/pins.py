@@ -47,6 +47,7 @@ class Recorder:
         for name in "gpiozero.output_devices", "gpiozero.boards":
             vars(sys.modules[name])["GPIOThread"] = SimulatedThread
         loops.watch_for_empty_loop()
+        loops.simulate_waits(sys.modules["gpiozero"])
 
     def add(self, pin: Any, device: Any) -> None:
         in_use[pin._number] = pin
