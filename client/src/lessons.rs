@@ -252,6 +252,9 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
         "Handed out {task} to {title}. Pupils with the starter code: {}.",
         report.copied
     ))?;
+    for warning in &report.warnings {
+        out.note(plain(&format!("Warning: {warning}")));
+    }
     for name in &report.kept {
         out.note(plain(&format!("{name}: the edited copy was kept")));
     }

@@ -82,6 +82,7 @@ impl Features {
             config.queue_dir.clone(),
         );
         let storage = Storage::new(&bramble, &vault, bulk, &config.wheels_dir);
+        let runs = Runs::new(&bramble, auth, bulk, gateway);
         let apps = Apps::new(&bramble, auth, &vault, bulk);
         Self {
             backups: Backups::new(&bramble, auth, &vault, &queue, &storage, &apps, &config.queue_dir),
@@ -89,10 +90,10 @@ impl Features {
             functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &storage, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
-            lessons: Lessons::new(&bramble, auth, &access.limiter, &vault, &storage),
+            lessons: Lessons::new(&bramble, auth, &access.limiter, &vault, &storage, &runs),
             names: Names::new(&bramble),
             problems: Problems::new(&bramble, &vault, bulk, &config.dir),
-            runs: Runs::new(&bramble, auth, bulk, gateway),
+            runs,
             settings: Settings::new(&bramble, &vault),
             updates: Updates::new(&bramble, bulk),
             views: Views::new(&bramble, auth, bulk, &nodes.waiting),

@@ -96,6 +96,8 @@ pub(super) async fn send(
     if let Some(check) = check {
         lines.push(if request.answer {
             String::new()
+        } else if let Some(draw) = check.draw {
+            serde_json::json!({ "draw": draw }).to_string()
         } else {
             serde_json::to_string(&check.assertions)?
         });

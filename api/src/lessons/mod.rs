@@ -1,5 +1,6 @@
 //! Pupils' drafts and progress, and the teacher's reviews.
 
 pub mod drafts;
+pub mod examples;
 pub mod progress;
 pub mod reviews;

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::examples::Drawings;
 use crate::{
     Timestamp,
     lessons::reviews::Acceptance,
@@ -19,7 +20,7 @@ pub struct NewCheck {
 }
 
 /// The results of all of a task's checks.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckResults {
     /// The number of checks that passed.
     pub passed: usize,
@@ -30,7 +31,7 @@ pub struct CheckResults {
 }
 
 /// The result of one check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckResult {
     /// The check's name.
     pub name: String,
@@ -43,12 +44,16 @@ pub struct CheckResult {
     pub expected: Option<String>,
     /// What the program printed, without prompts, trailing spaces and trailing blank lines.
     pub actual: String,
-    /// The program's error, or the assertion that failed. Omitted if the only problem is incorrect output.
+    /// The program's error, or the assertion that failed. For an example, it is how the program differs from the
+    /// model answer. Omitted if the only problem is that the output is not the expected one.
     #[serde(flatten)]
     pub error: Option<RunError>,
     /// The first difference, if the output was wrong or an assertion found the wrong text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub difference: Option<Difference>,
+    /// Both drawings, if the program's differs from the model answer's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drawings: Option<Drawings>,
 }
 
 /// Two texts that should have matched.

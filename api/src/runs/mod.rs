@@ -30,6 +30,9 @@ pub const REPORT_PATH: &str = "/v1/runs/report";
 /// The size limit for the body of a client's request.
 pub const MAX_REQUEST_BYTES: usize = 64 << 10;
 
+/// The number of series of random numbers that the Python runtime has for checks.
+pub const DRAWS: u8 = 4;
+
 /// The limits that an admin sets for console runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RunLimits {
@@ -85,6 +88,9 @@ pub struct CheckRun {
     /// The assertions to run after the program finishes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assertions: Option<Assertions>,
+    /// Set if the program is compared with the model answer. It selects one of [`DRAWS`] series of random numbers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draw: Option<u8>,
     /// The name and text of a file that is replaced for this run only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replacement: Option<(String, String)>,

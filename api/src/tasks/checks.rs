@@ -5,7 +5,7 @@ use toml::{
     de::{DeTable, DeValue},
 };
 
-use super::CHECKS_FILE;
+use super::{CHECKS_FILE, answer, answer_file};
 use crate::{
     Message,
     functions::source::{Runtime, Source},
@@ -23,9 +23,9 @@ const MAX_BYTES: usize = 32 << 10;
 const MAX_NAME: usize = 100;
 
 /// The keys of a check.
-const KEYS: [&str; 4] = ["name", "input", "output", "python"];
+const KEYS: [&str; 6] = ["name", "input", "output", "python", "require", "ignore"];
 
-/// One check of a pupil's program. It has an expected output, assertions, or both.
+/// One check of a pupil's program. It has an expected output, assertions, both, or neither, which makes it an *example*.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Check {
     /// A description of the check, shown to pupils.
@@ -36,6 +36,17 @@ pub struct Check {
     pub output: Option<String>,
     /// Python statements that run after the program and can access its variables.
     pub python: Option<String>,
+    /// The words that the teacher has added to an example's results, one per line.
+    pub require: String,
+    /// The words that the teacher has removed from them.
+    pub ignore: String,
+}
+
+impl Check {
+    /// Whether the program must give the same results as the model answer.
+    pub fn is_example(&self) -> bool {
+        self.output.is_none() && self.python.is_none()
+    }
 }
 
 /// A mistake, and its byte offset in the file.
@@ -64,7 +75,7 @@ pub fn checks(source: &Source) -> Result<Vec<Check>, Message> {
         ));
     }
     let (text, _) = text::decode(text.as_bytes());
-    read_all(&text, source.runtime).map_err(|(offset, problem)| {
+    read_all(&text, source).map_err(|(offset, problem)| {
         message!(
             "tasks.checks-mistake",
             "{file}, line {line}: {problem}",
@@ -81,7 +92,7 @@ fn is_misnamed(path: &str) -> bool {
     path != CHECKS_FILE && ["checks.toml", "check.toml"].contains(&name.trim_end_matches(".txt"))
 }
 
-fn read_all(text: &str, runtime: Runtime) -> Result<Vec<Check>, Mistake> {
+fn read_all(text: &str, source: &Source) -> Result<Vec<Check>, Mistake> {
     let file = DeTable::parse(text).map_err(|error| {
         let problem = message!(
             "tasks.checks-syntax",
@@ -102,7 +113,7 @@ fn read_all(text: &str, runtime: Runtime) -> Result<Vec<Check>, Mistake> {
                 );
                 return Err((entry.span().start, problem));
             }
-            checks.push(read_one(entry, runtime)?);
+            checks.push(read_one(entry, source)?);
         }
     }
     Ok(checks)
@@ -115,8 +126,8 @@ fn heading_needed() -> Message {
     )
 }
 
-fn read_one(entry: &Spanned<DeValue<'_>>, runtime: Runtime) -> Result<Check, Mistake> {
-    let start = entry.span().start;
+fn read_one(entry: &Spanned<DeValue<'_>>, source: &Source) -> Result<Check, Mistake> {
+    let (start, runtime) = (entry.span().start, source.runtime);
     let table = entry.get_ref().as_table();
     let mut check = Check::default();
     for (key, value) in table.ok_or_else(|| (start, heading_needed()))? {
@@ -133,6 +144,8 @@ fn read_one(entry: &Spanned<DeValue<'_>>, runtime: Runtime) -> Result<Check, Mis
             "name" => text?.trim().clone_into(&mut check.name),
             "input" => check.input = text?,
             "output" => check.output = Some(text?),
+            "require" => check.require = text?,
+            "ignore" => check.ignore = text?,
             "python" if runtime == Runtime::Python => {
                 check.python = Some(text?).filter(|code| !code.trim().is_empty());
             }
@@ -155,10 +168,18 @@ fn read_one(entry: &Spanned<DeValue<'_>>, runtime: Runtime) -> Result<Check, Mis
         );
         return Err((start, problem));
     }
-    if check.output.is_none() && check.python.is_none() {
+    if check.is_example() && answer(source).is_none() {
         let problem = message!(
-            "tasks.checks-empty",
-            "this check has nothing to check; add output or python"
+            "tasks.checks-no-model",
+            "this check has nothing to compare with; write a model answer in {file}, or add output or python",
+            file = answer_file(runtime)
+        );
+        return Err((start, problem));
+    }
+    if !(check.is_example() || check.require.is_empty() && check.ignore.is_empty()) {
+        let problem = message!(
+            "tasks.checks-mixed",
+            "require and ignore apply only to a check without output and python; remove one or the other"
         );
         return Err((start, problem));
     }
@@ -175,7 +196,7 @@ fn unknown(key: &str) -> Message {
         ),
         None => message!(
             "tasks.checks-key-unknown",
-            "unknown key `{key}`; use name, input, output or python",
+            "unknown key `{key}`; use name, input, require, ignore, output or python",
             key
         ),
     }
@@ -198,7 +219,7 @@ mod tests {
             name: "Greets".to_owned(),
             input: "Ada\nBen\n".to_owned(),
             output: Some("Hello".to_owned()),
-            python: None,
+            ..Check::default()
         };
         let notepad = format!("\u{feff}{}", GREETS.replace('\n', "\r\n"));
         for text in [GREETS, &notepad, &GREETS.replace(" = ", "\u{a0}=\u{a0}")] {
@@ -227,6 +248,7 @@ mod tests {
                 "line 8: this check has nothing",
             ),
             ("[[check]]\noutput = ''", "line 8: this check needs a name"),
+            ("ignore = 'Hello'", "line 1: require and ignore apply only"),
             ("[[checks]]", "line 8: each check must start with"),
             ("python = “x”", "line 8: invalid TOML"),
             (&GREETS.repeat(MAX_CHECKS), "line 141: a task can have up to 20"),

@@ -8,7 +8,10 @@ pub use warnings::warnings;
 
 use crate::{
     FunctionSpec,
-    functions::{source::Source, spec::TASK},
+    functions::{
+        source::{Runtime, Source},
+        spec::TASK,
+    },
 };
 
 /// The file with the instructions. Its first heading is the task's title.
@@ -37,11 +40,14 @@ pub fn is_for_teacher(path: &str) -> bool {
 /// Returns the model answer, which runs in place of the handler file. For `handler.py`, the answer is in
 /// `teacher/answer.py`.
 pub fn answer(source: &Source) -> Option<&str> {
-    let name = source.runtime.handler().replace("handler", "answer");
-    source
-        .files
-        .get(&format!("{TEACHER_FOLDER}{name}"))
-        .map(String::as_str)
+    source.files.get(&answer_file(source.runtime)).map(String::as_str)
+}
+
+fn answer_file(runtime: Runtime) -> String {
+    format!(
+        "{TEACHER_FOLDER}{}",
+        runtime.handler().replace("handler", "answer")
+    )
 }
 
 /// Returns the instructions, as Markdown.

@@ -105,6 +105,10 @@ pub struct Copied {
     #[serde(flatten, with = "i18n::refused::or_empty")]
     #[schemars(!flatten, with = "BTreeMap<String, Message>", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, Message>,
+    /// Says if the task's model answer fails, or an empty program passes. The task is handed out anyway.
+    #[serde(flatten, with = "i18n::warnings::or_empty")]
+    #[schemars(!flatten, with = "Vec<Message>", default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Message>,
 }
 
 /// Body of POST `/api/v1/join`.

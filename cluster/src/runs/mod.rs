@@ -20,6 +20,10 @@ use crate::{
 const USER_SHARE: usize = 2;
 const ADMIN_SHARE: usize = 8;
 
+/// The owner of the runs in which a model answer supplies an example's results. No user can have this name, so nobody
+/// can follow them.
+pub const MODEL_USER: &str = "(model answer)";
+
 /// How long a console run still counts towards the per-user limit after its last status report.
 const LEASE: Duration = Duration::from_secs(10);
 
@@ -35,7 +39,7 @@ impl ActiveRuns {
     /// If the user already has the maximum number of runs.
     pub fn admit(&mut self, state: &State, key: &RunKey, now: Moment) -> Result<(), Message> {
         self.0.retain(|_, last_report| now.since(*last_report) < LEASE);
-        let is_admin = allows(state, &key.user, Permission::Teach, None).is_ok();
+        let is_admin = key.user == MODEL_USER || allows(state, &key.user, Permission::Teach, None).is_ok();
         let limit = if is_admin { ADMIN_SHARE } else { USER_SHARE };
         if self.0.keys().filter(|other| other.user == key.user).count() >= limit {
             return Err(message!(
@@ -72,6 +76,9 @@ impl ActiveRuns {
 /// # Errors
 /// If the user is not allowed to change the function, or the function's lesson is paused or closed.
 pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Result<(), Message> {
+    if user == MODEL_USER && state.task(function).is_some() {
+        return Ok(());
+    }
     allows(
         state,
         user,
@@ -131,4 +138,19 @@ pub fn choose(state: &State, name: &FunctionName) -> Result<Option<(ReplicaId, N
         ));
     }
     result
+}
+
+/// Checks that `node` reports what an example needs. An older one would ignore random numbers, drawings and pins.
+///
+/// # Errors
+/// If it has to be updated first.
+pub fn check_examples_work(state: &State, node: NodeId) -> Result<(), Message> {
+    match state.node(node) {
+        Some(node) if Release::of(&node.facts.version) < Release::V0_10 => Err(message!(
+            "checks.needs-update",
+            "checks that compare with the model answer need version 0.10 on the function's Pi; update {name} first",
+            name = node.facts.name
+        )),
+        _ => Ok(()),
+    }
 }

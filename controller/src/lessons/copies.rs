@@ -24,6 +24,7 @@ use super::{Lessons, http::no_such_lesson, tasks::http::hand_out};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
     leader::Bramble,
+    runs::Runs,
     storage::Storage,
 };
 
@@ -40,6 +41,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
 
 async fn copy(
     extract::State(storage): extract::State<Storage>,
+    extract::State(runs): extract::State<Runs>,
     extract::State(bramble): extract::State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
@@ -57,9 +59,9 @@ async fn copy(
     }
     if state.task(&name).is_some() {
         drop(state);
-        return Ok(Json(
-            hand_out(&bramble, &storage, &user, &code, &name, raise_quota).await?,
-        ));
+        let mut report = hand_out(&bramble, &storage, &user, &code, &name, raise_quota).await?;
+        report.warnings = runs.hand_out_warnings(&name).await;
+        return Ok(Json(report));
     }
     if raise_quota {
         return Err(ApiError::bad_request(message!(

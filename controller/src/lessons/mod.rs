@@ -29,6 +29,7 @@ use crate::{
     access::{CodeRateLimiter, auth::Auth},
     http::{Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
+    runs::Runs,
     storage::Storage,
 };
 use devices::WaitingDevices;
@@ -44,6 +45,7 @@ pub(crate) struct Lessons {
     waiting: WaitingDevices,
     vault: Vault,
     storage: Storage,
+    runs: Runs,
 }
 
 provides!(Lessons {
@@ -52,6 +54,7 @@ provides!(Lessons {
     waiting: WaitingDevices,
     vault: Vault,
     storage: Storage,
+    runs: Runs,
 });
 
 impl Lessons {
@@ -61,6 +64,7 @@ impl Lessons {
         limiter: &CodeRateLimiter,
         vault: &Vault,
         storage: &Storage,
+        runs: &Runs,
     ) -> Self {
         Self {
             bramble: bramble.clone(),
@@ -70,6 +74,7 @@ impl Lessons {
             waiting: WaitingDevices::default(),
             vault: vault.clone(),
             storage: storage.clone(),
+            runs: runs.clone(),
         }
     }
 

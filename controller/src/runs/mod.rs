@@ -41,6 +41,7 @@ pub(crate) struct Runs {
     client: Client,
     gateway: Gateway,
     active: Arc<Mutex<ActiveRuns>>,
+    memos: Arc<checks::Memos>,
 }
 
 impl Runs {
@@ -51,6 +52,7 @@ impl Runs {
             client: client.clone(),
             gateway: gateway.clone(),
             active: Arc::default(),
+            memos: Arc::default(),
         }
     }
 

@@ -7,7 +7,7 @@ use api::{
     runs::{CheckRun, NewRun, Operation, RunKey, StartedRun},
 };
 use cluster::{
-    runs::{check_access, choose},
+    runs::{check_access, check_examples_work, choose},
     views::problem,
 };
 use gateway::Delay;
@@ -140,6 +140,9 @@ impl Runs {
         run: NewRun,
         check: Option<&CheckRun>,
     ) -> Result<StartedRun, ApiError> {
+        if check.is_some_and(|check| check.draw.is_some()) {
+            check_examples_work(&self.bramble.state(), node).map_err(ApiError::conflict)?;
+        }
         let key = RunKey {
             id: format!("{node}-{:016x}", fastrand::u64(..)),
             user: user.to_owned(),

@@ -41,7 +41,7 @@ const MODULES: &[(&str, &str)] = modules! {
     "_bramble/": __init__ buses calls channel explain failure flask_context form handler interactive kit layout
         lines main media outline pictures pins probes processes request response script svg syntax texts
         threads to_json workspace writes;
-    "_bramble/check/": __init__ assertions clock dialogue loops pins rewrite store typography;
+    "_bramble/check/": __init__ assertions clock dialogue example loops pins rewrite store typography;
     "_bramble/cloudpickle/": __init__ cloudpickle;
     "_bramble/console/": __init__ events full_screen passwords pins terminal;
     "_bramble/jobs/": __init__ caller chunks connection errors executor files fingerprint guard modules

@@ -111,6 +111,7 @@ fn all_pupils_get_the_task_without_the_model_answer() {
         &format!("{GREET}/source"),
         &json!({"files": files(CHECKS)}),
     );
+    assert_eq!(nodes.replicas(0), 0, "the original is asleep");
     assert_eq!(hand_out(&mut nodes, &class).json()["copied"], 1);
 
     let task = nodes
@@ -143,7 +144,6 @@ fn all_pupils_get_the_task_without_the_model_answer() {
     );
     assert_eq!(nodes.list(0, "/ui/course.json")[0]["name"], "greeting");
 
-    assert_eq!(nodes.replicas(0), 0, "the original is asleep");
     nodes.request(0, "GET", "/function/greet", NONE);
     let id = node_id(&mut nodes);
     let home = agent::files::sources::home(id).join("greet.openfaas-fn");

@@ -4,6 +4,7 @@
 //! they count as passed only if the runtime returns a random token, the *proof*, that was sent with them.
 
 mod compare;
+pub mod examples;
 #[cfg(test)]
 mod tests;
 
@@ -45,6 +46,7 @@ pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: Stri
     CheckRun {
         input,
         assertions: check.python.clone().map(|python| Assertions { python, proof }),
+        draw: check.is_example().then_some(0),
         replacement,
         ..CheckRun::default()
     }
@@ -69,6 +71,8 @@ pub struct Observation {
     pub dialogue: Dialogue,
     /// The texts of a failed assertion.
     pub compared: Option<Compared>,
+    /// What a Python program did besides printing. It is reported only for an example.
+    pub effects: examples::Effects,
 }
 
 /// The places at which a program asked for input, in bytes of its output.
@@ -78,6 +82,9 @@ pub struct Dialogue {
     prompts: Vec<(usize, usize)>,
     /// Where the program asked a question that the check does not answer.
     end: Option<usize>,
+    /// Where the program read each answer.
+    #[serde(default)]
+    reads: Vec<usize>,
 }
 
 impl Dialogue {
@@ -150,6 +157,7 @@ enum Event {
     Delayed { cause: Delay },
     Dialogue(Dialogue),
     Compared(Compared),
+    Effects(examples::Effects),
 }
 
 impl Observation {
@@ -167,6 +175,7 @@ impl Observation {
             Ok(Event::Delayed { cause }) => self.delay = Some(cause),
             Ok(Event::Dialogue(dialogue)) => self.dialogue = dialogue,
             Ok(Event::Compared(compared)) => self.compared = Some(compared),
+            Ok(Event::Effects(effects)) => self.effects = effects,
             Err(_) => {}
         }
     }
@@ -235,6 +244,7 @@ fn result(
         expected: check.output.as_deref().map(normalise),
         actual,
         difference,
+        drawings: None,
         error: error.map(RunError::sentence),
     }
 }

@@ -14,7 +14,7 @@ use api::{
     functions::source::Source,
     lessons::progress as view,
     runs::{RunError, RunOutcome},
-    tasks::CHECKS_FILE,
+    tasks::{self, CHECKS_FILE, Check},
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -89,16 +89,20 @@ impl Fingerprint {
         Some(Self::of(&state.function(name)?.source.as_ref()?.source, ""))
     }
 
-    /// Returns the fingerprint of a function's code together with its task's checks and data.
+    /// Returns the fingerprint of a function's code together with its task's checks and data, and the model answer if
+    /// the checks compare with it.
     pub fn of_code_and_checks(state: &State, name: &FunctionName) -> Option<Self> {
         let task = state.task_of(name)?;
         Self::with_data(state, name, &task.data_signature(&task.illustrations()))
     }
 
     fn with_data(state: &State, name: &FunctionName, data: &str) -> Option<Self> {
-        let checks = state.task_of(name)?.source.source.files.get(CHECKS_FILE)?;
+        let task = &state.task_of(name)?.source.source;
+        let checks = task.files.get(CHECKS_FILE)?;
+        let has_examples = tasks::checks(task).is_ok_and(|all| all.iter().any(Check::is_example));
+        let answer = tasks::answer(task).filter(|_| has_examples).unwrap_or_default();
         let source = &state.function(name)?.source.as_ref()?.source;
-        Some(Self::of(source, &format!("{checks}{data}")))
+        Some(Self::of(source, &format!("{checks}{answer}{data}")))
     }
 
     /// Whether the subject of a score has changed. The scores of release 0.8 do not cover the task's data.

@@ -182,3 +182,83 @@ fn task_checks_record_a_pupils_progress() {
     demo.end();
     assert_eq!(progress(&start().client()), shown);
 }
+
+#[test]
+fn examples_compare_with_a_model_answer_that_pupils_never_get() {
+    let demo = Demo::builder().nodes(1).start();
+    let (teacher, (class, ada)) = (demo.client().with_timeout(3 * STEP_TIMEOUT), set_up_class(&demo));
+    let tools = "/api/v1/tasks/openfaas-fn/greet";
+    let answer =
+        "import random\nhidden = int(input('Sides? '))\nprint('You rolled', random.randint(1, hidden))";
+    save(&teacher, TASK, "teacher/answer.py", answer);
+    save(
+        &teacher,
+        TASK,
+        "teacher/checks.toml",
+        "[[check]]\nname = 'Die'\ninput = '6'",
+    );
+
+    let example = teacher
+        .post_json(&format!("{tools}/example"), &json!({"input": "20"}))
+        .json();
+    assert_eq!(
+        (&example["output"][4], &example["random"]),
+        (&json!({"text": "9", "result": true}), &json!(true))
+    );
+    assert_eq!(
+        teacher.post_json(&format!("{tools}/trial"), &json!({})).json(),
+        json!({})
+    );
+    for route in ["example", "trial"] {
+        assert_eq!(ada.post_json(&format!("{tools}/{route}"), &json!({})).status, 403);
+    }
+
+    for (roll, error) in [
+        ("randrange(1, sides)", json!("The result `4` is missing.")),
+        ("choice(range(sides, 0, -1))", Value::Null),
+        ("int(random() * sides) + 1", Value::Null),
+    ] {
+        let program = format!(
+            "from random import *\nseed(1)\nprint('Sides?')\nsides = int(input())\nprint({roll}, 'it is')"
+        );
+        save(&ada, COPY, "handler.py", &program);
+        let results = check(&ada, COPY, &json!({}));
+        assert_eq!(results["checks"][0]["error"], error, "{results}");
+    }
+
+    save(
+        &teacher,
+        TASK,
+        "teacher/answer.py",
+        &format!("{answer}\nhidden()"),
+    );
+    let progress = teacher.get(&format!("{class}/progress")).json();
+    assert_eq!(
+        progress["ada"]["greet"]["checks"],
+        json!({"passed": 1, "total": 1, "outdated": true})
+    );
+    let results = check(&ada, COPY, &json!({})).to_string();
+    assert!(
+        results.contains("tell your teacher") && !results.contains("hidden"),
+        "{results}"
+    );
+    let hand_out = || {
+        teacher
+            .post_json(
+                &format!("{class}/copy"),
+                &json!({"function": "greet.openfaas-fn"}),
+            )
+            .json()
+    };
+    assert!(
+        hand_out()["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("fails the check “Die”")
+    );
+    save(&teacher, TASK, "teacher/answer.py", "");
+    assert_eq!(
+        hand_out()["warnings"],
+        json!(["an empty program passes every check"])
+    );
+}

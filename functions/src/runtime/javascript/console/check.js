@@ -10,8 +10,8 @@ const MAX_PROMPTS = 1000;
 const MAX_ATTEMPTS = 100;
 const NO_INPUT = ["javascript.check-no-input", "javascript.no-answer"];
 
-/** Positions are in bytes of output. @type {{ type: string, prompts: number[][], end?: number }} */
-const dialogue = { type: "dialogue", prompts: [] };
+/** Positions are in bytes of output. @type {{ type: string, prompts: number[][], reads: number[], end?: number }} */
+const dialogue = { type: "dialogue", prompts: [], reads: [] };
 let [printed, lineStart, attempts] = [0, 0, 0];
 /** @type {number | undefined} */
 let firstAttempt;
@@ -32,6 +32,7 @@ hooks.write = (content, isError) => {
 const { line } = keyboard;
 keyboard.line = () => {
   if (lineStart < printed && dialogue.prompts.length < MAX_PROMPTS) dialogue.prompts.push([lineStart, printed]);
+  if (dialogue.reads.length < MAX_PROMPTS) dialogue.reads.push(printed);
   lineStart = printed;
   return line();
 };

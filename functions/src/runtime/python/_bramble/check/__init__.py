@@ -11,7 +11,7 @@ import posix
 import sys
 
 from _bramble import Mistake, calls, console, main, setting
-from _bramble.check import clock, dialogue, store
+from _bramble.check import clock, dialogue, example, store
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,6 +38,8 @@ readers: "set[frozenset[tuple[CodeType, int]]] | None" = None
 is_looping = False
 # Ends the program and judges it. It is unset once the program has ended.
 finish: "Callable[[], NoReturn] | None" = None
+# Whether the program is compared with the model answer.
+is_example = False
 # The program may replace built-in functions, but neither the assertions nor this module must notice.
 live_builtins = vars(builtins)
 original_builtins = live_builtins.copy()
@@ -57,8 +59,10 @@ def positions(stack: "frozenset[tuple[CodeType, int]]") -> "set[object]":
 
 
 def ask(prompt: object = "", /) -> str:
-    """Replaces `input`, and leaves out its prompt."""
+    """Replaces `input`. It leaves out its prompt, except for an example, whose results may be in one."""
     global is_looping
+    if is_example:
+        dialogue.show_prompt(str(prompt))
     try:
         line = read_line()
     except EOFError:
@@ -103,7 +107,10 @@ def end_dialogue() -> None:
     """Tells the controller, once, which parts of the output to ignore."""
     global finish
     calls.flush()
-    if finish and (dialogue.prompts or dialogue.end is not None):
+    if finish and is_example:
+        send({"type": "dialogue", "prompts": dialogue.prompts, "end": dialogue.end, "reads": dialogue.reads})
+        send(example.event())
+    elif finish and (dialogue.prompts or dialogue.end is not None):
         send({"type": "dialogue", "prompts": dialogue.prompts, "end": dialogue.end})
     finish = None
 
@@ -161,10 +168,13 @@ def forward_map() -> None:
 
 def prepare() -> "dict[str, str] | None":
     """Returns the assertions and their proof, if the check has any."""
+    global is_example
     path = posix.environ.pop(b"BRAMBLE_CONSOLE_CHECK")
     with open(path, "rb") as file:
-        assertions: dict[str, str] | None = json.load(file)
+        settings = json.load(file) or {}
     posix.unlink(path)
+    if is_example := "draw" in settings:
+        example.install(settings["draw"])
     console.prepare()
     clock.install()
     store.install()
@@ -176,7 +186,7 @@ def prepare() -> "dict[str, str] | None":
     # Processor time does not depend on how many other pupils are checking.
     signal.signal(signal.SIGPROF, lambda *_: abort(Mistake("timeout", limit=f"{MAX_CPU_S} s"), OUT_OF_TIME))
     signal.setitimer(signal.ITIMER_PROF, MAX_CPU_S)
-    return assertions
+    return settings if "python" in settings else None
 
 
 def execute() -> None:
@@ -217,6 +227,7 @@ def run() -> None:
         posix._exit(0)
 
     def conclude_endless() -> None:
+        example.is_endless = True
         if loops := sys.modules.get("_bramble.check.loops"):
             loops.examine(conclude)
         else:

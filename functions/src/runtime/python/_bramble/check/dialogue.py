@@ -15,6 +15,8 @@ MAX_PROMPTS = 1000
 printed = bytearray()
 # The start and end of each unfinished line after which the program read input.
 prompts: list[tuple[int, int]] = []
+# How much had been printed each time that it read input.
+reads: list[int] = []
 # How much had been printed when the program asked a question that the check does not answer.
 end: "int | None" = None
 
@@ -49,6 +51,15 @@ def note_prompt() -> None:
         prompts.append((start, len(printed)))
 
 
+def show_prompt(prompt: str) -> None:
+    """Prints the prompt of `input`, all of whose lines count as a prompt."""
+    note_prompt()
+    start = len(printed)
+    sys.stdout.write(prompt)
+    if start < len(printed) and len(prompts) < MAX_PROMPTS:
+        prompts.append((start, len(printed)))
+
+
 def text(with_prompts: bool) -> str:
     """Returns the output so far, without trailing spaces and trailing blank lines."""
     kept = printed.copy()
@@ -70,6 +81,8 @@ def install() -> None:
 
     def relay(size: int = -1, /) -> str:
         note_prompt()
+        if len(reads) < MAX_PROMPTS:
+            reads.append(len(printed))
         return read_line(size)
 
     # `input` calls this too.

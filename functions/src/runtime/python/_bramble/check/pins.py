@@ -17,6 +17,14 @@ class History:
         self.value: float = 0
         self.values: list[float] = []
         self.times: list[float] = []
+        self.released: float | None = None
+
+    def changes(self) -> list[tuple[float, float]]:
+        """Returns the times and values. Releasing a pin also switches it off, unless it was only just set."""
+        changes = list(zip(self.times, self.values, strict=True))
+        if self.value and self.released is not None and self.released > self.times[-1]:
+            changes.append((self.released, 0))
+        return changes
 
     def record(self, value: float) -> None:
         if value != self.value:
@@ -54,6 +62,8 @@ class Recorder:
 
     def remove(self, pin: Any) -> None:
         in_use.pop(pin._number, None)
+        if history := histories.get(pin._number):
+            history.released = round(clock.now, 6)
 
     def refresh(self) -> None:
         for number, found in in_use.copy().items():

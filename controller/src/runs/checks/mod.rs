@@ -1,12 +1,15 @@
 //! Runs a task's checks, one after another. `cluster::lessons::checks` decides whether each check has passed.
 
-use std::time::Duration;
+mod model;
+mod trial;
+
+use std::{sync::Arc, time::Duration};
 
 use api::{
     FunctionName,
-    lessons::progress::{CheckResults, NewCheck},
+    lessons::progress::{CheckResult, CheckResults, NewCheck},
     message,
-    runs::{CheckRun, MAX_REQUEST_BYTES},
+    runs::{CheckRun, DRAWS, MAX_REQUEST_BYTES, RunError},
     tasks::{self, Check},
 };
 use axum::{
@@ -23,10 +26,11 @@ use cluster::{
     runs::check_access,
     tasks::check_files::to_reset,
 };
-use tokio::time::Instant;
+use tokio::{task::spawn_blocking, time::Instant};
 
 use super::Runs;
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json};
+pub(super) use model::Memos;
 
 /// Once a request has run for this long, no further checks are started.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(180);
@@ -39,7 +43,7 @@ pub(super) fn routes() -> Vec<Route<Runs>> {
     )
     .doc(Tag::Lessons, "Run a task's checks")
     .describe(|op| op.json_body::<NewCheck>().optional_body());
-    vec![route]
+    vec![route, model::route(), trial::route()]
 }
 
 fn no_task() -> ApiError {
@@ -88,47 +92,59 @@ pub(super) fn answer_run(
     Ok(run)
 }
 
+/// The program that is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Program {
+    Saved,
+    ModelAnswer,
+    Empty,
+}
+
 /// The checks to run for one request, with fingerprints of what is being tested.
 struct Plan {
+    task: FunctionName,
     checks: Vec<(Check, CheckRun)>,
     subject: Option<Fingerprint>,
     code: Option<Fingerprint>,
 }
 
-fn plan(
-    state: &cluster::State,
-    user: &str,
-    name: &FunctionName,
-    use_model_answer: bool,
-) -> Result<Plan, ApiError> {
+fn plan(state: &cluster::State, user: &str, name: &FunctionName, program: Program) -> Result<Plan, ApiError> {
     check_access(state, user, name).map_err(ApiError::forbidden)?;
     let task = state.task_of(name).ok_or_else(no_task)?;
     let source = &task.source.source;
-    let replacement = use_model_answer.then(|| model_answer(state, name)).transpose()?;
+    let replacement = match program {
+        Program::Saved => None,
+        Program::ModelAnswer => Some(model_answer(state, name)?),
+        Program::Empty => Some((source.runtime.handler().to_owned(), String::new())),
+    };
     let (mut checks, originals) = (Vec::new(), to_reset(state, name));
     for check in tasks::checks(source).map_err(ApiError::conflict)? {
-        let mut run = prepare(&check, replacement.clone(), proof()?);
-        if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
-            return Err(ApiError::conflict(message!(
-                "checks.too-large",
-                "the check “{name}” and the model answer are larger than {limit} KiB together; shorten them",
-                name = check.name,
-                limit = MAX_REQUEST_BYTES >> 10
-            )));
-        }
+        let mut run = prepare_within_limit(&check, replacement.clone())?;
         for (path, original) in &originals {
             let file = original.as_ref().map(|original| original.file.clone());
             run.files.insert(path.clone(), file);
         }
         checks.push((check, run));
     }
-    let subject = Fingerprint::of_code_and_checks(state, name);
-    let code = Fingerprint::of_code(state, name);
     Ok(Plan {
+        task: task.name.clone(),
         checks,
-        subject,
-        code,
+        subject: Fingerprint::of_code_and_checks(state, name),
+        code: Fingerprint::of_code(state, name),
     })
+}
+
+fn prepare_within_limit(check: &Check, replacement: Option<(String, String)>) -> Result<CheckRun, ApiError> {
+    let run = prepare(check, replacement, proof()?);
+    if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
+        return Err(ApiError::conflict(message!(
+            "checks.too-large",
+            "the check “{name}” and the model answer are larger than {limit} KiB together; shorten them",
+            name = check.name,
+            limit = MAX_REQUEST_BYTES >> 10
+        )));
+    }
+    Ok(run)
 }
 
 fn proof() -> Result<String, ApiError> {
@@ -148,7 +164,12 @@ async fn check(
     } else {
         read_json(&body)?
     };
-    let plan = plan(&runs.bramble.state(), &user, &name, answer)?;
+    let program = if answer {
+        Program::ModelAnswer
+    } else {
+        Program::Saved
+    };
+    let plan = plan(&runs.bramble.state(), &user, &name, program)?;
     // Use a separate task, so that the current run is still ended and the score is still recorded if the client
     // disconnects.
     let work = tokio::spawn(async move { runs.run_checks(&user, &name, plan).await });
@@ -162,30 +183,81 @@ fn too_busy() -> ApiError {
     ))
 }
 
+/// The result of each check, and the first error in the program's own code.
+#[derive(Default)]
+struct Verdicts {
+    checks: Vec<CheckResult>,
+    crash: Option<RunError>,
+}
+
 impl Runs {
+    /// Runs the checks of `plan`. With `stops_early`, it ends at the first that fails.
+    async fn judge(
+        &self,
+        user: &str,
+        name: &FunctionName,
+        plan: &Plan,
+        stops_early: bool,
+    ) -> Result<Verdicts, ApiError> {
+        let all = plan.checks.iter().map(|(check, _)| check);
+        let model = self.model(
+            &plan.task,
+            all.filter(|check| check.is_example()).cloned().collect(),
+        );
+        let model = Box::pin(model).await?;
+        let (started, mut timeouts, mut examples) = (Instant::now(), 0, 0);
+        let mut verdicts = Verdicts::default();
+        for (check, run) in &plan.checks {
+            if stops_early && verdicts.checks.iter().any(|result| !result.passed) {
+                break;
+            }
+            let example = check.is_example().then_some(examples);
+            examples += usize::from(check.is_example());
+            let refusal = example.and_then(|index| model.refusal(index, *name == plan.task));
+            if let Some(result) = refusal.or_else(|| (timeouts >= MAX_TIMEOUTS).then(|| skip(check))) {
+                verdicts.checks.push(result);
+                continue;
+            }
+            let mut observations = Vec::new();
+            for draw in (0..DRAWS).take(example.map_or(1, |index| model.draws(index))) {
+                if started.elapsed() > TOTAL_TIMEOUT {
+                    return Err(too_busy());
+                }
+                let run = CheckRun {
+                    draw: example.map(|_| draw),
+                    ..run.clone()
+                };
+                let observation = Box::pin(self.observe(user, name, &run)).await?;
+                timeouts += usize::from(observation.has_timed_out());
+                let error = observation.error(&run);
+                observations.push(observation);
+                if let Some(error) = error {
+                    // A failed assertion has no location in the program, so it is not recorded as a crash.
+                    let is_crash = error.file.is_some() && error.line.is_some();
+                    verdicts.crash = verdicts.crash.or(is_crash.then_some(error));
+                    break;
+                }
+            }
+            verdicts.checks.push(match example {
+                Some(index) => {
+                    let model = Arc::clone(&model);
+                    // Comparing large drawings takes a while.
+                    let result = spawn_blocking(move || model.evaluate(index, &observations));
+                    result.await.map_err(|_| too_busy())?
+                }
+                None => evaluate(check, run, &observations[0]),
+            });
+        }
+        Ok(verdicts)
+    }
+
     async fn run_checks(
         &self,
         user: &str,
         name: &FunctionName,
         plan: Plan,
     ) -> Result<CheckResults, ApiError> {
-        let (started, mut timeouts, mut checks) = (Instant::now(), 0, Vec::new());
-        let mut crash = None;
-        for (check, run) in &plan.checks {
-            if timeouts >= MAX_TIMEOUTS {
-                checks.push(skip(check));
-                continue;
-            }
-            if started.elapsed() > TOTAL_TIMEOUT {
-                return Err(too_busy());
-            }
-            let observation = Box::pin(self.observe(user, name, run)).await?;
-            timeouts += usize::from(observation.has_timed_out());
-            // A failed assertion has no location in the program, so it is not recorded as a crash.
-            let error = observation.error(run);
-            crash = crash.or(error.filter(|error| error.file.is_some() && error.line.is_some()));
-            checks.push(evaluate(check, run, &observation));
-        }
+        let Verdicts { checks, crash } = self.judge(user, name, &plan, false).await?;
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
         if let Some((subject, code)) = plan.subject.zip(plan.code).filter(|_| total > 0) {
             // Only the leader can store the score.

@@ -1,0 +1,193 @@
+//! Runs a task's model answer on its examples. It always runs in the teacher's own function, never in a pupil's.
+
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    FunctionName,
+    lessons::examples::{Example, NewExample, Trial},
+    runs::{CheckRun, DRAWS},
+    tasks::{self, CHECKS_FILE, Check, INSTRUCTIONS_FILE},
+};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    access::permissions::Permission::Teach,
+    lessons::checks::{
+        Observation,
+        examples::{Model, Sample},
+    },
+    runs::{MODEL_USER, check_access},
+    tasks::Task,
+};
+use parking_lot::Mutex;
+use tokio::{
+    sync::{OnceCell, Semaphore},
+    task::spawn_blocking,
+    time::Instant,
+};
+
+use super::{Runs, model_answer, no_task, prepare_within_limit, too_busy};
+use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json};
+
+/// How long an outcome is reused. It is short, because a model answer may use the date or a server.
+const LIFETIME: Duration = Duration::from_mins(10);
+
+/// The number of outcomes of each kind that are kept.
+const MAX_KEPT: usize = 60;
+
+/// The number of model answers that run at once.
+const MAX_RUNNING: usize = 2;
+
+/// Recent outcomes, so that a whole class causes only one run for each example.
+#[derive(Debug)]
+pub(in crate::runs) struct Memos {
+    samples: Memo<Vec<Observation>>,
+    pub(super) trials: Memo<Trial>,
+    turns: Semaphore,
+}
+
+impl Default for Memos {
+    fn default() -> Self {
+        Self {
+            samples: Memo(Mutex::default()),
+            trials: Memo(Mutex::default()),
+            turns: Semaphore::new(MAX_RUNNING),
+        }
+    }
+}
+
+type Entry<T> = (Instant, Arc<OnceCell<T>>);
+
+#[derive(Debug)]
+pub(super) struct Memo<T>(Mutex<BTreeMap<u64, Entry<T>>>);
+
+impl<T> Memo<T> {
+    /// Returns the place for the outcome with this key.
+    pub(super) fn cell(&self, key: u64) -> Arc<OnceCell<T>> {
+        let mut entries = self.0.lock();
+        entries.retain(|_, (since, _)| since.elapsed() < LIFETIME);
+        let cell = Arc::clone(
+            &entries
+                .entry(key)
+                .or_insert_with(|| (Instant::now(), Arc::default()))
+                .1,
+        );
+        if entries.len() > MAX_KEPT
+            && let Some(oldest) = entries
+                .iter()
+                .min_by_key(|(_, (since, _))| *since)
+                .map(|(key, _)| *key)
+        {
+            entries.remove(&oldest);
+        }
+        cell
+    }
+}
+
+/// Hashes everything about a task that can affect a run, together with `more`.
+pub(super) fn key(task: Task<'_>, more: &[&str]) -> u64 {
+    let files = task.source.source.files.iter();
+    let code =
+        Vec::from_iter(files.filter(|(path, _)| ![CHECKS_FILE, INSTRUCTIONS_FILE].contains(&path.as_str())));
+    let data = Vec::from_iter(
+        task.source
+            .data_files()
+            .into_iter()
+            .map(|(path, file)| (path, file.sha256)),
+    );
+    let spec = serde_json::to_string(task.spec).unwrap_or_default();
+    let mut hasher = DefaultHasher::new();
+    (spec, code, data, more).hash(&mut hasher);
+    hasher.finish()
+}
+
+impl Runs {
+    /// Returns what the model answer of the task `name` does in these examples.
+    pub(super) async fn model(
+        &self,
+        name: &FunctionName,
+        examples: Vec<Check>,
+    ) -> Result<Arc<Model>, ApiError> {
+        let state = self.bramble.state();
+        let task = state.task(name).ok_or_else(no_task)?;
+        let mut samples = Vec::new();
+        for check in examples {
+            let run = prepare_within_limit(&check, Some(model_answer(&state, name)?))?;
+            let cell = self.memos.samples.cell(key(task, &[&run.input]));
+            let runs = cell.get_or_try_init(|| self.sample(name, &run)).await?.clone();
+            samples.push(Sample { check, runs });
+        }
+        let source = Arc::clone(&task.source.source);
+        let model = spawn_blocking(move || Arc::new(Model::new(&source, samples)));
+        model.await.map_err(|_| too_busy())
+    }
+
+    /// Runs the model answer once, or for each draw if it uses random numbers.
+    async fn sample(&self, name: &FunctionName, run: &CheckRun) -> Result<Vec<Observation>, ApiError> {
+        let _turn = self.memos.turns.acquire().await;
+        let mut runs = Vec::new();
+        for draw in 0..DRAWS {
+            let run = CheckRun {
+                draw: Some(draw),
+                ..run.clone()
+            };
+            let observation = Box::pin(self.observe(MODEL_USER, name, &run)).await?;
+            // That is not the model answer's fault, so it must not be remembered.
+            if observation.is_overdue && observation.delay.is_some() {
+                return Err(too_busy());
+            }
+            let is_last = !observation.effects.is_random || observation.error(&run).is_some();
+            runs.push(observation);
+            if is_last {
+                break;
+            }
+        }
+        Ok(runs)
+    }
+}
+
+pub(super) fn route() -> Route<Runs> {
+    post("/api/v1/tasks/{namespace}/{name}/example", Teach, example)
+        .doc(
+            Tag::Lessons,
+            "Run a task's model answer on an input, and mark its results",
+        )
+        .describe(|op| op.json_body::<NewExample>())
+}
+
+async fn example(
+    State(runs): State<Runs>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Result<Json<Example>, V1Error> {
+    let NewExample {
+        input,
+        require,
+        ignore,
+    } = read_json(&body)?;
+    let name = FunctionName::new(&name, &namespace).map_err(|_| no_task())?;
+    let state = runs.bramble.state();
+    check_access(&state, &user, &name).map_err(ApiError::forbidden)?;
+    // The task's other examples show which words depend on the input.
+    let stored = tasks::checks(&state.task(&name).ok_or_else(no_task)?.source.source);
+    let others = stored.unwrap_or_default().into_iter().filter(Check::is_example);
+    let check = Check {
+        input,
+        require,
+        ignore,
+        ..Check::default()
+    };
+    let examples = [check].into_iter().chain(others).collect();
+    // A separate task ends its current run even if the client disconnects.
+    let model = tokio::spawn(async move { runs.model(&name, examples).await });
+    Ok(Json(model.await.map_err(|_| too_busy())??.describe(0)))
+}
