@@ -3,13 +3,14 @@
 import { json, send } from "../api.js";
 import { h, set, withCode } from "../dom.js";
 import { t } from "../texts.js";
+import { drawingOf } from "./drawing.js";
 import { apiOf, part } from "./page.js";
 
 /** @typedef {{ text: string, line?: number, column?: number }} Sample A text and where it differs, in code points from zero. */
 /** @typedef {{ expected: Sample, actual: Sample, subject?: string, hint?: boolean }} Difference */
 /**
  * @typedef {{ name: string, passed: boolean, input: string, expected?: string, actual: string, difference?: Difference,
- *   error?: string, file?: string, line?: number }} Result
+ *   drawings?: Record<"expected" | "actual", import("./drawing.js").Shape[]>, error?: string, file?: string, line?: number }} Result
  */
 /** @typedef {{ passed: number, total: number, checks: Result[] }} Results */
 
@@ -32,7 +33,7 @@ function sample(label, { text, line = -1, column = 0 }) {
  * @param {boolean} isOpen
  * @param {HTMLElement | undefined} link Leads to the line with the error.
  */
-function resultView({ name, passed, input, expected, actual, difference, error, line }, isOpen, link) {
+function resultView({ name, passed, input, expected, actual, difference, drawings, error, line }, isOpen, link) {
   const badge = h("span", { class: `status ${passed ? "good" : "warn"}` }, passed ? t("task.passed") : t("task.not_yet"));
   // Any other error only repeats the two texts.
   const explanation = !difference || difference.hint || line ? error : undefined;
@@ -44,7 +45,10 @@ function resultView({ name, passed, input, expected, actual, difference, error, 
       input ? sample(t("task.input"), { text: input }) : null,
       difference?.subject && sample(t("task.subject"), { text: difference.subject }),
       wanted && sample(t("task.expected"), wanted),
-      wanted || actual ? sample(t("task.actual"), difference?.actual ?? { text: actual }) : null),
+      !drawings && (wanted || actual) ? sample(t("task.actual"), difference?.actual ?? { text: actual }) : null),
+    drawings && h("div", { class: "check-drawings" },
+      h("figure", null, h("figcaption", null, t("task.expected")), drawingOf(drawings.expected, t("task.expected_drawing"), drawings.actual)),
+      h("figure", null, h("figcaption", null, t("task.actual")), drawingOf(drawings.actual, t("task.actual_drawing"), drawings.expected))),
     difference && !explanation ? h("p", { class: "hint" }, t("task.difference")) : null));
 }
 

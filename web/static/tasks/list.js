@@ -1,6 +1,6 @@
 // The one place where things are handed out: the built-in course, and the teacher's own tasks and programs.
 
-import { Refusal, get, json, send } from "../api.js";
+import { Refusal, asSentence, get, json, send } from "../api.js";
 import { h, list, notify, say, sayWithCode, set, useStyles } from "../dom.js";
 import { download } from "../download.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
@@ -80,6 +80,18 @@ function row(item, refresh) {
   }
 
   const isProgram = () => !item.task && !item.entry;
+
+  /** Hands the task out unless its trial finds a problem, in which case the teacher decides. */
+  async function tryAndHandOut() {
+    if (!item.task?.checks) return handOut();
+    outcome.replaceChildren(h("p", null, h("span", { class: "status busy" }, t("task_list.trying"))));
+    /** @type {{ warnings?: string[] }} */
+    const { warnings } = await send("POST", `/api/v1/tasks/${namespace}/${name}/trial`).then(json, (error) => ({ warnings: [error.message] }));
+    if (!warnings) return handOut();
+    const anyway = h("button", { type: "button", class: "anyway", onclick: () => act(handOut).then(() => give.focus()) }, t("task_list.anyway"));
+    return outcome.replaceChildren(...warnings.map((warning) => h("p", { class: "problem" }, asSentence(warning))), h("p", null, anyway));
+  }
+
   async function handOut() {
     const path = `/api/v1/lessons/${item.lesson?.code}/copy`;
     await deploy(item);
@@ -89,7 +101,7 @@ function row(item, refresh) {
     const forTask = count ? t("task_list.copied", { count }) : t("task_list.for_later");
     outcome.replaceChildren(h("p", null, isProgram() ? t("task_list.copied_program", { count }) : forTask), ...exceptions(report));
   }
-  const give = h("button", { type: "button", class: "give", onclick: () => act(handOut) });
+  const give = h("button", { type: "button", class: "give", onclick: () => act(tryAndHandOut) });
   const withdraw = h("button", { type: "button", class: "quiet", onclick: () => act(async () => {
     await send("DELETE", `/api/v1/lessons/${item.lesson?.code}/tasks/${item.id}`);
     outcome.replaceChildren(h("p", null, t("task_list.withdrawn")));

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::{events, homelab, openfaas, second_week, shop, sleep, target::Target, teacher, tour};
+use super::{events, homelab, openfaas, own_tasks, second_week, shop, sleep, target::Target, teacher, tour};
 
 #[test]
 fn homelab_teacher_and_openfaas_journeys_succeed_on_one_bramble() {
@@ -28,6 +28,7 @@ fn homelab_teacher_and_openfaas_journeys_succeed_on_one_bramble() {
     tour::every_page_as_every_role(&target, &room.pupil);
     done("the tour of the portal");
     second_week::end_the_term(&target, &room);
+    own_tasks::teach(&target, &room);
     homelab::assert_everything_works(&target);
     shop::assert_stock(&target);
 }

@@ -11,6 +11,7 @@ mod homelab;
 mod long;
 mod network;
 mod openfaas;
+mod own_tasks;
 mod protection;
 mod second_week;
 mod shop;

@@ -137,11 +137,11 @@ fn edit_and_remove_a_check(visit: &Visit) {
         teacher.fill(&format!("#check-form [name={field}]"), text);
     }
     teacher.value("document.querySelector('#check-form [name=input]').value = '1\\n'");
-    teacher.click("#check-form button");
+    teacher.click("#save-check");
     teacher.wait_for_text("#task-warnings", "Stops");
     teacher.click("#task-checks li:last-child .edit");
     teacher.fill("#check-form [name=name]", "Ends");
-    teacher.click("#check-form button");
+    teacher.click("#save-check");
     teacher.wait_for_text("#task-warnings", "Ends");
     let source = visit
         .demo
@@ -154,6 +154,23 @@ fn edit_and_remove_a_check(visit: &Visit) {
         teacher.click("#task-checks li:last-child .remove");
     }
     teacher.wait_for_text("#task-state", "3 checks");
+}
+
+/// Turns the last check, which is exact, into an example, and changes its result and back.
+fn convert_a_check(teacher: &Browser) {
+    teacher.click("#task-checks li:last-child .convert");
+    for is_result in [true, false] {
+        let word = format!("#check-example [aria-pressed={is_result}]");
+        teacher.wait_for_text(&word, "0");
+        assert_eq!(teacher.accessibility_violations(), [""; 0]);
+        teacher.click(&word);
+    }
+    teacher.wait_for_text("#check-example [aria-pressed=true]", "0");
+    teacher.click("#save-check");
+    teacher.wait(
+        "no exact check",
+        "!document.querySelector('#task-checks .convert')",
+    );
 }
 
 fn starting_again_keeps_unsaved_code_as_a_version(pupil: &Browser) {
@@ -205,10 +222,11 @@ mod long {
         let (teacher, pupil, code) = (&visit.browser, &Browser::start(), start_class(&visit));
         visit.open("/ui/new?task");
         teacher.click("#add-check summary");
+        teacher.click("#check-form [name=exact]");
         for (field, text) in [("name", "Doubles \"zero\""), ("input", "0"), ("output", "0")] {
             teacher.fill(&format!("#check-form [name={field}]"), text);
         }
-        teacher.click("#check-form button");
+        teacher.click("#save-check");
         teacher.wait_for_text("#task-title", "Double a number");
         teacher.click("[data-file='teacher/answer.py']");
         teacher.wait_for_text("#send", "Run the answer");
@@ -217,6 +235,7 @@ mod long {
         wait_for_exit(teacher, "Done");
         teacher.wait_for_text("#console", "42");
         edit_and_remove_a_check(&visit);
+        convert_a_check(teacher);
         teacher.click("#check-answer");
         teacher.wait_for_text("#check-summary", "3 of 3 checks");
         assert_eq!(teacher.accessibility_violations(), [""; 0]);
@@ -248,9 +267,10 @@ mod long {
         assert!(pupil.is_in_view("#links [data-tab=triggers]"));
         pupil.click("#check");
         pupil.wait_for_text("#check-summary", "1 of 3 checks");
-        let marked = pupil
-            .value("[...document.querySelectorAll('#check-list [open] mark')].map((it) => it.textContent)");
-        assert_eq!(marked, json!(["8", "4"]));
+        assert_eq!(
+            pupil.text("#check-list [open] .check-error"),
+            "The result 8 is missing."
+        );
         assert_eq!(pupil.accessibility_violations(), [""; 0]);
 
         paste(pupil, "number = int(input())\nprint(numbr * 2)");
