@@ -8,6 +8,7 @@ mod console;
 pub(crate) mod contract;
 mod demo_command;
 mod demo_hosts;
+mod fairness;
 mod forking;
 mod long;
 pub(crate) mod packages;
