@@ -39,6 +39,10 @@ fn first_failure(program: &str, checks: &[(String, String)]) -> Option<String> {
 fn course_passes_right_answers_and_fails_wrong_ones() {
     for folder in fs::read_dir(format!("{ROOT}/../web/course/en")).unwrap() {
         let task = folder.unwrap().file_name().into_string().unwrap();
+        // Only a controller can judge this task's example, so `engines::fairness` tests it.
+        if task == "03-blink" {
+            continue;
+        }
         let answers =
             fs::read_to_string(format!("{ROOT}/tests/binary/runtimes/python/answers/{task}.txt")).unwrap();
         assert!(answers.matches("\n== right").count() >= 8 && answers.matches("\n== wrong").count() >= 5);
