@@ -15,6 +15,8 @@ pub struct NewExample {
     pub require: String,
     /// The words to remove from the results, one per line.
     pub ignore: String,
+    /// The stored check that this one would replace, counting from 0.
+    pub replaces: Option<usize>,
 }
 
 /// What the model answer does with an input.

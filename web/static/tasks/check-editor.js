@@ -24,7 +24,7 @@ export function checkEditor(page) {
   const exact = h("input", { type: "checkbox", name: "exact", onchange: chooseExact });
   // In the file, a final line break only ends the last answer. In the form, it starts an empty one.
   const input = () => fields.input.value.replace(/[^\n]\n+$/, "$&\n");
-  const preview = examplePreview(page, input);
+  const preview = examplePreview(page, () => ({ input: input(), replaces: editedIndex() }));
   const exactHint = h("p", { class: "hint" }, withCode(t("author.hint")));
   const [summary, problem] = [h("summary"), h("p", { class: "problem", role: "alert" })];
   const form = h("form", { id: "check-form", onsubmit: submit },
@@ -62,11 +62,22 @@ export function checkEditor(page) {
   /** Finds a check again, because the teacher may have typed in the file since. @param {Entry | undefined} entry */
   const locate = (entry) => readChecks(file())?.find((other) => JSON.stringify(other.fields) === JSON.stringify(entry?.fields));
 
+  function editedIndex() {
+    const place = locate(edited);
+    return place && readChecks(file())?.findIndex(({ start }) => start === place.start);
+  }
+
+  function defaultName() {
+    const answers = input().trim().replaceAll("\n", ", ").slice(0, 60);
+    return answers ? t("author.name_with", { input: answers }) : t("author.name_without");
+  }
+
   /** Puts a check into the form, or empties it. @param {Entry} [entry] */
   function fill(entry) {
     edited = entry;
     for (const [name, field] of Object.entries(fields)) field.value = entry?.fields[name] ?? "";
     fields.input.value = fields.input.value.replace(/([^\n]\n*)\n$/, "$1");
+    if (fields.name.value === defaultName()) fields.name.value = "";
     exact.checked = entry ? "output" in entry.fields : !hasAnswer();
     preview.reset(entry?.fields);
     say(summary, entry ? t("author.editing") : t("task.check_new"));
@@ -89,9 +100,8 @@ export function checkEditor(page) {
   /** @param {Event} event */
   function submit(event) {
     event.preventDefault();
-    const answers = input().trim().replaceAll("\n", ", ").slice(0, 60);
     const typed = {
-      name: fields.name.value.trim() || (answers ? t("author.name_with", { input: answers }) : t("author.name_without")),
+      name: fields.name.value.trim() || defaultName(),
       input: input(),
       ...(isExample() ? preview.fields() : { output: exact.checked ? fields.output.value.trimEnd() : "", python: fields.python.value.trimEnd() }),
     };

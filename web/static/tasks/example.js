@@ -17,9 +17,9 @@ const MAX_PIECES = 600;
 /**
  * Creates the preview. `require` and `ignore` hold the words that the teacher has added and removed.
  * @param {import("./page.js").Page} page
- * @param {() => string} input
+ * @param {() => { input: string, replaces?: number }} request
  */
-export function examplePreview(page, input) {
+export function examplePreview(page, request) {
   const element = h("div", { id: "check-example", role: "status" });
   const changes = { require: new Set(), ignore: new Set() };
   let latest = 0;
@@ -54,7 +54,7 @@ export function examplePreview(page, input) {
       ...(error ? [t("author.model_fails", { error })] : warnings).map((text) => h("p", { class: "check-error" }, withCode(asSentence(text)))));
   }
 
-  /** Runs the model answer. Returns its output, or undefined if it fails. */
+  /** Runs the model answer. Returns its output, or undefined if it fails. @returns {Promise<string | undefined>} */
   async function load() {
     const turn = ++latest;
     if (!element.querySelector("pre")) element.replaceChildren(h("span", { class: "status busy" }, t("author.running")));
@@ -62,7 +62,14 @@ export function examplePreview(page, input) {
       await page.prepare();
       const address = `/api/v1/tasks/${encodeURIComponent(page.fn.namespace)}/${encodeURIComponent(page.fn.name)}/example`;
       /** @type {Example} */
-      const example = await json(await send("POST", address, { input: input(), ...fields() }));
+      const example = await json(await send("POST", address, { ...request(), ...fields() }));
+      // A word that is no longer printed would have no button with which to take its change back.
+      const printed = new Set(example.output.map(({ text }) => text));
+      const stale = Object.values(changes).flatMap((words) => [...words].filter((word) => !printed.has(word)));
+      if (turn === latest && printed.size && stale.length) {
+        for (const words of Object.values(changes)) for (const word of stale) words.delete(word);
+        return await load();
+      }
       if (turn === latest) show(example);
       return example.error ? undefined : example.output.map(({ text }) => text).join("").trimEnd();
     } catch (error) {

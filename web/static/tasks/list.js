@@ -84,9 +84,12 @@ function row(item, refresh) {
   /** Hands the task out unless its trial finds a problem, in which case the teacher decides. */
   async function tryAndHandOut() {
     if (!item.task?.checks) return handOut();
+    const code = item.lesson?.code;
     outcome.replaceChildren(h("p", null, h("span", { class: "status busy" }, t("task_list.trying"))));
     /** @type {{ warnings?: string[] }} */
     const { warnings } = await send("POST", `/api/v1/tasks/${namespace}/${name}/trial`).then(json, (error) => ({ warnings: [error.message] }));
+    // The teacher may have selected another class meanwhile.
+    if (item.lesson?.code !== code) return undefined;
     if (!warnings) return handOut();
     const anyway = h("button", { type: "button", class: "anyway", onclick: () => act(handOut).then(() => give.focus()) }, t("task_list.anyway"));
     return outcome.replaceChildren(...warnings.map((warning) => h("p", { class: "problem" }, asSentence(warning))), h("p", null, anyway));

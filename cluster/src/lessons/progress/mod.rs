@@ -89,8 +89,8 @@ impl Fingerprint {
         Some(Self::of(&state.function(name)?.source.as_ref()?.source, ""))
     }
 
-    /// Returns the fingerprint of a function's code together with its task's checks and data, and the model answer if
-    /// the checks compare with it.
+    /// Returns the fingerprint of a function's code together with its task's checks and data, and the model answer and
+    /// the instructions' text if it has examples, whose results depend on them.
     pub fn of_code_and_checks(state: &State, name: &FunctionName) -> Option<Self> {
         let task = state.task_of(name)?;
         Self::with_data(state, name, &task.data_signature(&task.illustrations()))
@@ -100,9 +100,15 @@ impl Fingerprint {
         let task = &state.task_of(name)?.source.source;
         let checks = task.files.get(CHECKS_FILE)?;
         let has_examples = tasks::checks(task).is_ok_and(|all| all.iter().any(Check::is_example));
-        let answer = tasks::answer(task).filter(|_| has_examples).unwrap_or_default();
+        let mut model = String::new();
+        if has_examples {
+            let wording = tasks::instructions(task)
+                .lines()
+                .filter(|line| !line.contains("!["));
+            model.extend(wording.map(str::trim).chain(tasks::answer(task)));
+        }
         let source = &state.function(name)?.source.as_ref()?.source;
-        Some(Self::of(source, &format!("{checks}{answer}{data}")))
+        Some(Self::of(source, &format!("{checks}{model}{data}")))
     }
 
     /// Whether the subject of a score has changed. The scores of release 0.8 do not cover the task's data.

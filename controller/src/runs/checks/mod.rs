@@ -3,7 +3,7 @@
 mod model;
 mod trial;
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use api::{
     FunctionName,
@@ -184,38 +184,29 @@ fn too_busy() -> ApiError {
 }
 
 /// The result of each check, and the first error in the program's own code.
-#[derive(Default)]
 struct Verdicts {
     checks: Vec<CheckResult>,
     crash: Option<RunError>,
 }
 
 impl Runs {
-    /// Runs the checks of `plan`. With `stops_early`, it ends at the first that fails.
-    async fn judge(
-        &self,
-        user: &str,
-        name: &FunctionName,
-        plan: &Plan,
-        stops_early: bool,
-    ) -> Result<Verdicts, ApiError> {
+    /// Runs the checks of `plan`.
+    async fn judge(&self, user: &str, name: &FunctionName, plan: &Plan) -> Result<Verdicts, ApiError> {
         let all = plan.checks.iter().map(|(check, _)| check);
         let model = self.model(
             &plan.task,
             all.filter(|check| check.is_example()).cloned().collect(),
         );
         let model = Box::pin(model).await?;
-        let (started, mut timeouts, mut examples) = (Instant::now(), 0, 0);
-        let mut verdicts = Verdicts::default();
+        let (started, mut timeouts, mut crash) = (Instant::now(), 0, None);
+        // The examples are judged together at the end.
+        let (mut results, mut examples) = (Vec::new(), Vec::new());
         for (check, run) in &plan.checks {
-            if stops_early && verdicts.checks.iter().any(|result| !result.passed) {
-                break;
-            }
-            let example = check.is_example().then_some(examples);
-            examples += usize::from(check.is_example());
+            let example = check.is_example().then_some(examples.len());
+            examples.extend(example.map(|_| Vec::new()));
             let refusal = example.and_then(|index| model.refusal(index, *name == plan.task));
             if let Some(result) = refusal.or_else(|| (timeouts >= MAX_TIMEOUTS).then(|| skip(check))) {
-                verdicts.checks.push(result);
+                results.push((Some(result), example));
                 continue;
             }
             let mut observations = Vec::new();
@@ -234,21 +225,28 @@ impl Runs {
                 if let Some(error) = error {
                     // A failed assertion has no location in the program, so it is not recorded as a crash.
                     let is_crash = error.file.is_some() && error.line.is_some();
-                    verdicts.crash = verdicts.crash.or(is_crash.then_some(error));
+                    crash = crash.or(is_crash.then_some(error));
                     break;
                 }
             }
-            verdicts.checks.push(match example {
-                Some(index) => {
-                    let model = Arc::clone(&model);
-                    // Comparing large drawings takes a while.
-                    let result = spawn_blocking(move || model.evaluate(index, &observations));
-                    result.await.map_err(|_| too_busy())?
-                }
-                None => evaluate(check, run, &observations[0]),
-            });
+            results.push((
+                example.is_none().then(|| evaluate(check, run, &observations[0])),
+                example,
+            ));
+            if let Some(index) = example {
+                examples[index] = observations;
+            }
         }
-        Ok(verdicts)
+        // Comparing large drawings takes a while.
+        let judged = spawn_blocking(move || model.evaluate(&examples));
+        let judged = judged.await.map_err(|_| too_busy())?;
+        let checks = results
+            .into_iter()
+            .filter_map(|(result, example)| result.or_else(|| judged.get(example?).cloned()));
+        Ok(Verdicts {
+            checks: checks.collect(),
+            crash,
+        })
     }
 
     async fn run_checks(
@@ -257,7 +255,7 @@ impl Runs {
         name: &FunctionName,
         plan: Plan,
     ) -> Result<CheckResults, ApiError> {
-        let Verdicts { checks, crash } = self.judge(user, name, &plan, false).await?;
+        let Verdicts { checks, crash } = self.judge(user, name, &plan).await?;
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
         if let Some((subject, code)) = plan.subject.zip(plan.code).filter(|_| total > 0) {
             // Only the leader can store the score.

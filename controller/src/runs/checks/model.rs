@@ -21,7 +21,7 @@ use axum::{
 use cluster::{
     access::permissions::Permission::Teach,
     lessons::checks::{
-        Observation,
+        MAX_TIMEOUTS, Observation,
         examples::{Model, Sample},
     },
     runs::{MODEL_USER, check_access},
@@ -111,22 +111,25 @@ pub(super) fn key(task: Task<'_>, more: &[&str]) -> u64 {
 
 impl Runs {
     /// Returns what the model answer of the task `name` does in these examples.
-    pub(super) async fn model(
-        &self,
-        name: &FunctionName,
-        examples: Vec<Check>,
-    ) -> Result<Arc<Model>, ApiError> {
+    pub(super) async fn model(&self, name: &FunctionName, examples: Vec<Check>) -> Result<Model, ApiError> {
         let state = self.bramble.state();
         let task = state.task(name).ok_or_else(no_task)?;
-        let mut samples = Vec::new();
+        let mut samples: Vec<Sample> = Vec::new();
         for check in examples {
+            let mut hanging = samples
+                .iter()
+                .filter(|sample| sample.runs.iter().any(Observation::has_timed_out));
+            if let Some(runs) = hanging.nth(MAX_TIMEOUTS - 1).map(|sample| sample.runs.clone()) {
+                samples.push(Sample { check, runs });
+                continue;
+            }
             let run = prepare_within_limit(&check, Some(model_answer(&state, name)?))?;
             let cell = self.memos.samples.cell(key(task, &[&run.input]));
             let runs = cell.get_or_try_init(|| self.sample(name, &run)).await?.clone();
             samples.push(Sample { check, runs });
         }
         let source = Arc::clone(&task.source.source);
-        let model = spawn_blocking(move || Arc::new(Model::new(&source, samples)));
+        let model = spawn_blocking(move || Model::new(&source, samples));
         model.await.map_err(|_| too_busy())
     }
 
@@ -173,13 +176,17 @@ async fn example(
         input,
         require,
         ignore,
+        replaces,
     } = read_json(&body)?;
     let name = FunctionName::new(&name, &namespace).map_err(|_| no_task())?;
     let state = runs.bramble.state();
     check_access(&state, &user, &name).map_err(ApiError::forbidden)?;
     // The task's other examples show which words depend on the input.
     let stored = tasks::checks(&state.task(&name).ok_or_else(no_task)?.source.source);
-    let others = stored.unwrap_or_default().into_iter().filter(Check::is_example);
+    let others = stored.unwrap_or_default().into_iter().enumerate();
+    let others = others
+        .filter(|(index, check)| check.is_example() && Some(*index) != replaces)
+        .map(|(_, check)| check);
     let check = Check {
         input,
         require,

@@ -71,7 +71,7 @@ impl Runs {
     async fn try_checks(&self, name: &FunctionName, has_answer: bool) -> Result<Trial, ApiError> {
         let results = async |program| {
             let plan = plan(&self.bramble.state(), MODEL_USER, name, program)?;
-            let verdicts = self.judge(MODEL_USER, name, &plan, true).await?;
+            let verdicts = self.judge(MODEL_USER, name, &plan).await?;
             Ok::<_, ApiError>(verdicts.checks)
         };
         let mut warnings = Vec::new();

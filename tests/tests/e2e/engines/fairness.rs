@@ -150,4 +150,9 @@ mod long {
     fn second_set_of_tasks_is_judged_fairly() {
         assert_eq!(misjudged("second"), (12, 2));
     }
+
+    #[test]
+    fn third_set_of_tasks_is_judged_fairly() {
+        assert_eq!(misjudged("third"), (0, 0));
+    }
 }

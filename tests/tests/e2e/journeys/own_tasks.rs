@@ -50,11 +50,11 @@ pub(super) fn teach(target: &Target, room: &Classroom) {
 
     target.open(teacher, "/ui/functions/openfaas-fn/roll/code");
     teacher.click("#task-checks .edit");
-    teacher.fill("#check-form [name=name]", "Six sides");
     teacher.fill("#check-form [name=input]", "6");
     teacher.wait_for_text("#check-example [aria-pressed=true]", "3");
     room.screenshot(teacher, "teacher-sees-results");
     teacher.click("#save-check");
+    teacher.wait_for_text("#task-checks", "Works with 6");
     teacher.click("#check-answer");
     teacher.wait_for_text("#check-summary", "1 of 1 check");
 

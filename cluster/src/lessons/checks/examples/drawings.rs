@@ -1,6 +1,9 @@
 //! Compares turtle drawings. They match if one covers the other after it has been moved, turned or mirrored.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    f64::consts::{PI, TAU},
+};
 
 use api::{Message, lessons::examples::Shape, message};
 use serde::Deserialize;
@@ -14,6 +17,12 @@ const MIN_CELL: f64 = 2.0;
 /// How many angles are tried.
 const MAX_TURNS: usize = 24;
 
+/// The limit for a drawing, which the runtime also has.
+const MAX_POINTS: usize = 8000;
+
+/// If the instructions have one of these words, a drawing must be the right way up.
+const UPRIGHT: [&str; 7] = ["top", "above", "below", "upright", "oben", "unten", "darauf"];
+
 type Point = (f64, f64);
 type Segment = (Point, Point);
 
@@ -22,7 +31,19 @@ type Segment = (Point, Point);
 pub(super) struct Drawing {
     pub(super) shapes: Vec<Shape>,
     /// Whether it has more shapes than these.
-    pub(super) cut: bool,
+    cut: bool,
+}
+
+impl Drawing {
+    pub(super) fn is_too_large(&self) -> bool {
+        self.cut
+            || self
+                .shapes
+                .iter()
+                .map(|shape| shape.points.len() / 2)
+                .sum::<usize>()
+                > MAX_POINTS
+    }
 }
 
 /// Returns the straight lines in `shapes`. A dot is a line without a length.
@@ -99,7 +120,7 @@ fn covers(one: &BTreeSet<(i32, i32)>, other: &BTreeSet<(i32, i32)>) -> bool {
     other.iter().all(is_near)
 }
 
-fn have_same_lines(expected: &[Segment], actual: &[Segment]) -> bool {
+fn have_same_lines(expected: &[Segment], actual: &[Segment], must_be_upright: bool) -> bool {
     let Some(longest) = expected
         .iter()
         .max_by(|one, other| length(one).total_cmp(&length(other)))
@@ -117,11 +138,20 @@ fn have_same_lines(expected: &[Segment], actual: &[Segment]) -> bool {
             .iter()
             .take(MAX_TURNS)
             .map(|segment| direction(longest) - mirror * direction(segment));
-        let angles = [0.0]
+        let upright = if mirror < 0.0 { PI } else { 0.0 };
+        let mut angles = vec![upright];
+        if !must_be_upright {
+            angles.extend(
+                aligned
+                    .chain([0.0])
+                    .flat_map(|angle| [angle, angle + PI].map(|angle| angle.rem_euclid(TAU))),
+            );
+            angles.sort_by(f64::total_cmp);
+            angles.dedup_by(|one, other| (*one - *other).abs() < 1e-3);
+        }
+        let turned = angles
             .into_iter()
-            .chain(aligned)
-            .flat_map(|angle| [angle, angle + std::f64::consts::PI]);
-        let turned = angles.map(|angle| Centred::new(actual, mirror, angle));
+            .map(|angle| Centred::new(actual, mirror, angle));
         let mut fitting = turned.filter(|drawing| {
             (drawing.size.0 - model.size.0)
                 .abs()
@@ -137,7 +167,8 @@ fn have_same_lines(expected: &[Segment], actual: &[Segment]) -> bool {
 
 /// Returns how `actual` differs from `expected`. A colour counts only if the instructions name it.
 pub(super) fn difference(context: &Context, expected: &[Shape], actual: &[Shape]) -> Option<Message> {
-    if !have_same_lines(&segments(expected), &segments(actual)) {
+    let must_be_upright = UPRIGHT.iter().any(|word| context.mentions(word));
+    if !have_same_lines(&segments(expected), &segments(actual), must_be_upright) {
         return Some(message!(
             "checks.drawing-differs",
             "the drawing is not the expected one"

@@ -1,7 +1,7 @@
 //! Judges examples: the checks for which a program must give the same results as the model answer, in any words.
 //!
 //! [`results`] picks the results from the model answer's output, and [`text`] looks for them in a program's.
-//! [`drawings`] and [`pins`] compare the rest. docs/reference/classes.md has the rules.
+//! [`drawings`] and [`pins`] compare the rest, and [`verdicts`] combines them. docs/reference/classes.md has the rules.
 
 mod drawings;
 mod pins;
@@ -9,13 +9,13 @@ mod results;
 #[cfg(test)]
 mod tests;
 mod text;
+mod verdicts;
 mod words;
 
 use api::{
-    Message,
     functions::source::Source,
     lessons::{
-        examples::{Drawings, Example, Piece, Shape},
+        examples::{Example, Piece, Shape},
         progress::CheckResult,
     },
     message,
@@ -61,21 +61,6 @@ pub struct Model {
     expected: Vec<Vec<Expected>>,
 }
 
-/// How a program's run differs from the model answer's.
-struct Mismatch {
-    error: RunError,
-    drawings: Option<Drawings>,
-}
-
-impl From<Message> for Mismatch {
-    fn from(message: Message) -> Self {
-        Self {
-            error: message.into(),
-            drawings: None,
-        }
-    }
-}
-
 fn lines(run: &Observation) -> Vec<Line> {
     let length = if run.has_too_much_output() {
         EXCERPT_BYTES
@@ -94,7 +79,7 @@ fn printed(run: &Observation) -> Vec<Line> {
 
 fn error_of(run: &Observation) -> Option<RunError> {
     run.error(&CheckRun::default()).or_else(|| {
-        let is_cut = run.effects.drawing.as_ref()?.cut;
+        let is_cut = run.effects.drawing.as_ref()?.is_too_large();
         let problem = message!(
             "checks.drawing-too-large",
             "the drawing has too many lines to be checked; draw fewer or longer ones"
@@ -200,56 +185,5 @@ impl Model {
             Some(problem),
             None,
         ))
-    }
-
-    /// Returns the result of the example at `index`, given the program's run for each draw.
-    ///
-    /// The runs may match the model answer's in any order, because two programs can list their choices differently.
-    pub fn evaluate(&self, index: usize, runs: &[Observation]) -> CheckResult {
-        let failed = runs.iter().find_map(|run| {
-            let (error, drawings) = (error_of(run)?, None);
-            Some((run, Mismatch { error, drawings }))
-        });
-        let mismatch = failed.or_else(|| {
-            let matches = |draw, run| self.compare(index, draw, run).is_none();
-            runs.iter().enumerate().find_map(|(draw, run)| {
-                let mismatch = self.compare(index, draw, run)?;
-                let is_reordered = (0..runs.len()).any(|other| matches(other, run))
-                    && runs.iter().any(|other| matches(draw, other));
-                (!is_reordered).then_some((run, mismatch))
-            })
-        });
-        let shown = mismatch.as_ref().map(|(run, _)| *run).or(runs.first());
-        let lines = shown.map(printed).unwrap_or_default();
-        let actual = Vec::from_iter(lines.iter().map(|line| line.text.as_str())).join("\n");
-        let (error, drawings) =
-            mismatch.map_or((None, None), |(_, found)| (Some(found.error), found.drawings));
-        CheckResult {
-            drawings,
-            ..result(
-                &self.samples[index].check,
-                actual.trim_end().to_owned(),
-                error,
-                None,
-            )
-        }
-    }
-
-    fn compare(&self, index: usize, draw: usize, run: &Observation) -> Option<Mismatch> {
-        let (model, actual) = (&self.samples[index].runs[draw].effects, &run.effects);
-        if let Some(problem) = drawings::difference(&self.context, model.shapes(), actual.shapes()) {
-            let drawings = Drawings {
-                expected: model.shapes().to_vec(),
-                actual: actual.shapes().to_vec(),
-            };
-            return Some(Mismatch {
-                drawings: Some(drawings),
-                ..problem.into()
-            });
-        }
-        let in_text = || text::difference(&self.context, &self.expected[index][draw], &lines(run));
-        pins::difference(&model.pins, &actual.pins)
-            .or_else(in_text)
-            .map(Mismatch::from)
     }
 }

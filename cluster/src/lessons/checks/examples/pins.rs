@@ -8,6 +8,9 @@ const SLACK: (f64, f64) = (0.05, 0.03);
 /// How far two brightnesses may differ.
 const LEVEL_SLACK: f64 = 0.05;
 
+/// How many seconds are compared even if a program has used up its record sooner, as it does without `sleep`.
+const MIN_COMPARED: f64 = 10.0;
+
 /// The time in seconds, and the new level from 0 to 1.
 type Change = (f64, f64);
 
@@ -58,7 +61,11 @@ impl Record {
 pub(super) fn difference(expected: &Record, actual: &Record) -> Option<Message> {
     let pins = expected.used();
     let slack = |time: f64| SLACK.0 + SLACK.1 * time;
-    let ends = [expected, actual].map(|record| record.until.map(|until| until - record.start(&pins)));
+    let length = |record: &Record| record.until.map(|until| until - record.start(&pins));
+    let ends = [
+        length(expected),
+        length(actual).map(|length| length.max(MIN_COMPARED)),
+    ];
     let end = ends.into_iter().flatten().reduce(f64::min).unwrap_or(f64::MAX);
     let differences = pins.iter().filter_map(|pin| {
         let [wanted, found] = [expected, actual].map(|record| {
@@ -96,21 +103,21 @@ fn describe(pin: u8, time: f64, level: f64, is_wanted: bool) -> Message {
     if !is_wanted {
         message!(
             "checks.pin-surplus",
-            "GPIO {pin} should not change after {seconds} s",
+            "GPIO {pin} should not change {seconds} s after the start",
             pin,
             seconds
         )
     } else if level < LEVEL_SLACK {
         message!(
             "checks.pin-off",
-            "GPIO {pin} should go off after {seconds} s",
+            "GPIO {pin} should go off {seconds} s after the start",
             pin,
             seconds
         )
     } else if level > 1.0 - LEVEL_SLACK {
         message!(
             "checks.pin-on",
-            "GPIO {pin} should go on after {seconds} s",
+            "GPIO {pin} should go on {seconds} s after the start",
             pin,
             seconds
         )
@@ -118,7 +125,7 @@ fn describe(pin: u8, time: f64, level: f64, is_wanted: bool) -> Message {
         let percent = (level * 100.0).round().to_string();
         message!(
             "checks.pin-level",
-            "GPIO {pin} should be at {percent}% after {seconds} s",
+            "GPIO {pin} should be at {percent}% {seconds} s after the start",
             pin,
             percent,
             seconds

@@ -14,7 +14,10 @@ use super::{
 /// If the instructions contain one of these, they say how to round.
 const ROUNDING: [&str; 6] = [" round", "decimal", " d.p", "runde", "nachkomma", "dezimalstelle"];
 
-type Keys = BTreeSet<String>;
+/// If they contain one of these, capitals count in all computed words.
+const LOWER_CASE: [&str; 4] = ["lower case", "lower-case", "lowercase", "kleinbuchstaben"];
+
+pub(super) type Keys = BTreeSet<String>;
 
 /// The words of a task's instructions and model answer.
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub(super) struct Context {
     /// The model answer's words and numbers, as they are written.
     written: Keys,
     pub(super) asks_to_round: bool,
+    asks_for_lower_case: bool,
 }
 
 impl Context {
@@ -52,6 +56,7 @@ impl Context {
             written: written
                 .map(|token| if token.is_number() { token.key } else { token.text })
                 .collect(),
+            asks_for_lower_case: LOWER_CASE.iter().any(|word| all.to_lowercase().contains(word)),
             asks_to_round: ROUNDING.iter().any(|word| all.to_lowercase().contains(word)),
         }
     }
@@ -59,6 +64,11 @@ impl Context {
     /// Whether the instructions have this word, given in lower case.
     pub(super) fn mentions(&self, word: &str) -> bool {
         self.given.contains(word)
+    }
+
+    /// Whether the instructions quote this word, so that pupils cannot use their own.
+    pub(super) fn dictates(&self, token: &Token) -> bool {
+        self.quoted.contains(&token.key)
     }
 }
 
@@ -147,12 +157,13 @@ impl Expected {
         }
     }
 
-    fn remove(&mut self, text: &str) {
-        for (line, wanted) in self.lines.iter().zip(&mut self.wanted) {
+    fn remove(&mut self, select: impl Fn(usize, usize, &Token) -> bool) {
+        for (number, (line, wanted)) in self.lines.iter().zip(&mut self.wanted).enumerate() {
+            let stays = |place: &usize| !select(number, *place, &line.tokens[*place]);
             wanted.retain_mut(|wanted| match wanted {
-                Wanted::Value { place, .. } => line.tokens[*place].text != text,
+                Wanted::Value { place, .. } => stays(place),
                 Wanted::Choice(places) => {
-                    places.retain(|place| line.tokens[*place].text != text);
+                    places.retain(stays);
                     !places.is_empty()
                 }
             });
@@ -160,7 +171,7 @@ impl Expected {
     }
 
     /// Returns the words that were chosen as results.
-    fn choices(&self) -> impl Iterator<Item = &Token> {
+    pub(super) fn choices(&self) -> impl Iterator<Item = &Token> {
         let lines = self.lines.iter().zip(&self.wanted);
         lines.flat_map(|(line, wanted)| {
             let choices = wanted.iter().filter(|wanted| matches!(wanted, Wanted::Choice(_)));
@@ -313,7 +324,8 @@ impl<'a> Survey<'a> {
                     (0..line.tokens.len()).filter(|place| origins[number][*place] == Origin::Computed);
                 let values = computed.map(|place| Wanted::Value {
                     place,
-                    is_exact: is_recased(&line.tokens[place], &expected.typed),
+                    is_exact: self.context.asks_for_lower_case
+                        || is_recased(&line.tokens[place], &expected.typed),
                 });
                 expected.wanted[number] = values.chain(self.decisions(line, may_be_guessed)).collect();
             }
@@ -373,8 +385,18 @@ pub(super) fn pick(context: &Context, outputs: Vec<Output<'_>>) -> Vec<Expected>
         if !output.is_incidental {
             survey.pick(&mut expected);
         }
-        expected.add(|_, _, token| listed(&output.check.require).any(|word| word == token.text));
-        listed(&output.check.ignore).for_each(|word| expected.remove(word));
+        // The teacher sees only the first run, so a random value stands for the others in its place.
+        let first = outputs
+            .iter()
+            .find(|other| std::ptr::eq(other.check, output.check))
+            .unwrap_or(output);
+        let is_in = |list: &str, number: usize, place: usize, token: &Token| {
+            let seen = first.lines.get(number).and_then(|line| line.tokens.get(place));
+            let seen = seen.filter(|_| !survey.is_wording(token)).unwrap_or(token);
+            listed(list).any(|word| word == seen.text)
+        };
+        expected.add(|number, place, token| is_in(&output.check.require, number, place, token));
+        expected.remove(|number, place, token| is_in(&output.check.ignore, number, place, token));
         for (number, line) in expected.lines.iter().enumerate() {
             let results = expected.wanted[number]
                 .iter()

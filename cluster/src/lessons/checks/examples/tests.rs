@@ -2,6 +2,7 @@
 
 use api::{
     functions::source::{Runtime, Source},
+    lessons::progress::CheckResult,
     tasks::Check,
 };
 use proptest::prelude::*;
@@ -57,11 +58,16 @@ fn model(instructions: &str, code: &str, examples: &[(&str, &str)]) -> Model {
     model_of(instructions, code, samples.collect())
 }
 
+/// Returns the result of the first example alone.
+fn judge(model: &Model, runs: &[Observation]) -> CheckResult {
+    model.evaluate(&[runs.to_vec()]).remove(0)
+}
+
 /// Checks the verdict on each output for the first example: the start of the error, or nothing if it passes.
 #[track_caller]
 fn assert_verdicts(model: &Model, cases: &[(&str, &str)]) {
     for (output, expected) in cases {
-        let result = model.evaluate(0, &[run(output)]);
+        let result = judge(model, &[run(output)]);
         let error = result
             .error
             .map(|error| error.error.to_string())
@@ -94,6 +100,8 @@ fn numbers_count_by_value_in_any_words() {
         &[
             ("Areas!\nWidth?\n>Height?\n>\n12.00cm\nBye", ""),
             (">>Fläche: 12,0", ""),
+            ("12, without reporting any reads", ""),
+            (">>Row 4\nRow 8\nRow 12\nIn all 12", ""),
             (">>112", "`12` is missing"),
             (">>-12", "`12` is missing"),
             ("Try 12\n>>7", "`12` is missing"),
@@ -145,6 +153,25 @@ fn a_decision_must_not_be_contradicted() {
     let examples = [("7", ">7 is prime"), ("8", ">8 is not prime")];
     let prime = model("Say whether it is prime.", "'is prime' 'is not prime'", &examples);
     assert_verdicts(&prime, &[(">Prime!", ""), (">7 isn't prime", "should not print")]);
+}
+
+#[test]
+fn a_decision_may_be_in_other_words_unless_the_instructions_quote_it() {
+    let examples = [("9", ">Child"), ("40", ">Adult"), ("18", ">Adult")];
+    let passes = |instructions: &str, outputs: [&str; 3]| {
+        let results = model(instructions, "'Child' 'Adult'", &examples)
+            .evaluate(&outputs.map(|output| vec![run(output)]));
+        results.iter().all(|result| result.passed)
+    };
+    assert!(passes("Child or adult?", [">Kid", ">Grown-up", ">Grown-up"]));
+    assert!(!passes("`Child` or `Adult`?", [">Kid", ">Grown-up", ">Grown-up"]));
+    for wrong in [
+        [">Kid", ">Grown-up", ">Kid"],
+        [">Kid\nBye", ">Bye", ">Bye"],
+        [">Adult", ">Kid", ">Kid"],
+    ] {
+        assert!(!passes("Child or adult?", wrong), "{wrong:?}");
+    }
 }
 
 #[test]
@@ -215,9 +242,12 @@ fn pupils_do_not_learn_why_the_model_answer_fails() {
 fn random_runs_may_match_in_any_order_but_must_cover_the_range() {
     let runs = |outputs: [&str; 4]| Vec::from(outputs.map(run));
     let die = model_of("", "", vec![sample("", runs(["3", "4", "1", "6"]))]);
-    assert!(die.evaluate(0, &runs(["4", "3", "6", "1"])).passed);
+    assert!(judge(&die, &runs(["4", "3", "6", "1"])).passed);
+    let mut free = sample("", runs(["3", "4", "1", "6"]));
+    free.check.ignore = "3".to_owned();
+    assert!(judge(&model_of("", "", vec![free]), &runs(["7"; 4])).passed);
     for wrong in [["3", "3", "1", "5"], ["3", "4", "0", "6"], ["3", "3", "3", "3"]] {
-        assert!(!die.evaluate(0, &runs(wrong)).passed, "{wrong:?}");
+        assert!(!judge(&die, &runs(wrong)).passed, "{wrong:?}");
     }
 }
 
@@ -240,7 +270,7 @@ fn a_colour_counts_only_if_the_instructions_name_it() {
             "",
             vec![sample("", vec![drawn(&line, "red", true)])],
         );
-        let result = model.evaluate(0, &[drawn(&line, colour, filled)]);
+        let result = judge(&model, &[drawn(&line, colour, filled)]);
         assert_eq!((result.passed, result.drawings.is_none()), (passes, passes));
     }
 }
@@ -257,21 +287,26 @@ fn pins_must_change_at_the_same_times_after_the_first_change() {
         (
             json!([[0, 1], [1, 0], [1, 1], [3, 0]]),
             None,
-            "GPIO 17 should go off after 1 s.",
+            "GPIO 17 should go off 1 s after the start.",
         ),
         (
             json!([[0, 1], [0.5, 0]]),
             None,
-            "GPIO 17 should not change after 0.5 s.",
+            "GPIO 17 should not change 0.5 s after the start.",
         ),
         (
             json!([[0, 1], [1, 0], [2, 1], [3, 0], [4, 1]]),
             Some(9.0),
-            "GPIO 17 should not change after 4 s.",
+            "GPIO 17 should not change 4 s after the start.",
         ),
-        (json!([]), None, "GPIO 17 should go on after 0 s."),
+        (
+            json!([[0, 1], [0, 0]]),
+            Some(0.0),
+            "GPIO 17 should go on 0 s after the start.",
+        ),
+        (json!([]), None, "GPIO 17 should go on 0 s after the start."),
     ] {
-        let error = model.evaluate(0, &[pins(changes, until)]).error;
+        let error = judge(&model, &[pins(changes, until)]).error;
         assert_eq!(
             error.map(|error| error.error.to_string()).unwrap_or_default(),
             expected
@@ -287,8 +322,7 @@ proptest! {
     ) {
         let examples = Vec::from_iter(outputs.iter().map(|output| (input.as_str(), output.as_str())));
         let model = model("Print `even` or odd.", "'even' 'odd' 'not' 1", &examples);
-        for (index, output) in outputs.iter().enumerate() {
-            let result = model.evaluate(index, &[run(output)]);
+        for result in model.evaluate(&Vec::from_iter(outputs.iter().map(|output| vec![run(output)]))) {
             prop_assert!(result.passed, "{result:?}");
         }
     }
@@ -307,7 +341,7 @@ proptest! {
         };
         let original = Vec::from_iter(corners.iter().flat_map(|(x, y)| [*x, *y]));
         let model = model_of("", "", vec![sample("", vec![drawn(&original, "", false)])]);
-        prop_assert!(model.evaluate(0, &[moved(1.0)]).passed);
-        prop_assert!(!model.evaluate(0, &[moved(1.1)]).passed);
+        prop_assert!(judge(&model, &[moved(1.0)]).passed);
+        prop_assert!(!judge(&model, &[moved(1.1)]).passed);
     }
 }

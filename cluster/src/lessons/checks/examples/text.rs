@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api::{Message, message};
 
 use super::{
-    results::{Context, Expected, Wanted},
+    results::{Context, Expected, Keys, Wanted},
     words::{Kind, Line, Token},
 };
 
@@ -60,12 +60,17 @@ fn echo<'a>(typed: &[Token], tokens: impl Iterator<Item = &'a Token>) -> Option<
     Some(span.iter().map(|(index, _)| *index).collect())
 }
 
+/// Whether `line` was printed before this many answers had been read.
+fn is_before(line: &Line, answers: usize) -> bool {
+    line.answers.is_some_and(|read| read < answers)
+}
+
 /// Returns the tokens that may be results, in order.
 fn candidates<'a>(expected: &Expected, lines: &'a [Line], answers: usize) -> Vec<Printed<'a>> {
     let numbered = lines
         .iter()
         .enumerate()
-        .filter(|(_, line)| line.answers >= answers.min(1));
+        .filter(|(_, line)| !is_before(line, answers.min(1)));
     let mut printed = Vec::from_iter(
         numbered.flat_map(|(number, line)| line.tokens.iter().map(move |token| (number, token))),
     );
@@ -108,6 +113,7 @@ fn find<'a>(
     expected: &'a Expected,
     lines: &[Line],
     printed: &[Printed<'_>],
+    has_own_words: bool,
 ) -> Result<BTreeSet<usize>, &'a Token> {
     let results = || {
         let lines = expected.lines.iter().zip(&expected.wanted);
@@ -145,6 +151,9 @@ fn find<'a>(
                     .find(|index| expected.is_random || is_labelled(index))
             };
             let Some(index) = (from..printed.len()).find(fits).or_else(early) else {
+                if has_own_words && matches!(wanted, Wanted::Choice(_)) && !context.dictates(token) {
+                    continue;
+                }
                 // "0 hours and 45 minutes" may be shortened.
                 if token.key == "0" && all.len() == 2 && label(line, token).is_some_and(|(side, _)| side == 1)
                 {
@@ -183,12 +192,18 @@ fn list_length(line: &Line) -> usize {
         .unwrap_or(0)
 }
 
-/// Returns why `lines` do not have the expected results.
-pub(super) fn difference(context: &Context, expected: &Expected, lines: &[Line]) -> Option<Message> {
+/// Returns why `lines` do not have the expected results. With `has_own_words`, they need not state a decision in the model
+/// answer's words.
+pub(super) fn difference(
+    context: &Context,
+    expected: &Expected,
+    lines: &[Line],
+    has_own_words: bool,
+) -> Option<Message> {
     let first = expected.wanted.iter().position(|wanted| !wanted.is_empty());
-    let answers = first.map_or(0, |first| expected.lines[first].answers);
+    let answers = first.and_then(|first| expected.lines[first].answers).unwrap_or(0);
     let printed = candidates(expected, lines, answers);
-    let used = match find(context, expected, lines, &printed) {
+    let used = match find(context, expected, lines, &printed, has_own_words) {
         Ok(used) => used,
         Err(missing) => {
             let result = missing.text.as_str();
@@ -237,13 +252,48 @@ pub(super) fn difference(context: &Context, expected: &Expected, lines: &[Line])
             && shapes.contains(&shape(line))
             && !line.tokens.iter().all(|token| spare.contains(&token.key));
         let is_long_list = *count >= LIST_LENGTH && list_length(line) > longest_list.max(*count);
-        let is_exempt = line.answers < answers || line.is_prompt || line.is_question && *count == 0;
+        let is_exempt = is_before(line, answers) || line.is_prompt || line.is_question && *count == 0;
         !is_exempt && (contradicts || is_surplus || is_long_list)
     };
     let (line, _) = lines.iter().zip(matches).find(is_wrong)?;
+    // A program may show its working, if it then states the results in other words.
+    let rest = Vec::from_iter(lines.iter().filter(|other| shape(other) != shape(line)).cloned());
+    let is_working = shapes.contains(&shape(line)) && line.tokens.iter().any(Token::is_number);
+    if is_working
+        && find(
+            context,
+            expected,
+            &rest,
+            &candidates(expected, &rest, answers),
+            has_own_words,
+        )
+        .is_ok()
+    {
+        return None;
+    }
     Some(message!(
         "checks.result-surplus",
         "the program should not print `{line}` here",
         line = line.text.chars().take(200).collect::<String>()
     ))
+}
+
+/// Returns the words with which a program may be stating its decision: those that are neither values nor typed.
+pub(super) fn wording(context: &Context, expected: &Expected, lines: &[Line]) -> Keys {
+    let mut values = Keys::from_iter(expected.typed.iter().map(|token| token.key.clone()));
+    for (line, all) in expected.lines.iter().zip(&expected.wanted) {
+        for wanted in all {
+            let token = &line.tokens[wanted.places()[0]];
+            if matches!(wanted, Wanted::Value { .. }) || context.dictates(token) {
+                values.insert(token.key.clone());
+            }
+        }
+    }
+    let tokens = lines
+        .iter()
+        .filter(|line| !line.is_prompt)
+        .flat_map(|line| &line.tokens);
+    let words =
+        tokens.filter(|token| token.kind == Kind::Word && !token.is_filler() && !values.contains(&token.key));
+    words.map(|token| token.key.clone()).collect()
 }

@@ -85,9 +85,14 @@ impl Token {
 
     /// Returns the number that this word names, such as 5 for "five".
     pub(super) fn numeral(&self) -> Option<usize> {
+        let key = if ["none", "nothing", "nichts", NOT].contains(&self.key.as_str()) {
+            "zero"
+        } else {
+            &self.key
+        };
         NUMERALS
             .iter()
-            .find_map(|names| names.split(' ').position(|name| name == self.key))
+            .find_map(|names| names.split(' ').position(|name| name == key))
     }
 
     pub(super) fn is_filler(&self) -> bool {
@@ -103,8 +108,8 @@ pub(super) struct Line {
     pub(super) is_prompt: bool,
     /// Whether it is a prompt, looks like a question, or was followed at once by reading an answer.
     pub(super) is_question: bool,
-    /// How many answers the program had read before.
-    pub(super) answers: usize,
+    /// How many answers the program had read before, unless it reported no reading at all.
+    pub(super) answers: Option<usize>,
 }
 
 /// Returns the lines of `output`, with plain quotes and dashes.
@@ -126,9 +131,11 @@ pub(super) fn lines(output: &[u8], dialogue: &Dialogue) -> Vec<Line> {
             if tokens.is_empty() && !text.is_empty() {
                 tokens.push(Token::new(&text, 0, Kind::Symbols));
             }
-            let answers = dialogue.reads.partition_point(|read| *read <= offset);
+            let answers =
+                (!dialogue.reads.is_empty()).then(|| dialogue.reads.partition_point(|read| *read <= offset));
             offset += bytes.len();
-            let is_question = is_prompt || text.ends_with(['?', ':']) || dialogue.reads.contains(&offset);
+            let is_question =
+                is_prompt || text.ends_with(['?', ':']) || dialogue.reads.binary_search(&offset).is_ok();
             lines.push(Line {
                 text,
                 tokens,
@@ -171,15 +178,14 @@ fn word(start: usize, rest: &str) -> Token {
 /// Reads a number such as `-3`, `2.5`, `2,5` or `1,000`. Other commas and points separate numbers, as in `1,2,3`.
 fn number(before: &str, rest: &str) -> Token {
     let sign = usize::from(rest.starts_with('-'));
-    let end = rest[sign..].find(|next: char| !next.is_ascii_digit() && !".,".contains(next));
-    let run = rest[..end.map_or(rest.len(), |end| sign + end)].trim_end_matches(['.', ',']);
-    let (whole, fraction) = run.split_once('.').unwrap_or((run, ""));
-    let groups = Vec::from_iter(whole.split(','));
-    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let is_in_list = before
         .strip_suffix([',', '.'])
         .is_some_and(|before| before.ends_with(|last: char| last.is_ascii_digit()));
-    let (text, plain) = if is_in_list || !is_digits(fraction) {
+    let end = rest[sign..].find(|next: char| !next.is_ascii_digit() && (is_in_list || !".,".contains(next)));
+    let run = rest[..end.map_or(rest.len(), |end| sign + end)].trim_end_matches(['.', ',']);
+    let (whole, fraction) = run.split_once('.').unwrap_or((run, ""));
+    let groups = Vec::from_iter(whole.split(','));
+    let (text, plain) = if fraction.contains(['.', ',']) {
         (groups[0], groups[0].to_owned())
     } else if groups[1..].iter().all(|group| group.len() == 3) {
         (run, run.replace(',', ""))
