@@ -1,7 +1,7 @@
 //! Measures how fairly examples judge pupils' answers to teachers' own tasks.
 //!
 //! The tasks and answers in `tests/tasks` are model-labelled, and were written without sight of the rules. Each task is
-//! entered as the form would: with its inputs only.
+//! entered as the form would: with its inputs only. The rules were adjusted to the first two sets, but not to the third.
 
 use std::{fmt::Write as _, fs, path::Path};
 
@@ -143,16 +143,16 @@ mod long {
 
     #[test]
     fn first_set_of_tasks_is_judged_fairly() {
-        assert_eq!(misjudged("first"), (4, 0));
+        assert_eq!(misjudged("first"), (2, 0));
     }
 
     #[test]
     fn second_set_of_tasks_is_judged_fairly() {
-        assert_eq!(misjudged("second"), (12, 2));
+        assert_eq!(misjudged("second"), (4, 0));
     }
 
     #[test]
     fn third_set_of_tasks_is_judged_fairly() {
-        assert_eq!(misjudged("third"), (0, 0));
+        assert_eq!(misjudged("third"), (8, 3));
     }
 }
