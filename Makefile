@@ -58,7 +58,7 @@ check-lints:
 check-dependencies:
 	$(DENY) check licenses sources
 	$(DENY) --exclude-dev check --allow unused-wrapper bans
-	$(DENY) --exclude-dev --manifest-path cluster/Cargo.toml check --config .config/deny-pure.toml bans
+	$(DENY) --exclude-dev --manifest-path controller/cluster/Cargo.toml check --config .config/deny-pure.toml bans
 	scripts/check-features
 
 check-modules:

@@ -1,6 +1,6 @@
 //! Checks that unknown values from a newer version do not prevent the rest of a message from being read.
 //!
-//! Replicated data is read strictly, and is tested in `cluster/tests/cluster/newer.rs`.
+//! Replicated data is read strictly, and is tested in `controller/cluster/tests/cluster/newer.rs`.
 
 use api::{
     encoding::versioned::DecodeError,

@@ -154,7 +154,7 @@ mod tests {
             "2027-01-05T10:00:02.1Z  WARN agent::replicas: quiz.4b-tom exited",
             "2027-01-05T10:00:03.1Z ERROR save{user=mia: x}: controller::kv: /kv/mia: full (os error 28)",
             "Mia WARN second line of a program's output",
-            "thread 'mia' (7) panicked at cluster/src/lessons/join.rs:41:9:",
+            "thread 'mia' (7) panicked at controller/cluster/src/lessons/join.rs:41:9:",
             "no pupil named mia",
             "bramble: failed to read the node's key: invalid key MC4CAQAw",
             "bramble: unknown user `mia`",
@@ -164,7 +164,7 @@ mod tests {
             [
                 "WARN in agent::replicas (2 times)",
                 "ERROR in save: No space left on device (os error 28)",
-                "panicked at cluster/src/lessons/join.rs:41:9",
+                "panicked at controller/cluster/src/lessons/join.rs:41:9",
                 "exited: failed to read the node's key",
                 "exited: unknown user",
             ]

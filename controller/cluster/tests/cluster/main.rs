@@ -10,5 +10,5 @@ mod histories;
 mod message_ids;
 mod newer;
 mod people;
-#[path = "../../../api/tests/released/mod.rs"]
+#[path = "../../../../api/tests/released/mod.rs"]
 mod released;
