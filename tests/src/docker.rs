@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::demo::wait_for;
 
 /// The Docker Engine options used in the SD card image.
-const CARD_OPTIONS: &str = include_str!("../../appliance/docker.json");
+const CARD_OPTIONS: &str = include_str!("../../image-builder/appliance/docker.json");
 
 /// Returns the card's options, with containerd's image store if `scripts/newer-docker` asks for it.
 fn default_options() -> Value {

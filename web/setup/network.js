@@ -1,4 +1,4 @@
-// Checks the settings for school networks by the same rules as a card (appliance/src/card).
+// Checks the settings for school networks by the same rules as a card (image-builder/appliance/src/card).
 
 import { Problem } from "./problem.js";
 

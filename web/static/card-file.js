@@ -2,7 +2,7 @@
 
 /** @typedef {Record<string, any>} Table A TOML table. */
 
-/** The countries that a card accepts. A test compares this list with appliance/src/card/countries.rs. */
+/** The countries that a card accepts. A test compares this list with image-builder/appliance/src/card/countries.rs. */
 export const COUNTRIES = `
   AD AE AF AI AL AM AN AR AS AT AU AW AZ BA BB BD BE BF BG BH BL BM BN BO BR BS BT BW BY BZ
   CA CF CH CI CL CN CO CR CU CX CY CZ DE DK DM DO DZ EC EE EG ES ET FI FM FO FR GB GD GE GF

@@ -11,7 +11,8 @@ use anyhow::{Context as _, Result};
 
 /// The node's systemd unit. The benchmark copies its allocator settings, because they affect performance with large
 /// bodies.
-const NODE_UNIT: &str = include_str!("../../../appliance/files/usr/lib/systemd/system/bramble.service");
+const NODE_UNIT: &str =
+    include_str!("../../../image-builder/appliance/files/usr/lib/systemd/system/bramble.service");
 
 /// A child process that is killed when dropped.
 pub(crate) struct Process(pub(crate) Child);

@@ -20,7 +20,7 @@ show() {
   sed '/^----$/,$d' "/status/$2"
 }
 
-# record STAGE: writes the stage to the card, unless a boot has already got that far (appliance/src/status/card.rs).
+# record STAGE: writes the stage to the card, unless a boot has already got that far (image-builder/appliance/src/status/card.rs).
 record() { grep -qs "^Stage [$1-9] " /card/bramble-status.txt || overwrite bramble-status.txt "/status/$1"; }
 
 # report FAILURE: nothing has run yet that could have logged a name or a secret.

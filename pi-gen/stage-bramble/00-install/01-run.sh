@@ -1,5 +1,5 @@
 #!/bin/bash -e
-# files/ is put together by scripts/pi-gen-stage: system/ from appliance/files, programs/ from `make dist`.
+# files/ is put together by scripts/pi-gen-stage: system/ from image-builder/appliance/files, programs/ from `make dist`.
 cp -r --no-preserve=mode,ownership files/system/. "${ROOTFS_DIR}/"
 
 install -d "${ROOTFS_DIR}/usr/lib/bramble/builtin"

@@ -17,8 +17,9 @@ use tests::capped::{CappedDemo, read_number};
 use crate::options;
 
 const V1: &str = "/sys/fs/cgroup/cpu";
-const UNIT: &str = "appliance/files/usr/lib/systemd/system/bramble.service";
-const DOCKER_UNIT: &str = "appliance/files/usr/lib/systemd/system/docker.service.d/50-bramble.conf";
+const UNIT: &str = "image-builder/appliance/files/usr/lib/systemd/system/bramble.service";
+const DOCKER_UNIT: &str =
+    "image-builder/appliance/files/usr/lib/systemd/system/docker.service.d/50-bramble.conf";
 
 /// The weight of all of a node's containers: four that are loading, and one that is warm.
 const CONTAINERS_WEIGHT: u64 = 500;

@@ -23,7 +23,7 @@ use crate::{
 const CGROUPS: &str = "/sys/fs/cgroup";
 const CONTAINERD_OPTIONS: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../appliance/files/usr/lib/bramble/containerd.toml"
+    "/../image-builder/appliance/files/usr/lib/bramble/containerd.toml"
 );
 
 /// Whether Docker keeps images in containerd's store, as it may with the Debian package. That needs `scripts/newer-docker`.

@@ -25,7 +25,7 @@ pub struct Led {
     /// The file that stores the LED's original kernel trigger, so that the trigger can be restored even after a crash.
     trigger_backup: PathBuf,
     original_trigger: String,
-    /// The file that exists while the LED flashes the boot's stage. See `stage-light` in `appliance/files`.
+    /// The file that exists while the LED flashes the boot's stage. See `stage-light` in `image-builder/appliance/files`.
     stage_file: PathBuf,
     /// Whether the LED has been taken over from the kernel.
     is_ours: bool,

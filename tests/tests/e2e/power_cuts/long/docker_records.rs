@@ -14,7 +14,7 @@ use crate::images::archive::two_layers;
 
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../appliance/files/usr/lib/bramble/repair-docker"
+    "/../image-builder/appliance/files/usr/lib/bramble/repair-docker"
 );
 
 const APP: &str = "services:

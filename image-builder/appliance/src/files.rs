@@ -1,4 +1,4 @@
-//! The files that turn a Debian system into a bramble node, from `appliance/files`.
+//! The files that turn a Debian system into a bramble node, from `image-builder/appliance/files`.
 
 /// A system file that is identical on every Pi.
 #[derive(Clone, Copy, Debug)]

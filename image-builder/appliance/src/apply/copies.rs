@@ -87,8 +87,8 @@ mod tests {
     use crate::apply::{CardInput, ParsedCard, is_input_file, read};
 
     const TEMPLATE: &str = concat!(
-        include_str!("../../../docs/reference/bramble.toml"),
-        include_str!("../../../docs/reference/card.toml")
+        include_str!("../../../../docs/reference/bramble.toml"),
+        include_str!("../../../../docs/reference/card.toml")
     );
     const GARDEN: &str = "\u{feff}bramble = \"garden\"\r\n\r\n[card]\r\ncountry = \"GB\"\r\n";
 
