@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Signs and packs update files. Sourced by dist-update and dist-system-update; update/src/lib.rs describes the format.
+# Signs and packs update files. Sourced by dist-update and dist-system-update; lib/update/src/lib.rs describes the format.
 
 # pack_update FOLDER HEADER LEVEL OUT PATH…: packs the files PATH… from FOLDER into OUT at gzip's compression LEVEL, with a
 # manifest that starts with HEADER and is signed with the key in the file BRAMBLE_SIGNING_KEY.

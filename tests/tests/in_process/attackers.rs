@@ -1,7 +1,7 @@
 //! Tests unauthorised attempts to join or impersonate a bramble, against real controllers. Each attempt must be
 //! rejected and appear in the activity list.
 
-#[path = "../../../transport/tests/transport/join/forger.rs"]
+#[path = "../../../lib/transport/tests/transport/join/forger.rs"]
 mod forger;
 
 use std::{fs, net::SocketAddr, sync::Arc, time::Duration};

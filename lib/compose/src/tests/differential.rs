@@ -28,7 +28,7 @@ fn canonical(project: &Project) -> Value {
     for (path, file) in &project.files {
         fs::write(folder.path().join(path), &file.content).unwrap();
     }
-    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/tool"))
+    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/tool"))
         .args(["docker-compose", "--project-name", "shop"])
         .current_dir(folder.path())
         .args(["config", "--format", "json", "--no-path-resolution"])

@@ -43,7 +43,7 @@ pub fn entries() -> Vec<Entry> {
             "Dashboards on port 3000, with Prometheus and Bramble's own dashboard. Sign in as admin."
         ),
     );
-    let content = include_bytes!("../../docs/operating/grafana-dashboard.json").to_vec();
+    let content = include_bytes!("../../../docs/operating/grafana-dashboard.json").to_vec();
     grafana.project.files.insert(
         "bramble.json".to_owned(),
         File {
