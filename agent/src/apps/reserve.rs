@@ -31,7 +31,7 @@ pub(super) fn check_copy(total: u64, written: u64, free: u64, is_on_card: bool) 
     let reserve = TRANSFER_MARGIN + if is_on_card { CARD_RESERVE } else { 0 };
     // The archive of small files is shorter than their size on disk, so the total is only checked at the start.
     let upcoming = if written == 0 { total } else { 0 };
-    room::check(upcoming, reserve, free).map_err(|shortage| {
+    disk_space::check(upcoming, reserve, free).map_err(|shortage| {
         message!(
             "apps.copy-does-not-fit",
             "the volumes do not fit, because copying them needs at least {needed} MiB and only {free} MiB is free; delete earlier copies, or use a larger disk",
@@ -70,7 +70,7 @@ impl Reserve {
     /// Returns the free bytes that the node can use, and the additional free bytes that only a service running as root
     /// can use.
     fn space(&self) -> Option<(u64, u64)> {
-        let space = room::Space::at(&self.card).ok()?;
+        let space = disk_space::Space::at(&self.card).ok()?;
         let root_share = if rustix::process::geteuid().is_root() {
             0
         } else {

@@ -141,13 +141,13 @@ impl<H: Host> Storage<H> {
 
     /// Returns the free space of the copy's disk.
     pub(super) fn free_bytes(&self) -> Option<u64> {
-        Some(room::Space::at(&self.disk().ok()?).ok()?.free)
+        Some(disk_space::Space::at(&self.disk().ok()?).ok()?.free)
     }
 
     /// Checks that `total` bytes fit in `partial`, the folder from [`Self::begin`], which has received `written` bytes.
     pub(super) fn check_room(&self, partial: &Path, total: u64, written: u64) -> Result<(), EngineError> {
         let free = self.host.reserve().and_then(|reserve| match self.disk {
-            Some(_) => Some(room::Space::at(partial).ok()?.free),
+            Some(_) => Some(disk_space::Space::at(partial).ok()?.free),
             None => reserve.room(),
         });
         free.map_or(Ok(()), |free| {

@@ -156,7 +156,7 @@ impl Cache {
         let fits = || {
             self.sweep(wanted) + needed <= budget
                 && self.create().is_ok()
-                && room::Space::at(&self.folder).is_ok_and(|space| space.fits(needed, RESERVE))
+                && disk_space::Space::at(&self.folder).is_ok_and(|space| space.fits(needed, RESERVE))
         };
         if fits() {
             return true;

@@ -284,7 +284,7 @@ impl Installer {
                 fs::remove_dir_all(work)?;
             }
         }
-        if !room::Space::at(home)?.fits(0, MIN_FREE_BYTES) {
+        if !disk_space::Space::at(home)?.fits(0, MIN_FREE_BYTES) {
             return Err(io::ErrorKind::QuotaExceeded.into());
         }
         fs::create_dir(work)

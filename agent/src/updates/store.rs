@@ -248,7 +248,7 @@ impl VersionStore {
         if is_system {
             self.remove_files(|name| name.ends_with("-system.update"))?;
         }
-        check_room(length, is_system, room::Space::at(&self.folder)?.free)?;
+        check_room(length, is_system, disk_space::Space::at(&self.folder)?.free)?;
         Ok(self.folder.join(RECEIVED))
     }
 
@@ -274,7 +274,7 @@ impl VersionStore {
 
     /// Deletes an update file if the card is short of space.
     pub(super) fn free_space(&self, id: UpdateId) -> io::Result<()> {
-        if room::Space::at(&self.folder)?.fits(0, SPARE_BYTES) {
+        if disk_space::Space::at(&self.folder)?.fits(0, SPARE_BYTES) {
             Ok(())
         } else {
             fs::remove_file(self.file(id))
@@ -351,7 +351,7 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
     let limit = max_file_bytes(is_system);
     let length = length.unwrap_or(limit).min(limit);
     let needed = length + length.min(max_file_bytes(false));
-    room::check(needed, 0, free).map_err(|shortage| UpdateError::NoSpace {
+    disk_space::check(needed, 0, free).map_err(|shortage| UpdateError::NoSpace {
         needed_mb: shortage.needed >> 20,
         free_mb: shortage.free >> 20,
     })

@@ -215,7 +215,7 @@ fn confirmation_prompt(changes: &Changes) -> Message {
 /// wheels extracted from it. It must also leave the card's reserve free.
 fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
-    room::check(needed, CARD_RESERVE, free).map_err(|shortage| BadBackup::NoRoom {
+    disk_space::check(needed, CARD_RESERVE, free).map_err(|shortage| BadBackup::NoRoom {
         needed_mb: shortage.needed >> 20,
         free_mb: shortage.free >> 20,
     })
@@ -260,7 +260,7 @@ impl Backups {
         let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new())?;
         let folder = self.dir.clone();
         let created =
-            spawn_blocking(move || Ok((unlinked_file(&folder)?, room::Space::at(&folder)?.free))).await;
+            spawn_blocking(move || Ok((unlinked_file(&folder)?, disk_space::Space::at(&folder)?.free))).await;
         let created = created.unwrap_or_else(|error| Err(io::Error::other(error)));
         let (file, free) = created.map_err(BadBackup::Io)?;
         let (mut file, mut length) = (tokio::fs::File::from_std(file), 0);
@@ -286,7 +286,7 @@ impl Backups {
         let folder = self.dir.clone();
         let writer = spawn_blocking(move || -> Result<File, BadBackup> {
             let mut file = unlinked_file(&folder)?;
-            let (free, mut received) = (room::Space::at(&folder)?.free, 0);
+            let (free, mut received) = (disk_space::Space::at(&folder)?.free, 0);
             check_free_space(length, free)?;
             while let Some(chunk) = receiver.blocking_recv() {
                 received += chunk.len() as u64;

@@ -149,7 +149,7 @@ impl Store {
     /// Creates the folder, and checks that the card has room for another file.
     fn ensure_space(&self) -> Result<(), ApiError> {
         fs::create_dir_all(&self.dir).map_err(unwritable)?;
-        let space = room::Space::at(&self.dir).map_err(unwritable)?;
+        let space = disk_space::Space::at(&self.dir).map_err(unwritable)?;
         if !space.fits(MAX_WHEEL_BYTES, RESERVE) {
             let reason = message!(
                 "packages.card-full",

@@ -159,7 +159,7 @@ impl Disk for RealDisk {
 
     /// A disk that does not report its free space is assumed to have room.
     fn has_room(&self, bytes: u64) -> bool {
-        room::Space::at(&self.dir).map_or(true, |space| space.fits(bytes, MIN_FREE_BYTES))
+        disk_space::Space::at(&self.dir).map_or(true, |space| space.fits(bytes, MIN_FREE_BYTES))
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
 
 use api::{Message, NodeId, apps::sync::CARD_RESERVE, functions::images::space_to_load, message};
 use bollard::{Docker, errors::Error, models::SystemInfo};
-use room::Space;
+use disk_space::Space;
 use tokio::time::sleep;
 
 use crate::images::copy::{ArchivePart, Holders, Refused};
@@ -91,7 +91,7 @@ impl ImageDisk {
 
     /// Checks that an archive or a download of `bytes` can be stored and unpacked.
     pub(super) fn check_load(&self, bytes: u64) -> Result<(), Message> {
-        room::check(space_to_load(bytes), 0, self.free()).map_err(|shortage| {
+        disk_space::check(space_to_load(bytes), 0, self.free()).map_err(|shortage| {
             message!(
                 "images.load-no-space",
                 "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
@@ -127,7 +127,7 @@ fn check_export(bytes: u64, free: u64) -> Result<(), Message> {
         .find(|floor| *floor <= free)
         .unwrap_or(FLOORS[2]);
     // The archive is somewhat larger than the image's files.
-    room::check(bytes.saturating_add(bytes / 8), floor, free).map_err(|shortage| {
+    disk_space::check(bytes.saturating_add(bytes / 8), floor, free).map_err(|shortage| {
         message!(
             "images.export-no-space",
             "the sending Pi needs {needed} MB to pack the image, but only {free} MB are free; free some space there, or push the image again",

@@ -1,4 +1,4 @@
-//! Checks for room on a disk before writing.
+//! Checks for space on a disk before writing.
 //!
 //! [`Space::at`] measures a disk, and [`check`] decides whether a write fits. Each writer names the reserve that it must
 //! leave free, so that large writes, such as copies of volumes, are refused long before the controller's log is.
