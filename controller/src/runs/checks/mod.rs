@@ -187,6 +187,8 @@ fn too_busy() -> ApiError {
 struct Verdicts {
     checks: Vec<CheckResult>,
     crash: Option<RunError>,
+    /// Whether the model answer works in every example. If not, the results say nothing about the program.
+    has_working_model: bool,
 }
 
 impl Runs {
@@ -237,6 +239,7 @@ impl Runs {
                 examples[index] = observations;
             }
         }
+        let has_working_model = (0..examples.len()).all(|index| model.problem(index).is_none());
         // Comparing large drawings takes a while.
         let judged = spawn_blocking(move || model.evaluate(&examples));
         let judged = judged.await.map_err(|_| too_busy())?;
@@ -246,6 +249,7 @@ impl Runs {
         Ok(Verdicts {
             checks: checks.collect(),
             crash,
+            has_working_model,
         })
     }
 
@@ -255,9 +259,17 @@ impl Runs {
         name: &FunctionName,
         plan: Plan,
     ) -> Result<CheckResults, ApiError> {
-        let Verdicts { checks, crash } = self.judge(user, name, &plan).await?;
+        let Verdicts {
+            checks,
+            crash,
+            has_working_model,
+        } = self.judge(user, name, &plan).await?;
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
-        if let Some((subject, code)) = plan.subject.zip(plan.code).filter(|_| total > 0) {
+        if let Some((subject, code)) = plan
+            .subject
+            .zip(plan.code)
+            .filter(|_| total > 0 && has_working_model)
+        {
             // Only the leader can store the score.
             if !self.bramble.is_leader() {
                 return Err(raft::ProposeError::NoLeader.into());

@@ -70,10 +70,10 @@ type Entry<T> = (Instant, Arc<OnceCell<T>>);
 pub(super) struct Memo<T>(Mutex<BTreeMap<u64, Entry<T>>>);
 
 impl<T> Memo<T> {
-    /// Returns the place for the outcome with this key.
-    pub(super) fn cell(&self, key: u64) -> Arc<OnceCell<T>> {
+    /// Returns the place for the outcome with this key. A failure may be temporary, so only those who waited for it share it.
+    pub(super) fn cell(&self, key: u64, is_success: fn(&T) -> bool) -> Arc<OnceCell<T>> {
         let mut entries = self.0.lock();
-        entries.retain(|_, (since, _)| since.elapsed() < LIFETIME);
+        entries.retain(|_, (since, cell)| since.elapsed() < LIFETIME && cell.get().is_none_or(is_success));
         let cell = Arc::clone(
             &entries
                 .entry(key)
@@ -124,7 +124,9 @@ impl Runs {
                 continue;
             }
             let run = prepare_within_limit(&check, Some(model_answer(&state, name)?))?;
-            let cell = self.memos.samples.cell(key(task, &[&run.input]));
+            let cell = self.memos.samples.cell(key(task, &[&run.input]), |runs| {
+                runs.iter().all(|run| run.error(&CheckRun::default()).is_none())
+            });
             let runs = cell.get_or_try_init(|| self.sample(name, &run)).await?.clone();
             samples.push(Sample { check, runs });
         }
@@ -143,7 +145,7 @@ impl Runs {
                 ..run.clone()
             };
             let observation = Box::pin(self.observe(MODEL_USER, name, &run)).await?;
-            // That is not the model answer's fault, so it must not be remembered.
+            // That is not the model answer's fault, so it is not reported as its failure.
             if observation.is_overdue && observation.delay.is_some() {
                 return Err(too_busy());
             }

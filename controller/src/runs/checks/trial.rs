@@ -56,10 +56,8 @@ impl Runs {
             return Ok(Trial::default());
         };
         let has_answer = tasks::answer(source).is_some();
-        let cell = self
-            .memos
-            .trials
-            .cell(key(task, &[checks, tasks::instructions(source)]));
+        let key = key(task, &[checks, tasks::instructions(source)]);
+        let cell = self.memos.trials.cell(key, |trial| trial.warnings.is_empty());
         // A separate task finishes even if nobody waits any longer.
         let work = tokio::spawn(async move {
             let trial = cell.get_or_try_init(|| self.try_checks(&name, has_answer));

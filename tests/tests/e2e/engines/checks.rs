@@ -232,15 +232,15 @@ fn examples_compare_with_a_model_answer_that_pupils_never_get() {
         "teacher/answer.py",
         &format!("{answer}\nhidden()"),
     );
-    let progress = teacher.get(&format!("{class}/progress")).json();
-    assert_eq!(
-        progress["ada"]["greet"]["checks"],
-        json!({"passed": 1, "total": 1, "outdated": true})
-    );
     let results = check(&ada, COPY, &json!({})).to_string();
     assert!(
         results.contains("tell your teacher") && !results.contains("hidden"),
         "{results}"
+    );
+    let progress = teacher.get(&format!("{class}/progress")).json();
+    assert_eq!(
+        progress["ada"]["greet"]["checks"],
+        json!({"passed": 1, "total": 1, "outdated": true})
     );
     let hand_out = || {
         teacher
@@ -261,4 +261,24 @@ fn examples_compare_with_a_model_answer_that_pupils_never_get() {
         hand_out()["warnings"],
         json!(["an empty program passes every check"])
     );
+
+    a_temporary_failure_of_the_model_answer_is_forgotten(&teacher, &ada);
+}
+
+fn a_temporary_failure_of_the_model_answer_is_forgotten(teacher: &Client, ada: &Client) {
+    let answer = "from bramble import call\nprint(call('oracle'))";
+    save(teacher, TASK, "teacher/answer.py", answer);
+    save(ada, COPY, "handler.py", "print(42)");
+    let trial = || {
+        teacher
+            .post_json("/api/v1/tasks/openfaas-fn/greet/trial", &json!({}))
+            .json()
+    };
+    assert_eq!(check(ada, COPY, &json!({}))["passed"], 0);
+    assert_ne!(trial(), json!({}));
+
+    let oracle = python("oracle", "openfaas-fn", "print(42)");
+    change(teacher, "POST", "/system/functions", &oracle);
+    assert_eq!(check(ada, COPY, &json!({}))["passed"], 1);
+    assert_eq!(trial(), json!({}));
 }
