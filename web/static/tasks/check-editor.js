@@ -6,6 +6,7 @@ import { sure } from "../sure.js";
 import { t } from "../texts.js";
 import { CHECKS_FILE, readChecks, writeCheck } from "./checks-file.js";
 import { examplePreview } from "./example.js";
+import { part } from "./page.js";
 
 /** @typedef {import("./checks-file.js").Entry} Entry */
 
@@ -47,15 +48,13 @@ export function checkEditor(page) {
     clearTimeout(pausing);
     rows.output.hidden = exactHint.hidden = !exact.checked;
     preview.element.hidden = !isExample();
-    if (!details.open || !isExample()) return;
-    if (page.fn.name) preview.load();
-    else preview.element.replaceChildren(h("p", { class: "hint" }, t("author.unsaved")));
+    if (details.open && isExample()) preview.load();
   }
 
   /** Offers the model answer's output as the exact text. */
   async function chooseExact() {
     adapt();
-    const output = exact.checked && !fields.output.value && page.fn.name && hasAnswer() && await preview.load();
+    const output = exact.checked && !fields.output.value && hasAnswer() && await preview.load();
     if (output && !fields.output.value) fields.output.value = output;
   }
 
@@ -154,6 +153,8 @@ export function checkEditor(page) {
       pausing = setTimeout(adapt, PAUSE);
     });
   }
+  part("#code").addEventListener("saved", adapt);
+  new MutationObserver(adapt).observe(part("#text"), { attributeFilter: ["data-typed"] });
   fill();
   refresh();
   return { element: h("div", null, list, details), refresh };

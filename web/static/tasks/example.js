@@ -4,6 +4,7 @@ import { asSentence, json, send } from "../api.js";
 import { h, withCode } from "../dom.js";
 import { t } from "../texts.js";
 import { drawingOf } from "./drawing.js";
+import { part } from "./page.js";
 
 /** @typedef {{ text: string, result?: boolean }} Piece */
 /**
@@ -57,6 +58,11 @@ export function examplePreview(page, request) {
   /** Runs the model answer. Returns its output, or undefined if it fails. @returns {Promise<string | undefined>} */
   async function load() {
     const turn = ++latest;
+    // Running would save the task, and so show half-written instructions to the class.
+    if (!page.fn.name || part("#text").hasAttribute("data-typed")) {
+      element.replaceChildren(h("p", { class: "hint" }, t("author.unsaved")));
+      return undefined;
+    }
     if (!element.querySelector("pre")) element.replaceChildren(h("span", { class: "status busy" }, t("author.running")));
     try {
       await page.prepare();

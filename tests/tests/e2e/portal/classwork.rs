@@ -157,6 +157,17 @@ fn edit_and_remove_a_check(visit: &Visit) {
 }
 
 /// Turns the last check, which is exact, into an example, and changes its result and back.
+fn opening_the_form_saves_nothing(teacher: &Browser) {
+    teacher.click("[data-file='teacher/answer.py']");
+    paste(teacher, "print(2 * int(input('Which number? ')))");
+    teacher.click("#add-check summary");
+    teacher.fill("#check-form [name=input]", "8");
+    teacher.wait_for_text("#check-example", "Save the task");
+    teacher.click("#save");
+    teacher.wait_for_text("#check-example [aria-pressed=true]", "16");
+    teacher.click("#check-form .quiet");
+}
+
 fn convert_a_check(teacher: &Browser) {
     teacher.click("#task-checks li:last-child .convert");
     for is_result in [true, false] {
@@ -236,6 +247,7 @@ mod long {
         teacher.wait_for_text("#console", "42");
         edit_and_remove_a_check(&visit);
         convert_a_check(teacher);
+        opening_the_form_saves_nothing(teacher);
         teacher.click("#check-answer");
         teacher.wait_for_text("#check-summary", "3 of 3 checks");
         assert_eq!(teacher.accessibility_violations(), [""; 0]);
