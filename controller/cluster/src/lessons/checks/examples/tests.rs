@@ -251,6 +251,21 @@ fn random_runs_may_match_in_any_order_but_must_cover_the_range() {
     }
 }
 
+#[test]
+fn random_runs_must_match_in_the_same_order_in_every_example() {
+    let game = |secrets: [u8; 4], words: [&str; 2]| {
+        [20, 50, 80].map(|guess| Vec::from(secrets.map(|secret| run(words[usize::from(guess > secret)]))))
+    };
+    let samples = ["20", "50", "80"]
+        .into_iter()
+        .zip(game([35, 70, 1, 100], ["low", "high"]));
+    let samples = samples.map(|(input, runs)| sample(input, runs)).collect();
+    let model = model_of("Print `low` or `high`.", "'low' 'high'", samples);
+    let passes = |runs: [Vec<Observation>; 3]| model.evaluate(&runs).iter().all(|result| result.passed);
+    assert!(passes(game([70, 35, 100, 1], ["low", "high"])));
+    assert!(!passes(game([35, 70, 1, 100], ["high", "low"])));
+}
+
 fn drawn(points: &[f64], colour: &str, filled: bool) -> Observation {
     let shape = json!({"points": points, "filled": filled, "colour": colour, "names": [colour]});
     with_effects(&json!({"shapes": [shape], "cut": false}), &json!({"changes": []}))

@@ -33,6 +33,7 @@ impl Model {
     /// Returns the result of each example, given the program's run for each of its draws.
     ///
     /// The runs may match the model answer's in any order, because two programs can list their choices differently.
+    /// It must be the same order in every example, or a game could swap "too high" and "too low".
     pub fn evaluate(&self, runs: &[Vec<Observation>]) -> Vec<CheckResult> {
         let attempts = Vec::from_iter(runs.iter().enumerate().map(|(index, runs)| {
             Vec::from_iter(
@@ -54,9 +55,18 @@ impl Model {
             let mismatch = attempt.mismatches[draw].as_ref();
             mismatch.is_none_or(|mismatch| mismatch.is_only_wording && has_own_words(attempt))
         };
+        // Counts the examples in which the program's run for `draw` matches the model answer's for `other`.
+        let agreement = |draw: usize, other: usize| {
+            let runs = attempts.iter().filter_map(|all| all.get(draw));
+            runs.filter(|attempt| other < attempt.mismatches.len() && matches(attempt, other))
+                .count()
+        };
         let verdict = |(sample, all): (&super::Sample, &Vec<Attempt<'_>>)| {
             let is_paired = |draw: usize| {
-                (0..sample.runs.len()).any(|other| matches(&all[draw], other))
+                let mut others = 0..sample.runs.len();
+                let best = others.clone().map(|other| agreement(draw, other)).max();
+                let may_pair = |other| other == draw || Some(agreement(draw, other)) == best;
+                others.any(|other| matches(&all[draw], other) && may_pair(other))
                     && all.iter().any(|other| matches(other, draw))
             };
             let crashed = all.iter().position(|attempt| error_of(attempt.run).is_some());
