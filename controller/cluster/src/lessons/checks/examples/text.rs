@@ -1,6 +1,6 @@
 //! Looks for the model answer's results in a program's output, and for text that contradicts them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Message, message};
 
@@ -115,13 +115,14 @@ fn find<'a>(
     printed: &[Printed<'_>],
     has_own_words: bool,
 ) -> Result<BTreeSet<usize>, &'a Token> {
-    let results = || {
-        let lines = expected.lines.iter().zip(&expected.wanted);
-        lines.flat_map(|(line, all)| {
-            all.iter()
-                .map(move |wanted| (line, &line.tokens[wanted.places()[0]]))
-        })
-    };
+    let mut labels = BTreeMap::<_, usize>::new();
+    for (line, all) in expected.lines.iter().zip(&expected.wanted) {
+        for wanted in all {
+            *labels
+                .entry(label(line, &line.tokens[wanted.places()[0]]))
+                .or_default() += 1;
+        }
+    }
     let (mut used, mut start) = (BTreeSet::new(), 0);
     for (line, all) in expected.lines.iter().zip(&expected.wanted) {
         let mut next_value = start;
@@ -137,13 +138,10 @@ fn find<'a>(
                     && tokens.any(|token| is_same(context, token, printed[*index].1, is_exact))
             };
             // A result may come early if it has a label that no other has, such as "average".
+            let own_label = label(line, token).filter(|own| labels[&Some(*own)] == 1);
             let is_labelled = |index: &usize| {
                 let (number, found) = printed[*index];
-                let shares_label =
-                    |(other_line, other): &(&Line, &Token)| label(other_line, other) == label(line, token);
-                label(line, token)
-                    .is_some_and(|(side, own)| neighbours(&lines[number], found)[side] == Some(own))
-                    && results().filter(shares_label).count() == 1
+                own_label.is_some_and(|(side, own)| neighbours(&lines[number], found)[side] == Some(own))
             };
             let early = || {
                 (0..from)
@@ -232,7 +230,7 @@ pub(super) fn difference(
             .filter(|(_, count)| **count > 0)
             .map(|(line, _)| shape(line)),
     );
-    // What the model answer prints besides its results, or was typed, is never surplus.
+    // The input is never surplus, and nor is the rest of the model answer's text.
     let mut spare = BTreeSet::from_iter(expected.typed.iter().map(|token| &token.key));
     for (line, _) in expected
         .lines
