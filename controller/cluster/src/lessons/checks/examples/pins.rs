@@ -103,21 +103,21 @@ fn describe(pin: u8, time: f64, level: f64, is_wanted: bool) -> Message {
     if !is_wanted {
         message!(
             "checks.pin-surplus",
-            "GPIO {pin} should not change {seconds} s after the start",
+            "GPIO {pin} should not change at {seconds} s",
             pin,
             seconds
         )
     } else if level < LEVEL_SLACK {
         message!(
             "checks.pin-off",
-            "GPIO {pin} should go off {seconds} s after the start",
+            "GPIO {pin} should go off at {seconds} s",
             pin,
             seconds
         )
     } else if level > 1.0 - LEVEL_SLACK {
         message!(
             "checks.pin-on",
-            "GPIO {pin} should go on {seconds} s after the start",
+            "GPIO {pin} should go on at {seconds} s",
             pin,
             seconds
         )
@@ -125,7 +125,7 @@ fn describe(pin: u8, time: f64, level: f64, is_wanted: bool) -> Message {
         let percent = (level * 100.0).round().to_string();
         message!(
             "checks.pin-level",
-            "GPIO {pin} should be at {percent}% {seconds} s after the start",
+            "GPIO {pin} should change to {percent}% at {seconds} s",
             pin,
             percent,
             seconds
