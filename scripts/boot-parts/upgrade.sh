@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Only on request: updates an earlier release's image, with an app and a class, to the release in the folder RELEASE.
+# Only on request: updates an earlier release's image, with an app, a class and an image function, to the release in RELEASE.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
 # as_pupil METHOD PATH [JSON]: sends a request with the pupil's cookies and session key, as the portal does.
@@ -32,10 +32,26 @@ create_app() {
   in_app one "umask 077; head -c 4M /dev/urandom >/data/large"
 }
 
+# create_image_function: pushes an image of which the bramble has the only copy, and deploys it. It reverses its input.
+create_image_function() {
+  local import="docker import -c 'ENV fprocess=\"/usr/bin/busybox rev\"' -c 'CMD [\"/fwatchdog\"]' - reverse:1"
+  rm -rf "$work/packages"
+  extract_packages "$work/packages" busybox-static
+  on one 'cat /usr/lib/bramble/builtin/fwatchdog' | install /dev/stdin "$work/packages/fwatchdog"
+  tar -c -C "$work/packages" fwatchdog usr/bin/busybox | on one "$import"
+  on one 'docker save reverse:1 && docker image rm reverse:1 >&2' >"$work/reverse.tar"
+  curl -sS --fail-with-body -m "$patience" -u "admin:$password" -X POST -H Expect: --upload-file "$work/reverse.tar" \
+    "http://127.0.0.1:${portal_port[one]}/api/v1/images"
+  ask one POST /system/functions '{"service":"reverse","image":"reverse:1"}'
+}
+
 # user_data NAMESPACE: prints everything that must survive the update. The pupil must still be signed in.
 user_data() {
   until_it "$patience" "the retained message" keeps_message one raspberry
   until_it "$patience" "the pupil's function" invoke one "hello.$1"
+  until_it "$patience" "the image function" invoke one reverse
+  invoke one reverse | grep yrrebpsar || fail "the image function gave a wrong response"
+  on one 'docker image inspect --format "{{.Id}}" reverse:1'
   large_file one
   ask one GET /api/v1/lessons | jq -cS '.[] | {code, title, began, pupils: (.pupils | map_values({name, colour}))}'
   as_pupil GET "/api/v1/functions/$1/hello/source" | jq -cS '{version, files}'
@@ -56,6 +72,7 @@ part_upgrade() {
   updates_match ".nodes[0].version != \"$version\"" || fail "the image already has version $version; use an earlier release's image"
   namespace=$(create_class) || fail "the class was not created"
   create_app
+  create_image_function
   user_data "$namespace" | tee "$work/before.txt"
 
   upload_update "${files[0]}"
