@@ -1,8 +1,11 @@
-//! Golden file tests for the sync protocol and other messages between nodes. They check that older and newer nodes stay
-//! compatible.
+//! Golden file tests for the sync protocol and, in the submodules, for other messages between nodes. They check that
+//! older and newer nodes stay compatible.
 //!
 //! A golden file may gain a field that has a default. Any other change requires a new format version in the file's
 //! envelope. `UPDATE_GOLDEN=1 cargo test -p api` rewrites the files.
+
+mod functions;
+mod nodes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,20 +15,11 @@ use std::{
 use api::{
     BoardDetails, Cpu, Device, FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals,
     ReplicaId, Timestamp,
-    backup::{Footer, Header, StickReport},
-    clocks::{ClockOrder, ClockOutcome, ClockReading, ClockResponse, ClockSource},
     encoding::versioned::Versioned,
     functions::{
-        builds::{BuildEvent, BuildOrder},
-        images::{
-            Cleaned, CredentialsResponse, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource,
-            ImageVariant, Loaded, RegistryCredentials, UsedImages, repairs,
-        },
-        logs::LogsRequest,
+        images::{HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource, ImageVariant},
         openfaas::FunctionDeployment,
         sandboxes::{Pool, SandboxKind},
-        secrets::{DecryptedSecret, KeyRequest, KeyResponse, SecretBytes, SecretsRequest, SecretsResponse},
-        source::{Runtime, Source, SourceRequest, SourceResponse},
     },
     gateway::GatewaySettings,
     leader::{
@@ -38,7 +32,6 @@ use api::{
     memory::{EngineHealth, Kills, MemoryAccount, MemoryReport, Obstacle, Residence, Wait},
     nodes::{
         facts::Shortage,
-        join::{Announcement, BrambleId, KeyTag, Role, Standing},
         light::{Glow, Light, LightSignal, ReplicaLight},
         power::PowerAction,
         sensors::{Card, CardKind, Link, Sensors, Severity, Warning},
@@ -113,19 +106,6 @@ fn totals() -> Totals {
 fn latest_routes_match_their_golden_file() {
     let revision = Generation { epoch: 1, number: 43 };
     matches_golden("latest-routes", &LatestRoutes { revision });
-}
-
-#[test]
-fn local_name_claim_matches_its_golden_file() {
-    let network = api::names::NetworkClaim {
-        addresses: [[192, 168, 1, 20].into()].into(),
-        names: ["bramble".to_owned()].into(),
-    };
-    let claim = api::names::NameClaim {
-        term: Some(3),
-        networks: vec![network],
-    };
-    matches_golden("name-claim", &claim);
 }
 
 #[test]
@@ -544,226 +524,4 @@ fn sync_responses_match_their_golden_files() {
         },
     );
     matches_golden("sync-answer-not-admitted", &SyncResponse::NotAdmitted);
-}
-
-#[test]
-fn messages_about_functions_match_their_golden_files() {
-    let logs = LogsRequest {
-        function: name(),
-        instance: Some(ReplicaId(12)),
-        tail: Some(100),
-        since: Some(Timestamp::from_millis(1_795_228_830_000)),
-        follow: true,
-        identity: None,
-    };
-    matches_golden("logs-request", &logs);
-    let identity = Some(api::functions::logs::FunctionIdentity {
-        created: Timestamp::from_millis(1_795_228_800_000),
-        replicas: [ReplicaId(12)].into(),
-        may_read_tasks: true,
-    });
-    matches_golden("logs-request-identity", &LogsRequest { identity, ..logs });
-    matches_golden("secrets-request", &SecretsRequest { function: name() });
-    let secret = DecryptedSecret {
-        version: 7,
-        value: SecretBytes(vec![0, 1, 254, 255]),
-    };
-    let secrets = SecretsResponse {
-        secrets: BTreeMap::from([("api-key".to_owned(), secret)]),
-    };
-    matches_golden("secrets-answer", &secrets);
-    matches_golden("source-request", &SourceRequest { function: name() });
-    let text = "def handle(event, context):\n    return 'one'\n".to_owned();
-    let source = Source {
-        runtime: Runtime::Python,
-        files: BTreeMap::from([("handler.py".to_owned(), text)]),
-    };
-    let mut response = SourceResponse {
-        data: Default::default(),
-        version: 7,
-        source,
-        packages: None,
-    };
-    matches_golden("source-answer", &response);
-    response.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
-    matches_golden("source-answer-packages", &response);
-    response
-        .data
-        .insert("cat.png".to_owned(), api::functions::source::DataFile::of(b"cat"));
-    matches_golden("source-answer-data", &response);
-    let changes = [
-        ("new.db".to_owned(), Some(vec![0, 255])),
-        ("old.db".to_owned(), None),
-    ];
-    let run = api::functions::source::RunFiles {
-        function: name(),
-        user: "ada".to_owned(),
-        base: 7,
-        changes: changes.into(),
-        killed: false,
-        failed: false,
-        emptied: Default::default(),
-        lost: false,
-    };
-    matches_golden("run-files", &run);
-    let killed = api::functions::source::RunFiles {
-        killed: true,
-        emptied: ["log.txt".to_owned()].into(),
-        lost: true,
-        ..run
-    };
-    matches_golden("run-files-killed", &killed);
-    let kept = api::functions::source::KeptFiles {
-        version: Some(8),
-        ..api::functions::source::KeptFiles::failed("no room".into())
-    };
-    matches_golden("kept-files", &kept);
-    matches_golden("key-request", &KeyRequest {});
-    let key = KeyResponse {
-        id: "AAECAwQFBgc".to_owned(),
-        key: SecretBytes(vec![1; 4]),
-    };
-    matches_golden("key-answer", &key);
-    let loaded = Loaded {
-        images: BTreeMap::from([("team/hello:1".to_owned(), held())]),
-    };
-    matches_golden("loaded-images", &loaded);
-    let holdings = Holdings {
-        version: 7,
-        images: Some(vec![held()]),
-    };
-    matches_golden("held-images", &holdings);
-    let used = UsedImages {
-        ids: BTreeSet::from(["sha256:0a".to_owned()]),
-    };
-    matches_golden("used-images", &used);
-    let cleaned = Cleaned {
-        images: vec!["team/old:1".to_owned()],
-        freed_bytes: 20_000_000,
-    };
-    matches_golden("cleaned-images", &cleaned);
-    matches_golden("damaged-image", &held());
-    let copies = repairs::OtherCopies {
-        name: Some("team/old:1".to_owned()),
-        is_last_copy: true,
-    };
-    matches_golden("other-copies", &copies);
-    matches_golden(
-        "repair",
-        &repairs::Repair(api::Message::from("It was repaired.").into()),
-    );
-    let credentials = CredentialsResponse {
-        credentials: Some(RegistryCredentials {
-            username: "ada".to_owned(),
-            password: "p".to_owned(),
-        }),
-    };
-    matches_golden("credentials-answer", &credentials);
-}
-
-#[test]
-fn build_messages_match_their_golden_files() {
-    let order = BuildOrder {
-        name: "hello:latest".to_owned(),
-        args: BTreeMap::from([("GREETING".to_owned(), "hi".to_owned())]),
-        built_in: BTreeSet::from(["bramble/python".to_owned()]),
-    };
-    matches_golden("build-order", &order);
-    matches_golden(
-        "build-news-log",
-        &BuildEvent::Log("Step 1/2 : FROM scratch".to_owned()),
-    );
-    matches_golden("build-news-built", &BuildEvent::Built(held()));
-    matches_golden(
-        "build-news-failed",
-        &BuildEvent::Failed("there is no room".into()),
-    );
-}
-
-#[test]
-fn announcements_match_their_golden_files() {
-    let announcement = Announcement {
-        node: NodeId::from_number(1),
-        standing: Standing::Member {
-            bramble: BrambleId::from_number(2),
-            key: Some(KeyTag::from_bytes([3; 8])),
-            role: Role::Leader(4),
-            modified_by_user: true,
-            young: None,
-        },
-        board: "Raspberry Pi 3 Model B Plus".to_owned(),
-        memory: Memory::from_mib(924),
-        version: "0.1.0".to_owned(),
-    };
-    matches_golden("announcement", &announcement);
-    let candidate = Announcement {
-        standing: Standing::Candidate { key: None },
-        ..announcement
-    };
-    matches_golden("announcement-candidate", &candidate);
-}
-
-#[test]
-fn clock_messages_match_their_golden_files() {
-    let time = Timestamp::from_millis(1_800_000_000_000);
-    let reading = ClockReading {
-        time,
-        uptime_ms: 200_000,
-        source: ClockSource::TimeServer,
-    };
-    matches_golden("clock-status", &reading);
-    let order = ClockOrder {
-        booted: time,
-        only_if_unset: true,
-    };
-    matches_golden("clock-order", &order);
-    let outcome = ClockOutcome::AlreadySet;
-    matches_golden("clock-answer", &ClockResponse { outcome });
-}
-
-#[test]
-fn backup_messages_match_their_golden_files() {
-    let header = Header {
-        name: "class-4b-2026-11-21".to_owned(),
-        content: "0011223344556677".to_owned(),
-        salt: "000102030405060708090a0b0c0d0e0f".to_owned(),
-        id: "101112131415161718191a1b1c1d1e1f".to_owned(),
-        proof: "ff".to_owned(),
-    };
-    matches_golden("backup-header", &header);
-    let report = StickReport {
-        name: header.name,
-        saved: true,
-        problem: None,
-        missing_apps: Vec::new(),
-        lacks_files: false,
-    };
-    matches_golden("stick-report", &report);
-    let missing_apps = vec!["shop".to_owned()];
-    matches_golden(
-        "backup-footer",
-        &Footer {
-            missing_apps,
-            lacks_files: false,
-        },
-    );
-}
-
-#[test]
-fn certificate_messages_match_their_golden_files() {
-    let names = BTreeSet::from(["bramble.local".to_owned()]);
-    let request = api::settings::https::CertificatesRequest { names: names.clone() };
-    matches_golden("certificates-request", &request);
-    let own = api::settings::https::KeyedChain {
-        chain: "a chain".to_owned(),
-        key: SecretBytes(b"key".to_vec()),
-    };
-    let certificates = api::settings::https::Certificates {
-        revision: 3,
-        only: true,
-        names,
-        given: Some(own.clone()),
-        own,
-    };
-    matches_golden("certificates", &certificates);
 }
