@@ -13,7 +13,10 @@ use cluster::{
     settings::{SavedSetting, sticks::StickBackups},
 };
 
-use super::{deploy_source, id, matches_golden, sealed, set_gateway, source};
+use super::{
+    commands::{deploy_source, set_gateway},
+    id, matches_golden, sealed, source,
+};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 

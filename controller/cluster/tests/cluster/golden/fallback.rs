@@ -3,7 +3,7 @@
 use api::{Message, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{Action, Command, FallbackAction, State, functions::fallback::Stage};
 
-use super::{matches_golden, name, put, spec};
+use super::{commands::put, matches_golden, name, spec};
 
 #[test]
 fn fallback_matches_its_golden_files() {

@@ -7,7 +7,7 @@ use cluster::{
     state::command::Expect,
 };
 
-use super::{change_source, matches_golden};
+use super::{commands::change_source, matches_golden};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 

@@ -4,9 +4,12 @@ use api::{NodeId, Revision, Timestamp, encoding::versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};
 
 use super::{
-    actions, assign, change_source, deploy_source, device_actions, dissolved, facts, id, image_facts,
-    kv_actions, matches_golden, pin_image, put, queue_actions, replacement_actions,
-    secret_and_membership_actions, session_actions, set_sleep, shutdown_actions, take_card_password,
+    commands::{
+        actions, assign, change_source, deploy_source, device_actions, dissolved, image_facts, kv_actions,
+        pin_image, put, queue_actions, replacement_actions, secret_and_membership_actions, session_actions,
+        set_sleep, shutdown_actions, take_card_password,
+    },
+    facts, id, matches_golden,
 };
 use crate::message_ids::without_wording;
 
