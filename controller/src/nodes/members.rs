@@ -9,10 +9,7 @@ use api::{NodeId, message};
 use cluster::{
     Action, NodeAction,
     leader::candidates::candidates,
-    nodes::{
-        NodePhase,
-        autopilot::{EligibilityTimers, Membership, MembershipStep, Progress, step},
-    },
+    nodes::autopilot::{EligibilityTimers, Membership, MembershipStep, Progress, step},
 };
 use raft::MembersError;
 use tokio::time::{Instant, sleep};
@@ -70,7 +67,7 @@ async fn take_step(bramble: &Bramble, timers: &mut EligibilityTimers, progress: 
     let (mut members, mut lagging) = (bramble.raft.members(), bramble.raft.lagging());
     let (next, has_lagging_learner) = {
         let (state, now) = (bramble.state(), bramble.clock.now());
-        lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
+        lagging.retain(|id, _| state.is_up(*id));
         // Do not record progress for a learner that has caught up with the log and is only waiting for the encryption
         // key.
         for id in progress.update(&lagging, now).difference(&members.caught_up) {

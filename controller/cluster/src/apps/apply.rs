@@ -410,7 +410,7 @@ impl Change<'_> {
         node_epoch: Option<u64>,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
-        let is_still_lost = !plan::is_up(self.state, app.home.node)
+        let is_still_lost = !self.state.is_up(app.home.node)
             && self.state.node(app.home.node).map(|node| node.epoch) == node_epoch;
         let copy = app.standby.take().and_then(|standby| standby.copy);
         let (copy, _) = copy

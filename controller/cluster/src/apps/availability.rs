@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{Message, NodeId, message};
 
-use super::{App, plan::is_up};
+use super::App;
 use crate::{state::State, time::Moment};
 
 /// How long a returning controller waits for the other nodes. After a power cut, they may take longer to boot.
@@ -54,7 +54,7 @@ impl RollCall {
 /// controllers, only the leader has a vote, so no node can succeed it.
 pub(super) fn warning(state: &State, app: &App) -> Option<Message> {
     // The copy may now hold the only data, so do not advise against it.
-    if !is_up(state, app.home.node) {
+    if !state.is_up(app.home.node) {
         return None;
     }
     let controllers = state.nodes().values().filter(|node| node.controller);

@@ -8,7 +8,7 @@ use api::{
     message, v1,
 };
 
-use super::{App, Content, place::Nodes, plan::is_up, ports};
+use super::{App, Content, place::Nodes, ports};
 use crate::{
     backup::Exclusions,
     state::{State, apply::Change, outcome::Refusal, versions::Release},
@@ -23,7 +23,7 @@ pub fn is_lost(state: &State, app: &App) -> bool {
 pub fn stranded_advice(nodes: Nodes<'_>, name: &str) -> Option<Message> {
     let id = nodes.state.apps.get(name)?.home.node;
     let node = nodes.state.node(id)?.facts.name.as_str();
-    (!is_up(nodes.state, id) || nodes.reports.failed_cards().contains(&id)).then(|| {
+    (!nodes.state.is_up(id) || nodes.reports.failed_cards().contains(&id)).then(|| {
         message!(
             "apps.stranded",
             "app {name} was not restored, because it still exists on {node}; if that Pi's card is lost, use Replace this Pi or `bramble replace {node}`, then restore the backup again",

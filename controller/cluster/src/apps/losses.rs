@@ -14,7 +14,6 @@ use super::{
     apply::{Effects, changed_meanwhile},
     copies::Origin,
     place::Nodes,
-    plan::is_up,
 };
 use crate::state::{apply::Change, outcome::Refusal};
 
@@ -64,7 +63,7 @@ impl Change<'_> {
     ) -> Result<(), Refusal> {
         let transfer = app.transfer.take_if(|transfer| {
             (transfer.to.generation, transfer.step, transfer.is_move) == (to, Step::Copying, true)
-                && is_up(self.state, transfer.to.node)
+                && self.state.is_up(transfer.to.node)
         });
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         self.label_copies();

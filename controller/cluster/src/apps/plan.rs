@@ -99,7 +99,7 @@ fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Optio
 }
 
 pub(super) fn is_up(state: &State, id: NodeId) -> bool {
-    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
+    state.is_up(id)
 }
 
 /// Whether the node is up and is not about to restart.
@@ -223,7 +223,7 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
         )
     })?;
     let node = nodes.state.node_name(app.home.node);
-    if is_up(nodes.state, app.home.node) {
+    if nodes.state.is_up(app.home.node) {
         return Err(message!(
             "apps.home-is-up",
             "{node} is online; move the app instead, or shut that Pi down first if the volumes are lost",

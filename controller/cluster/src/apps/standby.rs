@@ -6,12 +6,7 @@ use std::time::Duration;
 
 use api::{Message, NodeId, Timestamp, ToMessage, apps::sync::CopyPhase, memory::EngineHealth, message};
 
-use super::{
-    App, Standby, Step, losses,
-    place::Nodes,
-    plan::{is_available, is_up},
-    update::plan::holds_standby,
-};
+use super::{App, Standby, Step, losses, place::Nodes, plan::is_available, update::plan::holds_standby};
 use crate::time::has_passed;
 
 /// The space that a standby copy leaves for the apps beside it, in addition to a card's reserve. It exceeds the margin
@@ -40,7 +35,7 @@ pub fn trouble(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<Message> {
     let standby = app
         .standby
         .as_ref()
-        .filter(|_| is_up(nodes.state, app.home.node))?;
+        .filter(|_| nodes.state.is_up(app.home.node))?;
     if app.transfer.is_none()
         && is_due(nodes, app, standby, Duration::ZERO, now)
         && let Err(reason) = check_can_copy(nodes, app, standby)
@@ -106,7 +101,7 @@ fn is_due(nodes: Nodes<'_>, app: &App, standby: &Standby, delay: Duration, now: 
 /// Checks that both nodes are working, and that a new copy fits beside the current one.
 fn check_can_copy(nodes: Nodes<'_>, app: &App, standby: &Standby) -> Result<(), Message> {
     let place = &standby.place;
-    if !is_up(nodes.state, place.node) {
+    if !nodes.state.is_up(place.node) {
         let node = nodes.state.node_name(place.node);
         return Err(message!("apps.transfer-node-lost", "{node} went offline", node));
     }

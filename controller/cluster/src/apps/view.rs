@@ -46,9 +46,7 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
 /// Returns one app.
 pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     let state = nodes.state;
-    let is_up = state
-        .node(app.home.node)
-        .is_some_and(|node| node.phase == NodePhase::Up);
+    let is_up = state.is_up(app.home.node);
     let report = nodes.apps.copy(&app.home);
     let mut services = services(nodes, name, app, report.filter(|_| is_up));
     let inferred = super::lease::status(nodes, name, app);

@@ -414,7 +414,7 @@ impl LeaderMemory {
     /// Whether losing `node` would leave too few voters to make changes. Returns `false` for a single-node bramble,
     /// where that is obvious.
     pub fn is_needed(&self, state: &State, node: NodeId) -> bool {
-        let is_up = |id: &&NodeId| state.node(**id).is_some_and(|node| node.phase == NodePhase::Up);
+        let is_up = |id: &&NodeId| state.is_up(**id);
         let up = self.voters.iter().filter(is_up).count();
         let votes = self.voters.get(&node).filter(is_up).is_some();
         votes && state.nodes().len() > 1 && (up - 1) * 2 <= self.voters.len()

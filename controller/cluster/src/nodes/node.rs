@@ -105,6 +105,11 @@ impl State {
         self.nodes.get(&id).map(Arc::as_ref)
     }
 
+    /// Whether the node `id` is admitted and up.
+    pub fn is_up(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| node.phase == NodePhase::Up)
+    }
+
     /// Returns the name of the node `id`, or its id if the node is unknown. A removed node has a name such as
     /// `removed-3f2a`, because its successor may have taken its own.
     pub fn node_name(&self, id: NodeId) -> String {

@@ -18,11 +18,7 @@ use api::{
     updates::{UpdateId, UpdateReport},
 };
 
-use crate::{
-    nodes::{NodePhase, peaks::Peaks},
-    state::State,
-    time::Moment,
-};
+use crate::{nodes::peaks::Peaks, state::State, time::Moment};
 
 /// How long a node is considered strained after it was undervolted or too hot, because that may recur.
 const STRAIN_PERIOD: Duration = Duration::from_secs(600);
@@ -109,11 +105,10 @@ impl Reports {
 
     /// Returns the nodes that have just run out of memory.
     pub(crate) fn shedding(&self, state: &State) -> BTreeSet<NodeId> {
-        let is_up = |id: NodeId| state.node(id).is_some_and(|node| node.phase == NodePhase::Up);
         let shedding = self
             .memories()
             .filter(|(_, report)| report.kills.is_some_and(|kills| kills.is_shedding));
-        shedding.map(|(id, _)| id).filter(|id| is_up(*id)).collect()
+        shedding.map(|(id, _)| id).filter(|id| state.is_up(*id)).collect()
     }
 
     /// Drops the reports of nodes that were removed.

@@ -27,7 +27,6 @@ pub use policy::{Measure, Policy, Target};
 use crate::{
     PlacementAction,
     functions::Function,
-    nodes::NodePhase,
     placement::schedule::{Draft, PlacementRequest, Reason},
     state::{State, action::Action},
     time::Moment,
@@ -231,10 +230,7 @@ fn fitting<'a>(draft: &mut Draft<'a>, function: &'a Function, wanted: u32) -> (u
     let state = draft.state;
     let (mut counts, mut serving, mut is_proven) = (BTreeMap::<NodeId, u32>::new(), 0, false);
     for (_, replica) in state.replicas_of(&function.spec.name) {
-        let is_up = state
-            .node(replica.node)
-            .is_some_and(|node| node.phase == NodePhase::Up);
-        if is_up && !replica.is_draining() {
+        if state.is_up(replica.node) && !replica.is_draining() {
             *counts.entry(replica.node).or_default() += 1;
         }
         if state.is_serving(replica) {

@@ -14,7 +14,6 @@ use crate::{
         fallback::{Fallback, Stage},
     },
     memory::Footprint,
-    nodes::NodePhase,
     placement::{
         Replica, capacity,
         plan::Plan,
@@ -133,11 +132,7 @@ struct Update<'a, 'e> {
 impl<'a, 'e> Update<'a, 'e> {
     fn new(evidence: &'e Evidence<'a>, function: &'a Function, fallback: &'a Fallback) -> Self {
         let state = evidence.state;
-        let is_up = |replica: &Replica| {
-            state
-                .node(replica.node)
-                .is_some_and(|node| node.phase == NodePhase::Up)
-        };
+        let is_up = |replica: &Replica| state.is_up(replica.node);
         let of = |version| {
             let replicas = state.replicas_of(&function.spec.name);
             replicas

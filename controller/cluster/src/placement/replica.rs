@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, Timestamp, i18n, leader::sync::Phase};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    nodes::NodePhase,
-    state::{State, message_ids::stored},
-};
+use crate::state::{State, message_ids::stored};
 
 /// One replica: its placement, and the last report of its node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -119,9 +116,6 @@ impl State {
 
     /// Whether `replica` can take invocations: ready, on a node that is up.
     pub fn is_serving(&self, replica: &Replica) -> bool {
-        let up = self
-            .node(replica.node)
-            .is_some_and(|node| node.phase == NodePhase::Up);
-        up && replica.phase == Phase::Ready
+        self.is_up(replica.node) && replica.phase == Phase::Ready
     }
 }

@@ -10,17 +10,12 @@ use api::{
 use super::Replacement;
 use crate::{
     apps::{App, Content, Location, UnusedCopy, copies::rescue, place::Nodes, plan, view},
-    nodes::NodePhase,
     state::{
         State,
         versions::{Release, controllers_before},
     },
     time::Moment,
 };
-
-pub(super) fn is_up(state: &State, id: NodeId) -> bool {
-    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
-}
 
 /// Describes the app `name`, unless it has been removed.
 pub(super) fn describe(
@@ -74,7 +69,7 @@ fn status(
             _ => (RescueStatus::Waiting, sentence),
         };
     }
-    let is_online = is_up(nodes.state, home);
+    let is_online = nodes.state.is_up(home);
     if is_online && app.moving().is_some() {
         return (RescueStatus::Movable, sentence);
     }
@@ -197,7 +192,7 @@ pub(super) fn losses(nodes: Nodes<'_>, old: NodeId, now: Timestamp) -> Vec<Messa
     let list = |names: BTreeSet<&str>| (!names.is_empty()).then(|| Vec::from_iter(names).join(", "));
     let current = state.apps().iter().filter(|(_, app)| {
         let standby = app.standby.as_ref().and_then(|standby| standby.copy.as_ref());
-        let needs_standby = !is_up(state, app.home.node) && standby.is_some_and(|(copy, _)| is_on_card(copy));
+        let needs_standby = !state.is_up(app.home.node) && standby.is_some_and(|(copy, _)| is_on_card(copy));
         is_on_card(&app.home) || needs_standby
     });
     let current = list(current.map(|(name, _)| name).collect()).map(|apps| {
@@ -214,7 +209,7 @@ pub(super) fn losses(nodes: Nodes<'_>, old: NodeId, now: Timestamp) -> Vec<Messa
             stuck.entry(copy.app.as_str()).or_insert(reason);
         }
     }
-    let advice = stuck.iter().filter(|_| is_up(state, old)).map(|(name, reason)| {
+    let advice = stuck.iter().filter(|_| state.is_up(old)).map(|(name, reason)| {
         message!(
             "replace.copy-stuck",
             "An earlier copy of app {name} cannot move ({reason}). To save it, select Files beside it under Apps, and download its volumes.",

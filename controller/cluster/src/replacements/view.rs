@@ -7,10 +7,7 @@ use api::{
     v1::{self, ReplacementStep as Step, RescueStatus},
 };
 
-use super::{
-    Contents, Replacement,
-    apps::{self, is_up},
-};
+use super::{Contents, Replacement, apps};
 use crate::{
     apps::{Place, place::Nodes},
     nodes::NodePhase,
@@ -127,7 +124,7 @@ fn step(
     let is_started = state
         .replacement(record.old)
         .is_some_and(|stored| stored.new == record.new);
-    let is_online = is_up(state, record.old);
+    let is_online = state.is_up(record.old);
     let is_running = apps.iter().all(|app| app.status == RescueStatus::Ready)
         && functions.iter().all(|function| function.ready);
     match record.new {
@@ -203,7 +200,7 @@ fn step(
                 name
             ),
         ),
-        Some(new) if !is_up(state, new) => (
+        Some(new) if !state.is_up(new) => (
             Step::Check,
             message!(
                 "replace.joining",

@@ -228,10 +228,6 @@ fn installed(node: &Node, system: Option<Architecture>) -> Option<Version> {
     (facts.architecture == architecture.name()).then(|| Version::parse_or_zero(&facts.version))
 }
 
-fn is_up(state: &State, id: NodeId) -> bool {
-    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
-}
-
 /// Whether a node runs a version that cannot update itself.
 fn is_too_old(node: &Node) -> bool {
     Release::of(&node.facts.version) < Release::V0_6
@@ -334,7 +330,7 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
 /// Returns the voters that are up, apart from `id`.
 fn other_voters(state: &State, members: &Membership, id: NodeId) -> impl Iterator<Item = NodeId> {
     let voters = members.voters.iter().copied();
-    voters.filter(move |voter| *voter != id && is_up(state, *voter))
+    voters.filter(move |voter| *voter != id && state.is_up(*voter))
 }
 
 /// Returns a `Wait` step if `id` is one of several voters, and either restarting it would break quorum or the set of
@@ -406,7 +402,7 @@ fn is_newer(state: &State, id: UpdateId) -> bool {
 /// Returns the newest installable update on any USB stick, and the node with that stick. A system update is preferred
 /// to a program update of the same version, because the system includes the program.
 pub fn on_stick(state: &State, reports: &Reports) -> Option<(UpdateId, NodeId)> {
-    let up = state.nodes().keys().filter(|id| is_up(state, **id));
+    let up = state.nodes().keys().filter(|id| state.is_up(**id));
     up.filter_map(|node| Some((newest_on_stick(state, reports, *node)?, *node)))
         .max()
 }

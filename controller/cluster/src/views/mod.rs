@@ -193,9 +193,8 @@ fn explained_version(function: &Function) -> u64 {
 
 /// Returns the number of placed replicas of [`explained_version`].
 fn placed(state: &State, name: &FunctionName, function: &Function) -> u32 {
-    let up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let placed = state.replicas_of(name).filter(|(_, replica)| {
-        replica.version == explained_version(function) && !replica.is_draining() && up(replica.node)
+        replica.version == explained_version(function) && !replica.is_draining() && state.is_up(replica.node)
     });
     count(placed.count())
 }
@@ -255,10 +254,9 @@ pub fn problem(
     if memory.start_blocker(state, function).is_some() {
         return Some(status_for_callers(state, memory, name));
     }
-    let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let mut running = state
         .replicas_of(name)
-        .filter(|(_, replica)| is_up(replica.node) && !replica.is_draining());
+        .filter(|(_, replica)| state.is_up(replica.node) && !replica.is_draining());
     let fails = |replica: &Replica| {
         replica.phase == Phase::Failing && has_passed(replica.since, LASTING_FAILURE, wall)
     };
@@ -272,7 +270,7 @@ pub fn problem(
         let is_lookup_pending = function.lacks_image() && function.image.is_none();
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
-        let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
+        let gets_room = all.any(|replica| replica.is_draining() && state.is_up(replica.node))
             || !has_passed(function.updated, UPDATE_GRACE_PERIOD, wall);
         let is_soon = refused.iter().any(|(node, reason)| {
             if *reason == Reason::EngineDown {

@@ -5,8 +5,7 @@ use api::{Generation, Reason, ToMessage, message};
 use super::{Effects, changed_meanwhile, refused};
 use crate::{
     apps::{
-        App, Content, Failure, Place, Step, Transfer, copies::giving_up::Cause, plan,
-        update::plan::check_idle,
+        App, Content, Failure, Place, Step, Transfer, copies::giving_up::Cause, update::plan::check_idle,
     },
     state::{apply::Change, outcome::Refusal},
 };
@@ -57,7 +56,7 @@ impl Change<'_> {
             .take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
         // The last step discards the older volume copy. Check that the target node is still up, in case it was lost
         // after reporting the new copy.
-        let transfer = transfer.filter(|transfer| plan::is_up(self.state, transfer.to.node));
+        let transfer = transfer.filter(|transfer| self.state.is_up(transfer.to.node));
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         let next = match done {
             Step::Preparing if transfer.is_move => Some(Step::Stopping),

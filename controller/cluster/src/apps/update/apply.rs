@@ -13,7 +13,6 @@ use crate::{
         App, Content, Step,
         apply::{Effects, changed_meanwhile, refused},
         copies::{Origin, giving_up::Cause},
-        plan::is_up,
         ports,
     },
     state::{apply::Change, outcome::Refusal},
@@ -103,7 +102,7 @@ impl Change<'_> {
                 ));
             }
             Update::Advance { id, done }
-                if current == Some((id, done)) && is_up(self.state, app.home.node) =>
+                if current == Some((id, done)) && self.state.is_up(app.home.node) =>
             {
                 let Pending { update, copy, .. } = app
                     .updates
@@ -340,7 +339,7 @@ impl Change<'_> {
             ));
             return Ok(());
         };
-        if !is_up(self.state, copy.location.node) {
+        if !self.state.is_up(copy.location.node) {
             return Err(changed_meanwhile(name));
         }
         if copy.origin() == Some(Origin::Found) {

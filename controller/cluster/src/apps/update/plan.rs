@@ -15,7 +15,7 @@ use crate::{
         App, AppAction, AppChange, Content, Fate, Location, Step, UnusedCopy,
         copies::Origin,
         place::{Needs, Nodes},
-        plan::{is_available, is_up},
+        plan::is_available,
         ports,
     },
     state::{State, versions::Release},
@@ -226,7 +226,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
             "its Pi has been removed from the bramble"
         ));
     }
-    if target.node != app.home.node && !is_up(state, target.node) {
+    if target.node != app.home.node && !state.is_up(target.node) {
         let node = state.node_name(target.node);
         return Err(message!("apps.transfer-node-lost", "{node} went offline", node));
     }
@@ -295,7 +295,7 @@ impl Trials {
 /// expected.
 fn restarts_if_healthy(nodes: Nodes<'_>, app: &App) -> Option<u32> {
     let report = nodes.apps.copy(&app.home)?;
-    if report.version != app.version || !is_up(nodes.state, app.home.node) {
+    if report.version != app.version || !nodes.state.is_up(app.home.node) {
         return None;
     }
     app.outline.services.keys().try_fold(0, |sum: u32, name| {

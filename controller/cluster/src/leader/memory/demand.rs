@@ -14,7 +14,6 @@ use super::{LeaderMemory, with_preconditions};
 use crate::{
     Action, Plan,
     functions::Function,
-    nodes::NodePhase,
     placement::{
         schedule::Reason,
         sleep::{Calls, MakeWay},
@@ -26,7 +25,7 @@ use crate::{
 impl LeaderMemory {
     /// Records the functions that calls or jobs are waiting for, at a gateway or on a replica's node.
     pub(super) fn note_waiting(&mut self, state: &State, now: Moment) {
-        let reports = self.reports.memories().filter(|(node, _)| is_up(state, *node));
+        let reports = self.reports.memories().filter(|(node, _)| state.is_up(*node));
         self.blocked = reports
             .flat_map(|(node, report)| {
                 report
@@ -173,7 +172,7 @@ impl LeaderMemory {
         let mut calls: BTreeMap<FunctionName, Calls> = BTreeMap::new();
         for (id, workload) in &self.workloads {
             // The last report of a node that is down is out of date.
-            let is_up = is_up(state, *id);
+            let is_up = state.is_up(*id);
             for counters in &workload.counters {
                 let sum = calls.entry(counters.function.clone()).or_default();
                 sum.started = sum.started.saturating_add(counters.started);
@@ -182,7 +181,7 @@ impl LeaderMemory {
             }
         }
         // No gateway counts a handler whose client has left.
-        let reports = self.reports.memories().filter(|(node, _)| is_up(state, *node));
+        let reports = self.reports.memories().filter(|(node, _)| state.is_up(*node));
         let busy = reports
             .flat_map(|(_, report)| &report.residences)
             .filter(|(_, residence)| **residence == Residence::Busy)
@@ -193,8 +192,4 @@ impl LeaderMemory {
         }
         calls
     }
-}
-
-fn is_up(state: &State, node: NodeId) -> bool {
-    state.node(node).is_some_and(|node| node.phase == NodePhase::Up)
 }
