@@ -19,7 +19,11 @@ use super::{
     plan, ports, rights, update,
     volumes::unused,
 };
-use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
+use crate::{
+    nodes::NodePhase,
+    state::versions::{Release, nodes_before},
+    time::has_passed,
+};
 
 /// The number of bytes written per day that would wear out a typical card within a few years.
 const HEAVY_DAILY_WRITE_BYTES: u64 = 1 << 30;
@@ -372,9 +376,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             protocol = port.protocol
         ));
     }
-    let facts = nodes.state.nodes().values().map(|node| &node.facts);
-    let outdated = facts.filter(|facts| Release::of(&facts.version) < Release::V0_7);
-    let names = Vec::from_iter(outdated.map(|facts| facts.name.as_str())).join(", ");
+    let names = nodes_before(nodes.state, Release::V0_7).join(", ");
     if !names.is_empty() {
         warnings.push(message!(
             "apps.unreachable-from-outdated",

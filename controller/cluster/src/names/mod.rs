@@ -10,7 +10,10 @@ use api::{
 
 use crate::{
     leader::memory::LeaderMemory,
-    state::{State, versions::Release},
+    state::{
+        State,
+        versions::{Release, nodes_before},
+    },
 };
 
 /// The highest numeric suffix of an automatically chosen name. Without a limit, a network device that claims every name
@@ -19,13 +22,6 @@ const MAX_NUMBER: u32 = 30;
 
 /// The longest label of a host name.
 const MAX_LENGTH: usize = 63;
-
-/// Returns the nodes whose version is too old to adopt a new name.
-fn outdated_nodes(state: &State) -> Vec<&str> {
-    let facts = state.nodes().values().map(|node| &node.facts);
-    let outdated = facts.filter(|facts| Release::of(&facts.version) < Release::V0_8);
-    outdated.map(|facts| facts.name.as_str()).collect()
-}
 
 fn is_node_name(state: &State, name: &str) -> bool {
     name == "localhost" || state.nodes().values().any(|node| node.facts.name == name)
@@ -44,8 +40,9 @@ pub fn automatic_name(state: &State, memory: &LeaderMemory) -> Option<LocalName>
 fn next_name(state: &State, report: &NameReport) -> Option<LocalName> {
     let taken = report.taken.as_deref()?;
     let current = state.local_name().map_or(&report.card, |local| &local.name);
-    let may_rename =
-        state.settings.may_rename && !state.is_modified_by_user() && outdated_nodes(state).is_empty();
+    let may_rename = state.settings.may_rename
+        && !state.is_modified_by_user()
+        && nodes_before(state, Release::V0_8).is_empty();
     // A report about an earlier name is stale.
     if !may_rename || taken != current || !is_host_name(&report.card) {
         return None;
@@ -105,7 +102,8 @@ pub fn chosen_name(state: &State, typed: &str) -> Result<Option<LocalName>, Rena
             name
         )));
     }
-    let outdated = outdated_nodes(state);
+    // Older nodes cannot adopt a new name.
+    let outdated = nodes_before(state, Release::V0_8);
     if !outdated.is_empty() {
         return Err(RenameError::Conflict(message!(
             "names.update-first",
