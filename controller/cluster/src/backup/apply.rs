@@ -1,6 +1,6 @@
 //! State transitions that restore a backup and record backup events.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use api::{Message, NodeId, Revision, queue::events::EventKind};
 
@@ -117,23 +117,12 @@ impl Change<'_> {
         if !keys.values.is_empty() {
             self.state.kv.insert(name.clone(), Arc::new(keys));
         }
+        // Use the time of the restore, because call totals and schedules start afresh.
         let function = Function {
-            spec: saved.spec,
-            version: self.revision,
-            wanted: saved.wanted,
-            scaled_by_load: false,
-            // Use the time of the restore, because call totals and schedules start afresh.
-            created: self.at,
-            updated: self.at,
-            image: None,
-            older: BTreeMap::new(),
-            older_images: BTreeMap::new(),
-            older_egress: BTreeMap::new(),
-            fallback: None,
             source: saved.source,
             earlier_sources: saved.earlier_sources,
             earlier_files: saved.earlier_files,
-            older_sources: BTreeMap::new(),
+            ..Function::new(saved.spec, self.revision, saved.wanted, self.at)
         };
         self.state.functions.insert(name, Arc::new(function));
         self.routes_changed();

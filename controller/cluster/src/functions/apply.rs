@@ -1,6 +1,6 @@
 //! State transitions that deploy, scale and remove functions.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use api::{
     FunctionName, FunctionSpec, Message, functions::spec::MAX_REPLICAS, message, queue::events::EventKind,
@@ -38,23 +38,10 @@ impl Change<'_> {
         let mut function = match (self.state.functions.get(&name), expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::AlreadyExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchFunction(name)),
-            (None, _) => Function {
-                wanted: self.state.replicas_when_deployed(&spec),
-                scaled_by_load: false,
-                version: self.revision,
-                created: self.at,
-                updated: self.at,
-                image: None,
-                older: BTreeMap::new(),
-                older_images: BTreeMap::new(),
-                source: None,
-                earlier_sources: Default::default(),
-                earlier_files: Arc::default(),
-                older_sources: BTreeMap::new(),
-                older_egress: BTreeMap::new(),
-                fallback: None,
-                spec,
-            },
+            (None, _) => {
+                let wanted = self.state.replicas_when_deployed(&spec);
+                Function::new(spec, self.revision, wanted, self.at)
+            }
             (Some(old), _) => {
                 // Source code runs only on its own runtime image. If the image changes, move the code to the list of
                 // earlier versions.

@@ -74,6 +74,27 @@ pub struct Function {
 }
 
 impl Function {
+    /// Returns a function that is first deployed as `version`, with no source code and no history.
+    pub(crate) fn new(spec: Arc<FunctionSpec>, version: u64, wanted: u32, at: Timestamp) -> Self {
+        Self {
+            spec,
+            version,
+            wanted,
+            scaled_by_load: false,
+            created: at,
+            updated: at,
+            image: None,
+            older: BTreeMap::new(),
+            older_images: BTreeMap::new(),
+            source: None,
+            earlier_sources: EarlierSources::default(),
+            earlier_files: Arc::default(),
+            older_sources: BTreeMap::new(),
+            older_egress: BTreeMap::new(),
+            fallback: None,
+        }
+    }
+
     /// Stores the current version of `before` as an older version.
     pub(crate) fn keep_older(&mut self, before: &Self) {
         let version = before.version;

@@ -1,6 +1,6 @@
 //! State transitions for tasks.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use api::{FunctionName, FunctionSpec, message};
 
@@ -171,21 +171,8 @@ impl Change<'_> {
     pub(crate) fn insert_asleep(&mut self, spec: Arc<FunctionSpec>, source: SourceVersion) {
         let name = spec.name.clone();
         let function = Function {
-            spec,
-            version: self.revision,
-            wanted: 0,
-            scaled_by_load: false,
-            created: self.at,
-            updated: self.at,
-            image: None,
-            older: BTreeMap::new(),
-            older_images: BTreeMap::new(),
             source: Some(Arc::new(source)),
-            earlier_sources: Vec::new().into(),
-            earlier_files: Arc::default(),
-            older_sources: BTreeMap::new(),
-            older_egress: BTreeMap::new(),
-            fallback: None,
+            ..Function::new(spec, self.revision, 0, self.at)
         };
         self.state.functions.insert(name.clone(), Arc::new(function));
         self.route_changed(&name);
