@@ -140,13 +140,7 @@ pub(super) fn problem(app: &str, error: ApiError) -> Message {
 }
 
 async fn read<T: Versioned>(reader: &mut Reader<'_>, path: &str) -> Result<T, BadBackup> {
-    decode(&reader.file(path).await?).map_err(|error| {
-        if error.is_newer() {
-            BadBackup::NewerVersion
-        } else {
-            BadBackup::Damaged
-        }
-    })
+    Ok(decode(&reader.file(path).await?)?)
 }
 
 pub(super) async fn read_manifest(reader: &mut Reader<'_>) -> Result<Manifest, BadBackup> {

@@ -18,7 +18,7 @@ use std::{
 use api::{
     Message, ToMessage,
     backup::{Header, MAGIC, MAX_HEAD_BYTES},
-    encoding::versioned::{decode, encode},
+    encoding::versioned::{DecodeError, decode, encode},
     message,
     text::{hex, unhex},
 };
@@ -169,6 +169,16 @@ pub(crate) enum BadBackup {
     Io(io::Error),
 }
 
+impl From<DecodeError> for BadBackup {
+    fn from(error: DecodeError) -> Self {
+        if error.is_newer() {
+            Self::NewerVersion
+        } else {
+            Self::Damaged
+        }
+    }
+}
+
 impl ToMessage for BadBackup {
     fn message(&self) -> Message {
         match self {
@@ -256,13 +266,7 @@ impl Head {
         if sum != format!("{:08x}\n", crc32fast::hash(&line)).as_bytes() {
             return Err(BadBackup::Damaged);
         }
-        let header = decode(&line).map_err(|error| {
-            if error.is_newer() {
-                BadBackup::NewerVersion
-            } else {
-                BadBackup::Damaged
-            }
-        })?;
+        let header = decode(&line)?;
         Ok(Self { line, header })
     }
 

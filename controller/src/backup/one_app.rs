@@ -64,9 +64,8 @@ async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
                 .unwrap_or_default(),
         );
     }
-    match decode(&line) {
-        Ok(Record::About(about)) => Ok(about),
-        Err(error) if error.is_newer() => Err(BadBackup::NewerVersion),
+    match decode(&line)? {
+        Record::About(about) => Ok(about),
         _ => Err(BadBackup::Damaged),
     }
 }

@@ -81,13 +81,7 @@ impl<R: Read> Records<R> {
         if length == 0 {
             return Ok(None);
         }
-        let record = decode(&line).map_err(|error| {
-            if error.is_newer() {
-                BadBackup::NewerVersion
-            } else {
-                BadBackup::Damaged
-            }
-        })?;
+        let record = decode(&line).map_err(BadBackup::from)?;
         Ok(Some((length, record)))
     }
 }
