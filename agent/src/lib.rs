@@ -41,6 +41,7 @@ pub mod discovery;
 pub mod doctor;
 pub mod engine;
 pub mod files;
+mod folders;
 pub mod images;
 mod leader;
 pub mod logs;

@@ -28,7 +28,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use transport::{Body, Client, Peer};
 
 use super::{sandboxes_beside, sources::is_in_use};
-use crate::engine::docker::write_through;
+use crate::{engine::docker::write_through, folders::entries};
 
 /// The memory that all data files on a node may use, in bytes. On a Pi with 1 GB, this is about half of `/run`.
 const BUDGET: u64 = 96 << 20;
@@ -169,15 +169,6 @@ impl Cache {
         }
         fits()
     }
-}
-
-fn entries(folder: &Path) -> Vec<PathBuf> {
-    fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path())
-        .collect()
 }
 
 fn remove_replaced(function: &Path) -> io::Result<()> {

@@ -37,7 +37,7 @@ use tokio::{
 use tracing::warn;
 use transport::{Body, Client, Peer};
 
-use crate::{engine::create_packages_dir, images::builtin::kit_versions};
+use crate::{engine::create_packages_dir, folders::entries, images::builtin::kit_versions};
 
 /// The file, in each source code version, that lists the wheel folders that the code imports from.
 pub(super) const LIST_FILE: &str = ".packages";
@@ -338,14 +338,9 @@ impl Installer {
 
 /// Returns the folders that any version of any function in `sources` imports from.
 fn folders_in_use(sources: &Path) -> BTreeSet<String> {
-    let children = |folder: PathBuf| {
-        fs::read_dir(folder)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path())
-    };
-    let versions = children(sources.to_owned()).flat_map(children);
+    let versions = entries(sources)
+        .into_iter()
+        .flat_map(|function| entries(&function));
     let lists: Vec<String> = versions
         .filter_map(|version| fs::read_to_string(version.join(LIST_FILE)).ok())
         .collect();

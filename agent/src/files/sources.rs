@@ -29,6 +29,7 @@ use api::{
 use crate::{
     engine::{EngineError, Progress, publish_file},
     files::{FunctionFiles, Kind, Needed, create_readable_dir, data::Cache, in_memory, packages},
+    folders::remove_folder,
 };
 
 /// The number of source code versions kept per function. The current version has priority, then versions in use, then
@@ -165,7 +166,7 @@ impl Kind for SourceFiles {
         if !contains_files(&version, &response.source.files) || listed != list || !has_data {
             let staging = directory.join(".unfinished");
             // Remove any staging folder left by an interrupted write.
-            remove(&staging)?;
+            remove_folder(&staging)?;
             create_readable_dir(&staging)?;
             for (name, text) in &response.source.files {
                 write_readable(&prepare_path(&staging, name)?, text)?;
@@ -176,7 +177,7 @@ impl Kind for SourceFiles {
             if !list.is_empty() {
                 write_readable(&staging.join(packages::LIST_FILE), &list)?;
             }
-            remove(&version)?;
+            remove_folder(&version)?;
             fs::rename(&staging, &version)?;
         }
         publish_file(
@@ -193,14 +194,6 @@ fn contains_files(directory: &Path, files: &BTreeMap<String, String>) -> bool {
         actual.is_ok_and(|actual| actual == text.as_bytes())
     };
     files.iter().all(is_identical)
-}
-
-/// Removes a directory if it exists.
-fn remove(directory: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 /// Creates the folders for the file `name`, and returns its path.

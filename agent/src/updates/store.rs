@@ -39,6 +39,7 @@ use update::{
 };
 
 use super::file::{read, verify};
+use crate::folders::{entries, remove_folder};
 
 /// If less space than this is free, a system update file that was fetched from another node is deleted after
 /// installation.
@@ -298,14 +299,14 @@ impl VersionStore {
         let installed = self.install_via(&staging, version, update);
         if installed.is_err() {
             // Remove the partly unpacked files, because the SD card may be full.
-            _ = remove(&staging);
+            _ = remove_folder(&staging);
         }
         installed
     }
 
     /// Installs a version by unpacking it into `staging`, and moving it into place once it is complete.
     fn install_via(&self, staging: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
-        remove(staging)?;
+        remove_folder(staging)?;
         fs::create_dir_all(staging.join("builtin"))?;
         if read(&self.file(version), &self.key, Some(staging))? != version.into() {
             return Err(UpdateError::Damaged);
@@ -322,7 +323,7 @@ impl VersionStore {
         };
         save(staging, &trial)?;
         sync(&staging.join("builtin"))?;
-        remove(&self.version_dir(version))?;
+        remove_folder(&self.version_dir(version))?;
         fs::rename(staging, self.version_dir(version))?;
         sync(&self.folder)?;
         Ok(())
@@ -394,22 +395,10 @@ fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Removes a folder if it exists.
-fn remove(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
 /// Returns the update files in `folder` whose signature matches `key`. Their contents are not verified until a file is
 /// stored, because that is slow.
 pub(crate) fn updates_in(folder: &Path, key: &UpdateKey) -> BTreeMap<UpdateId, PathBuf> {
-    let files = fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
+    let files = entries(folder).into_iter();
     let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "update"));
     files
         .filter_map(|path| Some((read_manifest(&path, key).ok()?.id, path)))

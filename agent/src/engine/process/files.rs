@@ -17,6 +17,7 @@ use api::ReplicaId;
 use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, path_in_root};
 use crate::{
     engine::{GATEWAY_NAMES, PACKAGES},
+    folders::remove_folder,
     images::builtin::{Builtins, Program},
 };
 
@@ -42,10 +43,7 @@ impl Files {
 
     /// Recreates the shared root directory.
     pub(super) fn create_root(&self, builtins: &Builtins, gateway: IpAddr) -> io::Result<()> {
-        match fs::remove_dir_all(&self.run) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        remove_folder(&self.run)?;
         let root = self.root();
         for directory in ["usr/bin", "bin", "tmp", "proc", "dev/pts", "etc", SECRETS, SOURCE] {
             fs::create_dir_all(root.join(directory))?;
