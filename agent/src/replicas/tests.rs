@@ -12,7 +12,7 @@ mod unloading;
 
 use super::*;
 use crate::engine::{ExitInfo, fake::FakeEngine};
-use api::{FunctionSpec, functions::openfaas::FunctionDeployment};
+use api::functions::openfaas::FunctionDeployment;
 use gateway::Activity;
 
 const R1: ReplicaId = ReplicaId(1);
@@ -30,16 +30,7 @@ struct World {
 fn function(extra: &str) -> DesiredReplica {
     let text = format!(r#"{{"service":"env","image":"bramble/env:latest"{extra}}}"#);
     let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
-    DesiredReplica {
-        version: 1,
-        spec: FunctionSpec::check(&deployment, "").unwrap(),
-        image: None,
-        secrets: Default::default(),
-        devices: Default::default(),
-        source: None,
-        egress: None,
-        is_update: false,
-    }
+    fixtures::desired(&deployment)
 }
 
 fn env() -> DesiredReplica {

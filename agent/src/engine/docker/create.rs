@@ -353,13 +353,7 @@ mod tests {
         let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
         DesiredReplica {
             version: 2,
-            spec: FunctionSpec::check(&deployment, "").unwrap(),
-            image: None,
-            secrets: Default::default(),
-            devices: Default::default(),
-            source: None,
-            egress: None,
-            is_update: false,
+            ..fixtures::desired(&deployment)
         }
     }
 

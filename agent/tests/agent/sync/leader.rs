@@ -9,10 +9,10 @@ use std::{
 };
 
 use api::{
-    FunctionSpec, Generation, NodeId, ReplicaId,
+    Generation, NodeId, ReplicaId,
     encoding::versioned,
     functions::openfaas::FunctionDeployment,
-    leader::sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncRequest, SyncResponse},
+    leader::sync::{MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncRequest, SyncResponse},
     nodes::light::Light,
 };
 use bytes::Bytes;
@@ -106,16 +106,7 @@ impl Leader {
             image: "bramble/env:latest".to_owned(),
             ..FunctionDeployment::default()
         };
-        let desired = DesiredReplica {
-            version: 1,
-            spec: FunctionSpec::check(&deployment, "").unwrap(),
-            image: None,
-            secrets: Default::default(),
-            devices: Default::default(),
-            source: None,
-            egress: None,
-            is_update: false,
-        };
+        let desired = fixtures::desired(&deployment);
         self.response.send_replace(SyncResponse::Orders(Orders {
             urgent: Default::default(),
             pools: Vec::new(),

@@ -17,7 +17,7 @@ use agent::{
     replicas::{plan::Step, probe},
 };
 use api::{
-    FunctionSpec, Generation, NodeId, ReplicaId, ToMessage, functions::openfaas::FunctionDeployment,
+    Generation, NodeId, ReplicaId, ToMessage, functions::openfaas::FunctionDeployment,
     leader::sync::DesiredReplica,
 };
 use bollard::{
@@ -72,16 +72,7 @@ pub(crate) fn with_docker(test: impl AsyncFnOnce(&mut World)) {
 pub(crate) fn desired(name: &str, image: &str, extra: &str) -> DesiredReplica {
     let text = format!(r#"{{"service":"{name}","image":"{image}"{extra}}}"#);
     let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
-    DesiredReplica {
-        version: 1,
-        spec: FunctionSpec::check(&deployment, "").unwrap(),
-        image: None,
-        secrets: Default::default(),
-        devices: Default::default(),
-        source: None,
-        egress: None,
-        is_update: false,
-    }
+    fixtures::desired(&deployment)
 }
 
 pub(crate) fn start(replica: ReplicaId, desired: DesiredReplica) -> Step {

@@ -18,7 +18,7 @@ use agent::{
     replicas::{plan::Step, probe},
 };
 use api::{
-    FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage,
+    Generation, Memory, Message, ReplicaId, ToMessage,
     functions::{openfaas::FunctionDeployment, spec::Probe},
     leader::sync::DesiredReplica,
 };
@@ -92,14 +92,8 @@ impl World {
         let text = format!(r#"{{"service":"test","image":"{image}"{extra}}}"#);
         let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
         let desired = DesiredReplica {
-            version: 1,
-            spec: FunctionSpec::check(&deployment, "").unwrap(),
-            image: None,
-            secrets: Default::default(),
-            devices: Default::default(),
             source: Some(1),
-            egress: None,
-            is_update: false,
+            ..fixtures::desired(&deployment)
         };
         self.run(Step::Start {
             replica,

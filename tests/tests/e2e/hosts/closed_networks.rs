@@ -18,8 +18,7 @@ use agent::{
     replicas::plan::Step,
 };
 use api::{
-    FunctionSpec, Generation, NodeId, ReplicaId, functions::openfaas::FunctionDeployment,
-    leader::sync::DesiredReplica,
+    Generation, NodeId, ReplicaId, functions::openfaas::FunctionDeployment, leader::sync::DesiredReplica,
 };
 use tests::{docker::builtin_dir, hosts::Lan};
 use tokio::{
@@ -154,14 +153,8 @@ impl Fixture {
         let text = r#"{"service": "curl", "image": "bramble/curl:latest"}"#;
         let deployment: FunctionDeployment = serde_json::from_str(text).unwrap();
         let desired = DesiredReplica {
-            version: 1,
-            spec: FunctionSpec::check(&deployment, "").unwrap(),
-            image: None,
-            secrets: Default::default(),
-            devices: Default::default(),
-            source: None,
             egress: Some(egress.parse().unwrap()),
-            is_update: false,
+            ..fixtures::desired(&deployment)
         };
         let replica = ReplicaId(replica);
         self.run(Step::Start {
