@@ -1,29 +1,16 @@
 //! Golden files for an app's network right.
 
 use api::apps::rights::{Grant, NetworkRight};
-use cluster::{AppAction, Command, NodeAction, State, apps::AppChange};
+use cluster::{AppAction, Command, apps::AppChange};
 
 use super::{
-    apps::{AT, put},
-    facts, id, matches_golden,
+    apps::{AT, one_node, put},
+    matches_golden,
 };
 
 #[test]
 fn network_rights_match_their_golden_files() {
-    let mut state = State::default();
-    let found = NodeAction::Found {
-        name: "bramble".to_owned(),
-        may_rename: false,
-    };
-    let admit = NodeAction::AdmitNode {
-        id: id(),
-        facts: facts(),
-        controller: false,
-        awaited: false,
-    };
-    for action in [found, admit] {
-        state.apply(Command::by_bramble(AT, action));
-    }
+    let mut state = one_node();
     let right = NetworkRight::HomeNetwork;
     let mut put = put("dns", 53, false);
     if let AppAction::PutApp { outline, .. } = &mut put {

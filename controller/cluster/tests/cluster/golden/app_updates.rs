@@ -1,8 +1,8 @@
 //! Golden files for app updates and rollbacks.
 
-use api::{NodeId, Reason, message};
+use api::{Reason, message};
 use cluster::{
-    AppAction, Command, NodeAction, State,
+    AppAction, Command, State,
     apps::{
         AppChange, Step,
         update::{Copying, Edition, Retention, Update},
@@ -10,26 +10,13 @@ use cluster::{
 };
 
 use super::{
-    apps::{AT, copy, images, put},
-    facts, matches_golden, sealed,
+    apps::{AT, copy, images, one_node, put},
+    matches_golden, sealed,
 };
 
 #[test]
 fn app_updates_match_their_golden_files() {
-    let mut state = State::default();
-    let found = NodeAction::Found {
-        name: "bramble".to_owned(),
-        may_rename: false,
-    };
-    let admit = NodeAction::AdmitNode {
-        id: NodeId::from_number(1),
-        facts: facts(),
-        controller: false,
-        awaited: false,
-    };
-    for action in [found, admit] {
-        state.apply(Command::by_bramble(AT, action));
-    }
+    let mut state = one_node();
     let ready = AppAction::change("shop", AppChange::Ready(copy(3)));
     for action in [put("shop", 3306, false), ready] {
         state

@@ -60,6 +60,25 @@ pub(super) fn copy(number: u64) -> Generation {
     Generation { epoch: 1, number }
 }
 
+/// Returns a new bramble with one node.
+pub(super) fn one_node() -> State {
+    let mut state = State::default();
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+        may_rename: false,
+    };
+    let admit = NodeAction::AdmitNode {
+        id: NodeId::from_number(1),
+        facts: facts(),
+        controller: false,
+        awaited: false,
+    };
+    for action in [found, admit] {
+        state.apply(Command::by_bramble(AT, action));
+    }
+    state
+}
+
 #[test]
 fn apps_match_their_golden_files() {
     let mut state = State::default();
@@ -168,20 +187,7 @@ fn apps_match_their_golden_files() {
 
 #[test]
 fn app_names_match_their_golden_files() {
-    let mut state = State::default();
-    let found = NodeAction::Found {
-        name: "bramble".to_owned(),
-        may_rename: false,
-    };
-    let admit = NodeAction::AdmitNode {
-        id: NodeId::from_number(1),
-        facts: facts(),
-        controller: false,
-        awaited: false,
-    };
-    for action in [found, admit] {
-        state.apply(Command::by_bramble(AT, action));
-    }
+    let mut state = one_node();
     state.apply(Command::by_bramble(AT, put("shop", 3306, false)));
     let names = r#"{"port": {"service": "db", "target": 80}, "extra": ["shop.lan"]}"#;
     let change = AppChange::Names(serde_json::from_str(names).unwrap());

@@ -5,31 +5,18 @@ use api::{
     message,
 };
 use cluster::{
-    AppAction, Command, NodeAction, State,
+    AppAction, Command,
     apps::{Outline, copies::rescue::RescueStep, update::Edition},
 };
 
 use super::{
-    apps::{AT, copy, images},
-    facts, id, matches_golden, sealed,
+    apps::{AT, copy, images, one_node},
+    id, matches_golden, sealed,
 };
 
 #[test]
 fn found_copies_match_their_golden_files() {
-    let mut state = State::default();
-    let found = NodeAction::Found {
-        name: "bramble".to_owned(),
-        may_rename: false,
-    };
-    let admit = NodeAction::AdmitNode {
-        id: id(),
-        facts: facts(),
-        controller: false,
-        awaited: false,
-    };
-    for action in [found, admit] {
-        state.apply(Command::by_bramble(AT, action));
-    }
+    let mut state = one_node();
     let image = LabelImage {
         name: "mariadb:11".to_owned(),
         id: "sha256:0a1b".to_owned(),
