@@ -14,19 +14,10 @@ use tests::{
     table::{KEY, PASSWORD},
 };
 
-use super::env;
+use super::{env, running};
 
 pub(super) const PASSPHRASE: &str = "green otter paper violet";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
-
-/// Starts a one-node bramble and sets its admin password.
-pub(super) fn fresh_bramble() -> Nodes {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on(0);
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
-    nodes
-}
 
 fn id(nodes: &mut Nodes) -> NodeId {
     serde_json::from_value(nodes.up(0)[0]["id"].clone()).unwrap()
@@ -96,14 +87,14 @@ fn populate(nodes: &mut Nodes) -> String {
 
 #[test]
 fn backup_restores_all_data_to_a_new_bramble() {
-    let mut lost = fresh_bramble();
+    let mut lost = running(1);
     let lesson = populate(&mut lost);
     let file = back_up(&mut lost);
     let source = lost.request(0, "GET", SOURCE, &Value::Null).json();
     node::traces::forget_secrets(id(&mut lost));
     drop(lost);
 
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (status, restored) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
     assert_eq!(status, 200, "{restored}");
     let added = [
@@ -145,7 +136,7 @@ fn backup_restores_all_data_to_a_new_bramble() {
 
 #[test]
 fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let short = nodes.request(0, "POST", "/api/v1/backup", &json!({"passphrase": "hunter2"}));
     let reason = short.text();
     assert!(

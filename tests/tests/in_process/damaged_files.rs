@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tests::in_process::Nodes;
 
 use crate::{
-    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    backup::{PASSPHRASE, back_up, restore},
     running, wait_for_voters,
 };
 
@@ -62,7 +62,7 @@ fn backup_takes_a_damaged_file_from_another_pi() {
     let file = back_up(&mut nodes);
     drop(nodes);
 
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, false);
     assert_eq!((status, &restored["warnings"]), (200, &Value::Null));
     assert_eq!(fs::read(copy_on(&nodes, 0)).unwrap(), PICTURE);
@@ -70,7 +70,7 @@ fn backup_takes_a_damaged_file_from_another_pi() {
 
 #[test]
 fn backup_saves_the_other_files_and_names_one_that_no_pi_has_intact() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     store(
         &mut nodes,
         &[("k%C3%A4tzchen.png", PICTURE), ("dog.png", b"\0dog")],
@@ -99,7 +99,7 @@ fn backup_saves_the_other_files_and_names_one_that_no_pi_has_intact() {
     });
     drop(nodes);
 
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (status, restored) = restore(&mut nodes, response.body, PASSPHRASE, false);
     assert_eq!(status, 200, "{restored}");
     names_it(&restored["warnings"]);

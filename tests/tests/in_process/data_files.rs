@@ -14,7 +14,7 @@ use tests::{demo::TestResponse, in_process::Nodes, table::KEY};
 use transport::{Body, Identity, Peer};
 
 use super::{
-    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    backup::{PASSPHRASE, back_up, restore},
     deploy_and_wait, find_node,
     lessons::pupil_client,
     running,
@@ -88,7 +88,7 @@ fn data_file_survives_failover_and_code_updates() {
 
 #[test]
 fn data_files_and_earlier_files_are_restored_from_a_backup() {
-    let mut lost = fresh_bramble();
+    let mut lost = running(1);
     deploy_with_picture(&mut lost);
     let set = upload(&mut lost, "cat.png", b"dog").json()["earlier"].clone();
     lost.advance(Duration::from_secs(31 * 60));
@@ -96,7 +96,7 @@ fn data_files_and_earlier_files_are_restored_from_a_backup() {
     node::traces::forget_secrets(id(&lost.up(0)[0]));
     drop(lost);
 
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, false);
     assert_eq!(status, 200, "{restored}");
     nodes.wait("the function to respond", |nodes| {
@@ -144,7 +144,7 @@ fn data_files_and_earlier_files_are_restored_from_a_backup() {
 
 #[test]
 fn pupils_can_access_only_their_own_copies_of_data_files() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     deploy_with_picture(&mut nodes);
     let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
     let code = lesson["code"].as_str().unwrap();

@@ -2,7 +2,8 @@
 
 use api::functions::images::HeldImage;
 use serde_json::json;
-use tests::{in_process::Nodes, table::KEY};
+
+use crate::running;
 
 /// An image name that points to a closed local port, so that no test contacts an external registry.
 const NAME: &str = "127.0.0.1:1/hello:latest";
@@ -25,10 +26,7 @@ fn built(number: u32) -> Vec<HeldImage> {
 
 #[test]
 fn deploying_right_after_a_build_uses_the_new_image() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let function = json!({"service": "hello", "image": NAME});
     for (build, method) in [(1, "POST"), (2, "PUT"), (3, "PUT")] {
         nodes.set_images(1, built(build));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::env;
+use crate::{env, running};
 
 #[test]
 fn nodes_with_peer_addresses_and_a_join_key_form_one_bramble() {
@@ -22,10 +22,7 @@ fn nodes_with_peer_addresses_and_a_join_key_form_one_bramble() {
 
 #[test]
 fn a_bramble_recovers_from_total_power_loss() {
-    let mut nodes = Nodes::new(3, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 3);
+    let mut nodes = running(3);
     nodes.change(1, "POST", "/system/functions", &env(3));
     for _ in 0..3 {
         (0..3).for_each(|node| nodes.unplug(node));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, find_node, name};
+use super::{env, find_node, name, running};
 
 fn samples(nodes: &mut Nodes, node: usize, resource: &str) -> Vec<Value> {
     let response = nodes.request(node, "GET", &format!("/api/v1/{resource}/history"), &json!(null));
@@ -52,10 +52,7 @@ fn metrics_history_is_recorded_for_functions_and_nodes() {
 
 #[test]
 fn graphs_survive_two_changes_of_leader() {
-    let mut nodes = Nodes::new(3, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 3);
+    let mut nodes = running(3);
     nodes.change(0, "POST", "/system/functions", &env(3));
     for _ in 0..2 {
         nodes.wait("a call", |nodes| nodes.invoke(0, "env").then_some(()));

@@ -1,16 +1,12 @@
 //! The metrics that Prometheus scrapes.
 
 use serde_json::json;
-use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, find_node, name};
+use super::{env, find_node, name, running};
 
 #[test]
 fn nodes_export_call_metrics_and_the_leader_adds_cluster_metrics() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     nodes.change(0, "POST", "/system/functions", &env(2));
     nodes.wait("two replicas", |nodes| {
         (nodes.replicas(0) + nodes.replicas(1) == 2 && nodes.invoke(0, "env")).then_some(())

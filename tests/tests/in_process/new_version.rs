@@ -11,7 +11,7 @@ use tests::{
 
 use crate::{
     backup::{plug_in, run_stick_service},
-    env, find_node, name,
+    env, find_node, name, running,
 };
 
 const UPDATES: &str = "/api/v1/updates";
@@ -141,10 +141,7 @@ fn update_from_a_usb_stick_starts_after_confirmation() {
 
 #[test]
 fn update_rolls_back_after_five_minutes_without_a_container_engine() {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on(0);
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
     nodes.break_engine(0);
     nodes.advance(Duration::from_secs(330));

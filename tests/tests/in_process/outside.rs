@@ -1,14 +1,13 @@
 //! Tests of external access to functions, through a reverse proxy and through the public port.
 
 use serde_json::{Value, json};
-use tests::{http_client::Client, in_process::Nodes, reserved::Reserved, table::KEY};
+use tests::{http_client::Client, in_process::Nodes, reserved::Reserved};
+
+use crate::running;
 
 /// Starts one node with the private function `inner` and the public function `open`.
 fn with_functions() -> Nodes {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on(0);
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     for (service, is_public) in [("inner", "false"), ("open", "true")] {
         let function = json!({
             "service": service,

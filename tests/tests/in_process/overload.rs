@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tests::{in_process::Nodes, table::KEY};
+
+use crate::running;
 
 #[test]
 fn burst_of_calls_does_not_block_other_functions_or_the_api() {
     const BURST: usize = 150;
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     for service in ["slow", "quick"] {
         let function = json!({
             "service": service,

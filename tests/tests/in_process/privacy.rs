@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tests::{demo::Client, in_process::Nodes, table::KEY};
+use tests::{demo::Client, in_process::Nodes};
 
-use crate::lessons::pupil_client;
+use crate::{lessons::pupil_client, running};
 
 const HELLO: &str = "/api/v1/functions/ada/hello";
 
@@ -39,10 +39,7 @@ fn succeed(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &
 
 /// Starts two nodes with two private classes. Ada runs `hello` and `main`, and Ben runs `caller`.
 fn school() -> School {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let [code, other] = ["7b", "8a"].map(|title| {
         let class = nodes.request(
             0,

@@ -10,13 +10,12 @@ use serde_json::{Value, json};
 use tests::{
     in_process::Nodes,
     inbox::{Inbox, SECRET},
-    table::KEY,
 };
 
 use crate::{
-    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    backup::{PASSPHRASE, back_up, restore},
     leading::{four_with_three_controllers, wait_for_three_votes},
-    name,
+    name, running,
     standstill::roles,
 };
 
@@ -97,10 +96,7 @@ fn a_leader_with_too_few_followers_reports_the_loss_of_quorum() {
 }
 
 fn lose_three_of_five_controllers(leader_survives: bool) {
-    let mut nodes = Nodes::new(5, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 5);
+    let mut nodes = running(5);
     nodes.change(0, "PUT", "/api/v1/controllers", &json!({"count": 5}));
     nodes.wait("five voters", |nodes| {
         (nodes.up(0).iter().filter(|node| node["votes"] == true).count() == 5).then_some(())
@@ -171,7 +167,7 @@ fn last_write(path: &Path) -> Option<SystemTime> {
 
 #[test]
 fn heartbeats_do_not_write_to_disk() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let inbox = subscribe(&mut nodes);
     nodes.change(0, "PUT", HEARTBEAT, &json!({"url": inbox.url}));
     nodes.advance(Duration::from_secs(20));
@@ -183,9 +179,9 @@ fn heartbeats_do_not_write_to_disk() {
 
 #[test]
 fn notification_urls_are_restored_from_backup_but_never_shown() {
-    let mut restored = fresh_bramble();
+    let mut restored = running(1);
     let inbox = restored.inbox();
-    let mut original = fresh_bramble();
+    let mut original = running(1);
     original.change(
         0,
         "PUT",

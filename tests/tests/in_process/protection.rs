@@ -3,22 +3,16 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tests::{
-    demo::Client,
-    in_process::Nodes,
-    reserved::Reserved,
-    table::{KEY, PASSWORD},
-};
+use tests::{demo::Client, in_process::Nodes, reserved::Reserved, table::PASSWORD};
+
+use crate::running;
 
 const DOOR: &str = "/api/v1/functions/openfaas-fn/door";
 const CALL_PATHS: [&str; 3] = ["/function/door", "/async-function/door", "/map/door"];
 
 /// Starts a bramble with two functions: `lamp`, which is unprotected, and `door`, which has the given annotations.
 fn start_bramble(count: usize, annotations: &Value) -> Nodes {
-    let mut nodes = Nodes::new(count, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, count);
+    let mut nodes = running(count);
     for (name, annotations) in [("door", annotations), ("lamp", &json!({}))] {
         let function = json!({"service": name, "image": "bramble/env:latest", "annotations": annotations, "labels": {"bramble.public": "true"}});
         nodes.change(0, "POST", "/system/functions", &function);

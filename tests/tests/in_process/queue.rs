@@ -6,16 +6,13 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tests::{in_process::Nodes, table::KEY};
+use tests::in_process::Nodes;
 
 use super::{assert_status, deploy_and_wait, env, find_node, running, wait_for_calls};
 
 /// Starts `count` nodes, and deploys `env` with three replicas.
 pub(super) fn with_function(count: usize) -> Nodes {
-    let mut nodes = Nodes::new(count, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, count);
+    let mut nodes = running(count);
     nodes.change(0, "POST", "/system/functions", &env(3));
     nodes.wait("three replicas", |nodes| {
         let running: usize = (0..count).map(|node| nodes.replicas(node)).sum();

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tests::{in_process::Nodes, table::KEY};
+use tests::in_process::Nodes;
+
+use crate::running;
 
 /// Starts four nodes, and deploys a function without scaling labels. Each call takes `call_ms` milliseconds.
 fn four_with_function(call_ms: u64) -> Nodes {
-    let mut nodes = Nodes::new(4, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 4);
+    let mut nodes = running(4);
     let function = json!({"service": "env", "image": "bramble/env:latest"});
     nodes.change(0, "POST", "/system/functions", &function);
     nodes.wait("the function to respond", |nodes| {

@@ -1,15 +1,9 @@
 //! The portal's name, the time zone and the MQTT broker.
 
 use serde_json::{Value, json};
-use tests::{in_process::Nodes, table::KEY};
+use tests::in_process::Nodes;
 
-fn one_node() -> Nodes {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on(0);
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
-    nodes
-}
+use crate::running;
 
 fn get(nodes: &mut Nodes, path: &str) -> Value {
     nodes.request(0, "GET", path, &Value::Null).json()
@@ -17,7 +11,7 @@ fn get(nodes: &mut Nodes, path: &str) -> Value {
 
 #[test]
 fn schedules_and_quiet_hours_use_the_time_zone() {
-    let mut nodes = one_node();
+    let mut nodes = running(1);
     let bell = json!({
         "service": "bell",
         "image": "bramble/env:latest",
@@ -60,7 +54,7 @@ fn schedules_and_quiet_hours_use_the_time_zone() {
 
 #[test]
 fn the_portal_name_is_html_escaped_and_can_be_reset() {
-    let mut nodes = one_node();
+    let mut nodes = running(1);
     nodes.change(0, "PUT", "/api/v1/name", &json!({"name": "<i>Class 4b"}));
     let page = nodes.request(0, "GET", "/ui/sign-in", &Value::Null).text();
     assert!(page.contains("Class 4b") && !page.contains("<i>Class"), "{page}");
@@ -70,7 +64,7 @@ fn the_portal_name_is_html_escaped_and_can_be_reset() {
 
 #[test]
 fn mqtt_broker_url_is_shown_without_credentials() {
-    let mut nodes = one_node();
+    let mut nodes = running(1);
     assert_eq!(get(&mut nodes, "/api/v1/mqtt")["is_set"], false);
     let secret = json!({"name": "mqtt-broker", "value": "mqtts://ada:p@ss:word@127.0.0.1"});
     nodes.change(0, "POST", "/system/secrets", &secret);

@@ -10,15 +10,13 @@ use serde_json::{Value, json};
 use tests::{
     demo::Client,
     in_process::{Nodes, PendingRequest},
-    table::KEY,
 };
+
+use crate::running;
 
 /// Starts one node with a lesson, and returns clients for Ada and Ben. Both pupils and the admin have a function `env`.
 fn class() -> (Nodes, [Client; 2]) {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     let code = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
     let pupils = ["ada", "ben"].map(|name| {
         let join = json!({"code": code, "name": name});

@@ -5,12 +5,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
+use crate::running;
+
 #[test]
 fn idle_function_sleeps_until_it_is_called() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let labels = json!({"com.openfaas.scale.zero": "true", "com.openfaas.scale.zero-duration": "2m"});
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": labels});
     nodes.change(0, "POST", "/system/functions", &function);
@@ -47,10 +46,7 @@ fn idle_function_sleeps_until_it_is_called() {
 
 #[test]
 fn graceful_shutdown_unfreezes_replicas() {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     let labels = json!({"com.openfaas.scale.zero": "true"});
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": labels});
     nodes.change(0, "POST", "/system/functions", &function);
@@ -128,10 +124,7 @@ fn a_low_memory_node_stops_idle_replicas_and_accepts_no_new_ones() {
 
 #[test]
 fn default_sleep_setting_applies_to_functions_without_a_label() {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     let awake = json!({"com.openfaas.scale.zero": "false"});
     for (name, labels) in [("env", json!({})), ("awake", awake)] {
         let function = json!({"service": name, "image": "bramble/env:latest", "labels": labels});
@@ -160,10 +153,7 @@ fn default_sleep_setting_applies_to_functions_without_a_label() {
 
 #[test]
 fn idle_functions_make_way_within_their_quota() {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     nodes.change(0, "POST", "/system/namespace/", &json!({"name": "lab"}));
     nodes.change(
         0,

@@ -12,7 +12,7 @@ use tests::{
     table::PASSWORD,
 };
 
-use super::{backup::fresh_bramble, lessons::pupil_client};
+use super::{lessons::pupil_client, running};
 
 const GREET: &str = "/api/v1/functions/openfaas-fn/greet";
 const CHECKS: &str = "[[check]]\nname = 'Greets Ada'\ninput = 'Ada'\noutput = 'Hello, Ada!'\n";
@@ -98,7 +98,7 @@ fn node_id(nodes: &mut Nodes) -> NodeId {
 
 #[test]
 fn all_pupils_get_the_task_without_the_model_answer() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, &CHECKS.replace("output", "ouput"));
     let (code, class) = create_class(&mut nodes);
     let (ada, copy) = join(&mut nodes, &code, "Ada");
@@ -192,7 +192,7 @@ fn all_pupils_get_the_task_without_the_model_answer() {
 
 #[test]
 fn a_pupil_gets_missing_files_and_can_start_again() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);
     let (code, class) = create_class(&mut nodes);
     let (ada, copy) = join(&mut nodes, &code, "Ada");
@@ -260,7 +260,7 @@ fn a_pupil_gets_missing_files_and_can_start_again() {
 
 #[test]
 fn code_that_starting_again_replaced_outlasts_the_history() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);
     let (code, class) = create_class(&mut nodes);
     let (ada, copy) = join(&mut nodes, &code, "Ada");
@@ -312,7 +312,7 @@ fn code_that_starting_again_replaced_outlasts_the_history() {
 
 #[test]
 fn a_program_with_a_tasks_name_is_renamed_with_its_files_and_data() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);
     let (code, class) = create_class(&mut nodes);
     let (ada, copy) = join(&mut nodes, &code, "Ada");
@@ -357,7 +357,7 @@ fn a_program_with_a_tasks_name_is_renamed_with_its_files_and_data() {
 #[test]
 fn only_the_pictures_in_the_instructions_are_served() {
     const SHAPE: &str = "<svg xmlns='http://www.w3.org/2000/svg'><script>alert(1)</script></svg>";
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);
     let (code, class) = create_class(&mut nodes);
     nodes.change(0, "PATCH", &class, &json!({"private": true}));
@@ -444,7 +444,7 @@ fn only_the_pictures_in_the_instructions_are_served() {
 
 #[test]
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     write_task(&mut nodes, CHECKS);
     let devices = json!({"annotations": {api::nodes::devices::ANNOTATION: "gpio"}});
     nodes.change(0, "PATCH", GREET, &devices);
@@ -498,7 +498,7 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
 
 #[test]
 fn function_with_checks_or_answers_is_handed_out_only_as_a_task() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (_, class) = create_class(&mut nodes);
     for (service, file, status) in [
         ("checks", "teacher/checks.toml", 400),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::env;
+use crate::{env, running};
 
 /// Deploys a new version, and waits until it has replaced the old one. Asserts that a replica is ready at all times.
 fn update(nodes: &mut Nodes, function: &Value) {
@@ -75,10 +75,7 @@ fn no_invocation_fails_when_a_node_is_stopped_gracefully() {
 
 #[test]
 fn long_exec_timeout_extends_the_gateway_timeout() {
-    let mut nodes = Nodes::new(1, KEY);
-    nodes.power_on(0);
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 1);
+    let mut nodes = running(1);
     for (service, limit) in [("long", "100s"), ("usual", "10s")] {
         let function = json!({
             "service": service,

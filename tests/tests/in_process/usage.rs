@@ -3,16 +3,12 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tests::{in_process::Nodes, table::KEY};
 
-use super::find_node;
+use super::{find_node, running};
 
 #[test]
 fn cpu_bound_function_scales_up_on_cpu_usage() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let labels = json!({
         "com.openfaas.scale.type": "cpu",
         "com.openfaas.scale.target": "500",

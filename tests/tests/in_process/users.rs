@@ -7,7 +7,7 @@ use tests::{
     table::{KEY, PASSWORD},
 };
 
-use crate::{env, find_node};
+use crate::{env, find_node, running};
 
 fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
     nodes
@@ -18,10 +18,7 @@ fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
 
 #[test]
 fn changing_a_password_or_removing_a_user_ends_their_sessions() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let zoe = json!({"name": "zoe", "password": "purple rain", "role": "viewer"});
     nodes.change(0, "POST", "/api/v1/users", &zoe);
 

@@ -5,14 +5,11 @@ use std::time::Duration;
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{find_node, name};
+use crate::{find_node, name, running};
 
 #[test]
 fn call_to_an_unschedulable_function_fails_fast_with_the_reason() {
-    let mut nodes = Nodes::new(2, KEY);
-    nodes.power_on_all();
-    nodes.first_visit(0);
-    nodes.wait_for_up(0, 2);
+    let mut nodes = running(2);
     let function = json!({
         "service": "large",
         "image": "bramble/env:latest",

@@ -14,7 +14,10 @@ use tests::{
 };
 
 use super::pupil_client;
-use crate::backup::{PASSPHRASE, back_up, fresh_bramble, restore};
+use crate::{
+    backup::{PASSPHRASE, back_up, restore},
+    running,
+};
 
 /// A class's join code and API path.
 struct Class {
@@ -137,7 +140,7 @@ fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
 
 #[test]
 fn private_class_remembers_the_devices_of_its_pupils() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let class = Class::start(&mut nodes, true);
     let visitor = nodes.visitor(0);
     let first = class.request_join(&mut nodes, &visitor, "Zoë", "suggest");
@@ -276,7 +279,7 @@ fn private_class_remembers_the_devices_of_its_pupils() {
     };
     next_week(&mut nodes);
     drop(nodes);
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
     assert_eq!(status, 200, "{restored}");
     next_week(&mut nodes);
@@ -284,7 +287,7 @@ fn private_class_remembers_the_devices_of_its_pupils() {
 
 #[test]
 fn disputed_name_admits_only_the_device_that_the_teacher_picks() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let class = Class::start(&mut nodes, true);
     class.join(&mut nodes, "Ben");
     let ada = class.join(&mut nodes, "Ada");
@@ -332,7 +335,7 @@ fn disputed_name_admits_only_the_device_that_the_teacher_picks() {
 
 #[test]
 fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let old = Class::start(&mut nodes, false);
     let ada = old.join(&mut nodes, "Ada");
     let secret = json!({"name": "key", "namespace": "ada", "value": "s3cret"});
@@ -414,7 +417,7 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
 
 #[test]
 fn old_work_of_a_pupil_who_rejoined_is_restored_for_merging() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let class = Class::start(&mut nodes, true);
     let emil = class.join(&mut nodes, "Emil");
     class.join(&mut nodes, "Ada");

@@ -6,7 +6,8 @@ use tests::{demo::Client, in_process::Nodes};
 use super::{CHECKS, NONE, create_class, hand_out, join, node_id, unzip, write_task};
 use crate::{
     assert_status,
-    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    backup::{PASSPHRASE, back_up, restore},
+    running,
 };
 
 const REVIEW: &str = "/api/v1/functions/ada/greet/review";
@@ -31,7 +32,7 @@ fn accepted() -> Value {
 
 #[test]
 fn only_the_teacher_writes_a_review_and_only_its_pupil_reads_the_comment() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (class, [ada, ben]) = reviewed_class(&mut nodes);
     let [deployer, viewer] = ["deployer", "viewer"].map(|role| {
         let user = json!({"name": role, "password": "purple rain", "role": role});
@@ -83,7 +84,7 @@ fn only_the_teacher_writes_a_review_and_only_its_pupil_reads_the_comment() {
 
 #[test]
 fn a_review_is_kept_backed_up_and_exported_with_the_work() {
-    let mut nodes = fresh_bramble();
+    let mut nodes = running(1);
     let (class, _) = reviewed_class(&mut nodes);
     nodes.change(
         0,
