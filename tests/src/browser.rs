@@ -449,6 +449,12 @@ impl Browser {
         self.wait(text, &format!("{content}?.includes({})", json!(text)));
     }
 
+    /// Like [`Self::wait_for_text`], but reads the text as it is rendered, without hidden children.
+    pub fn wait_for_visible_text(&self, selector: &str, text: &str) {
+        let shown = format!("document.querySelector({})?.innerText", json!(selector));
+        self.wait(text, &format!("{shown}?.includes({})", json!(text)));
+    }
+
     /// Returns the number of clicks so far.
     pub fn clicks(&self) -> u32 {
         self.clicks.get()

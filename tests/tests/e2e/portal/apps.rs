@@ -51,11 +51,6 @@ fn start(nodes: u16) -> Visit {
     visit
 }
 
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let text = format!("document.querySelector({})?.innerText", json!(selector));
-    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
-}
-
 fn paste(browser: &Browser, compose: &str) {
     browser.wait(
         "the editor",
@@ -91,12 +86,12 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
     paste(browser, "");
     let button = browser.position("#deploy");
     paste(browser, COMPOSE);
-    wait_for_text(browser, "#findings li", "Line 5");
+    browser.wait_for_visible_text("#findings li", "Line 5");
     assert_eq!(browser.position("#deploy"), button, "the check moved Deploy");
-    wait_for_text(browser, "#findings li", "Refused");
+    browser.wait_for_visible_text("#findings li", "Refused");
     assert_accessible(browser);
     paste(browser, &COMPOSE.replace("    pid: host\n", ""));
-    wait_for_text(browser, "#findings", "settings.conf");
+    browser.wait_for_visible_text("#findings", "settings.conf");
     browser.run(
         "const dataTransfer = new DataTransfer();
         for (const [name, text] of arguments[0]) dataTransfer.items.add(new File([text], name));
@@ -107,27 +102,27 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
             ["notes.txt", "private"],
         ])],
     );
-    wait_for_text(browser, "#files", "config/settings.conf");
-    wait_for_text(browser, "#left-out", "One other file");
+    browser.wait_for_visible_text("#files", "config/settings.conf");
+    browser.wait_for_visible_text("#left-out", "One other file");
     browser.click("#variable-PASSWORD + button");
-    wait_for_text(browser, "#verdict", "can run this file");
+    browser.wait_for_visible_text("#verdict", "can run this file");
     browser.click("#namespaces [value=openfaas-fn]");
     browser.click("#deploy");
 
-    wait_for_text(browser, "#status", "Running");
-    wait_for_text(browser, "#services", "writer.diary");
-    wait_for_text(browser, "#allowed", "openfaas-fn");
+    browser.wait_for_visible_text("#status", "Running");
+    browser.wait_for_visible_text("#services", "writer.diary");
+    browser.wait_for_visible_text("#allowed", "openfaas-fn");
     assert_accessible(browser);
     browser.click("#check-updates");
-    wait_for_text(browser, "#update-state", "up to date");
+    browser.wait_for_visible_text("#update-state", "up to date");
     let admin = visit.demo.client();
     let host = || admin.get("/api/v1/apps/diary").json()["node"].clone();
     let first = host();
     browser.click("#tab-logs");
-    wait_for_text(browser, "#lines", "start 1 with blackberry and 32 characters");
+    browser.wait_for_visible_text("#lines", "start 1 with blackberry and 32 characters");
     // Images that use sudo need `NoNewPrivs` to be off, although the SD card's Docker configuration turns it on by
     // default.
-    wait_for_text(browser, "#lines", "NoNewPrivs: 0");
+    browser.wait_for_visible_text("#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
     browser.click("#move-start button");
@@ -135,16 +130,16 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
         .demo
         .wait("the move", || Some(host()).filter(|node| *node != first));
     let second = second.as_str().unwrap();
-    wait_for_text(browser, "#sentence", &format!("Running on {second}"));
+    browser.wait_for_visible_text("#sentence", &format!("Running on {second}"));
     browser.click("#tab-logs");
-    wait_for_text(browser, "#lines", "start 2 with blackberry");
+    browser.wait_for_visible_text("#lines", "start 2 with blackberry");
 
     a_command_runs_and_files_are_edited(&visit);
 
     browser.click("#tab-options");
-    wait_for_text(browser, "#standby-warning", "less available");
+    browser.wait_for_visible_text("#standby-warning", "less available");
     browser.click("#standby button");
-    wait_for_text(browser, "#standby-state", "was made");
+    browser.wait_for_visible_text("#standby-state", "was made");
     assert_eq!(
         browser.field_value("#standby [name=place]"),
         json!({"node": first}).to_string()
@@ -156,12 +151,12 @@ fn app_deployed_in_the_portal_cannot_use_the_session_cookie() {
 
     browser.click("#tab-options");
     browser.click("#power");
-    wait_for_text(browser, "#status", "Stopped");
+    browser.wait_for_visible_text("#status", "Stopped");
     assert_accessible(browser);
     browser.click("#remove");
     browser.click("dialog .bad");
-    wait_for_text(browser, "#kept", second);
-    wait_for_text(browser, "#kept", "writer: bramble/mosquitto");
+    browser.wait_for_visible_text("#kept", second);
+    browser.wait_for_visible_text("#kept", "writer: bramble/mosquitto");
     assert_accessible(browser);
     visit.assert_no_errors("managing an app", &UNAVAILABLE);
 
@@ -203,9 +198,9 @@ fn an_extra_name_ends_the_sessions_that_were_opened_there(visit: &Visit) {
     browser.choose("#names [name=port]", "writer:80 (bound to 127.0.0.1)");
     browser.fill("#names [name=extra]", "Diary.lan");
     browser.click("#names button");
-    wait_for_text(browser, "dialog.confirm", "Everyone on your network");
+    browser.wait_for_visible_text("dialog.confirm", "Everyone on your network");
     browser.click("dialog .bad");
-    wait_for_text(browser, "#web", "http://diary.lan");
+    browser.wait_for_visible_text("#web", "http://diary.lan");
     browser.wait("the dialog to close", "!document.querySelector('dialog.confirm')");
     visit.demo.wait("the session to end", || {
         left_behind.get("/api/v1/apps").status == 401
@@ -214,7 +209,7 @@ fn an_extra_name_ends_the_sessions_that_were_opened_there(visit: &Visit) {
 }
 
 fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
-    wait_for_text(browser, "#kept", "Use this copy");
+    browser.wait_for_visible_text("#kept", "Use this copy");
     // The page's layout can shift while the rest of it loads, so each event aims at the button again.
     let mouse = |kind: &str| {
         let corner = browser.position("#kept .use");
@@ -243,9 +238,9 @@ fn a_row_is_not_redrawn_during_a_click(browser: &Browser) {
     );
     browser.wait("a changed size to arrive", "window.polls > 1");
     mouse("mouseReleased");
-    wait_for_text(browser, "dialog", "created again from this copy");
+    browser.wait_for_visible_text("dialog", "created again from this copy");
     browser.click("dialog [autofocus]");
-    wait_for_text(browser, "#kept", "123 B");
+    browser.wait_for_visible_text("#kept", "123 B");
 }
 
 fn a_command_runs_and_files_are_edited(visit: &Visit) {
@@ -254,20 +249,20 @@ fn a_command_runs_and_files_are_edited(visit: &Visit) {
         browser.click("#tab-command");
         browser.fill("#command [name=line]", line);
         browser.click("#command .primary");
-        wait_for_text(browser, "#command-output", output);
+        browser.wait_for_visible_text("#command-output", output);
     };
     run("echo '<b>one</b>' | tee /data/note; exit 3", "<b>one</b>");
-    wait_for_text(browser, "#command-state", "exited with code 3");
+    browser.wait_for_visible_text("#command-state", "exited with code 3");
     assert_accessible(browser);
 
     browser.click("#browse");
     browser.click("[data-name=data] a");
     browser.click("[data-name=note] [aria-label^=Edit]");
-    wait_for_text(browser, "#edit-title", "note");
+    browser.wait_for_visible_text("#edit-title", "note");
     assert_eq!(browser.field_value("#file-text"), "<b>one</b>\n");
     browser.fill("#file-text", "two");
     browser.click("#edit-file .primary");
-    wait_for_text(browser, "[data-name=note]", "3 B");
+    browser.wait_for_visible_text("[data-name=note]", "3 B");
     browser.run(
         "const [input, chosen] = [document.querySelector('#upload-files'), new DataTransfer()];
         chosen.items.add(new File([' three'], 'a&b #1'));
@@ -275,7 +270,7 @@ fn a_command_runs_and_files_are_edited(visit: &Visit) {
         input.dispatchEvent(new Event('change'));",
         vec![],
     );
-    wait_for_text(browser, "#entries", "a&b #1");
+    browser.wait_for_visible_text("#entries", "a&b #1");
     assert_accessible(browser);
     let download = "return new Promise((resolve) => {
         HTMLAnchorElement.prototype.click = function () { resolve(fetch(this.href).then((file) => file.text())); };
@@ -300,10 +295,10 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
         &COMPOSE.replace("    pid: host\n", "").replace("data:", "fresh:"),
     );
     browser.click("#deploy");
-    wait_for_text(browser, "dialog", "would stop using these volumes: data.");
+    browser.wait_for_visible_text("dialog", "would stop using these volumes: data.");
     browser.click("dialog .bad");
-    wait_for_text(browser, "#status", "Running");
-    wait_for_text(browser, "#warnings", "no longer uses these volumes: data.");
+    browser.wait_for_visible_text("#status", "Running");
+    browser.wait_for_visible_text("#warnings", "no longer uses these volumes: data.");
     browser.click("#volumes button");
     browser.click("dialog .bad");
     browser.wait(
@@ -413,7 +408,7 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     assert_eq!(pupil.get("/api/v1/session").status, 401);
     assert_eq!(with_key(visit, pupil).get("/api/v1/session").status, 200);
     visit.open("/ui/apps");
-    wait_for_text(browser, "main", "Only admins");
+    browser.wait_for_visible_text("main", "Only admins");
 }
 
 mod long {
@@ -432,10 +427,10 @@ mod long {
         }
         browser.open("about:blank");
         visit.open("/ui/apps#store");
-        wait_for_text(browser, "#count", "6 apps");
+        browser.wait_for_visible_text("#count", "6 apps");
         browser.click("#cards [href$='store=mosquitto']");
-        wait_for_text(browser, "#namespaces", "Class 7b");
-        wait_for_text(browser, "h1", "Set up Mosquitto");
+        browser.wait_for_visible_text("#namespaces", "Class 7b");
+        browser.wait_for_visible_text("h1", "Set up Mosquitto");
         assert_accessible(browser);
         assert!(browser.is_in_view("#deploy"));
         let shown = browser.value("document.querySelector('main').innerText");
@@ -452,23 +447,23 @@ mod long {
                 .field_value("#compose")
                 .replace("\"1883:1883\"\n    configs", "1883\n    configs"),
         );
-        wait_for_text(browser, "#differences", "Differences from Docker Compose");
+        browser.wait_for_visible_text("#differences", "Differences from Docker Compose");
         browser.click("#deploy");
-        wait_for_text(browser, "#status", "Running");
+        browser.wait_for_visible_text("#status", "Running");
         assert_eq!(
             admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
             json!(["ada", "ben"])
         );
         visit.open("/ui/store?search=broker");
-        wait_for_text(browser, "[data-app=mosquitto]", "Running");
+        browser.wait_for_visible_text("[data-app=mosquitto]", "Running");
         assert_eq!(
             browser.text("[data-app=mosquitto] .button:not([hidden])"),
             "Manage"
         );
 
         visit.open("/ui/");
-        wait_for_text(browser, "#numbers", "1 app");
-        wait_for_text(browser, "#apps [href$=mosquitto]", "Running");
+        browser.wait_for_visible_text("#numbers", "1 app");
+        browser.wait_for_visible_text("#apps [href$=mosquitto]", "Running");
         assert_accessible(browser);
         assert!(
             admin
@@ -476,7 +471,7 @@ mod long {
                 .status
                 .is_success()
         );
-        wait_for_text(browser, "#apps [href$=mosquitto]", "Stopped");
+        browser.wait_for_visible_text("#apps [href$=mosquitto]", "Stopped");
         visit.assert_no_errors("setting up Mosquitto", &[]);
     }
 
@@ -485,7 +480,7 @@ mod long {
         let visit = start(1);
         let browser = &visit.browser;
         visit.open("/ui/new-app?store=grafana");
-        wait_for_text(browser, "#variables", "reads the metrics");
+        browser.wait_for_visible_text("#variables", "reads the metrics");
         browser.click("#variable-BRAMBLE_LOGIN + button");
         browser.wait(
             "the user",

@@ -11,12 +11,8 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
         browser.fill(&format!("{form} [name=again]"), passphrase);
         browser.click(&format!("{form} button"));
     };
-    let wait_for_text = |element: &str, text: &str| {
-        let expression = format!("document.querySelector('{element}').textContent.includes('{text}')");
-        browser.wait(text, &expression);
-    };
     submit_passphrase("#back-up", "hunter2");
-    wait_for_text("#back-up .problem", "needs at least 16");
+    browser.wait_for_text("#back-up .problem", "needs at least 16");
 
     let downloads = tempfile::tempdir().unwrap();
     browser.cdp(
@@ -36,14 +32,14 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
     browser.type_into("#restore [name=file]", file.to_str().unwrap());
     browser.fill("#restore [name=passphrase]", "green otter paper violet");
     browser.click("#restore button");
-    wait_for_text("#restored", "1 function");
+    browser.wait_for_text("#restored", "1 function");
     visit.demo.wait_for_ready("env", 1);
 
-    wait_for_text("#sticks", "Disabled");
+    browser.wait_for_text("#sticks", "Disabled");
     browser.click("#backup details > summary");
     submit_passphrase("#stick-backups", "green otter paper violet");
-    wait_for_text("#sticks", "Enabled");
+    browser.wait_for_text("#sticks", "Enabled");
     browser.click("#no-sticks");
-    wait_for_text("#sticks", "Disabled");
+    browser.wait_for_text("#sticks", "Disabled");
     visit.assert_no_errors("backups", &["400 (Bad Request)"]);
 }

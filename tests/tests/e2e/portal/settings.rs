@@ -16,13 +16,6 @@ pub(super) fn wait_until_loaded(browser: &Browser) {
     );
 }
 
-fn wait_for_text(browser: &Browser, selector: &str, text: &str) {
-    browser.wait(
-        text,
-        &format!("document.querySelector('{selector}')?.textContent.includes('{text}')"),
-    );
-}
-
 fn wait_until_shown(browser: &Browser, id: &str) {
     browser.wait(id, &format!("document.getElementById('{id}').checkVisibility()"));
 }
@@ -71,14 +64,14 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
         browser.screen(screen);
         browser.fill("#portal-name input", name);
         browser.click("#portal-name button");
-        wait_for_text(browser, ".brand", name);
+        browser.wait_for_text(".brand", name);
     }
     browser.fill("#local-name input", "Shed");
     browser.click("#local-name button");
-    wait_for_text(browser, "#local-address", "http://shed.local:");
+    browser.wait_for_text("#local-address", "http://shed.local:");
     browser.fill("#local-name input", "bramble");
     browser.click("#local-name button");
-    wait_for_text(browser, "#local-address", "http://bramble.local:");
+    browser.wait_for_text("#local-address", "http://bramble.local:");
     choose(browser, "sleep");
     browser.choose("#sleep-form select", "after 30 minutes");
     browser.click("#sleep-form button");
@@ -88,11 +81,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     browser.fill("#mqtt [name=user]", "ada");
     browser.fill("#mqtt [name=secret]", "hunter2");
     browser.click("#mqtt-form button");
-    wait_for_text(
-        browser,
-        "#mqtt-state",
-        "will connect to mqtt://127.0.0.1:1883 when",
-    );
+    browser.wait_for_text("#mqtt-state", "will connect to mqtt://127.0.0.1:1883 when");
 
     choose(browser, "general");
     browser.cdp(
@@ -101,7 +90,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     );
     browser.cdp("Network.setBlockedURLs", json!({"urls": ["*/api/v1/time-zone"]}));
     browser.reload();
-    wait_for_text(browser, "#time-zone .problem", "is not responding");
+    browser.wait_for_text("#time-zone .problem", "is not responding");
     assert_eq!(
         browser.value("document.querySelector('#time-zone select').matches(':disabled')"),
         true
@@ -112,7 +101,7 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     browser.click("#own-zone");
     wait_for_setting("/api/v1/time-zone", "zone", json!("Pacific/Auckland"));
     browser.click("#set-clocks");
-    wait_for_text(browser, "#clock-results", "is a virtual Pi");
+    browser.wait_for_text("#clock-results", "is a virtual Pi");
     visit.assert_no_errors("settings", &["ERR_BLOCKED"]);
 }
 
@@ -136,7 +125,7 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     for status in ["HTTPS only", "HTTP and HTTPS"] {
         browser.click("#https-only input");
         browser.click("#https-only button");
-        wait_for_text(browser, "#https-status", status);
+        browser.wait_for_text("#https-status", status);
     }
 
     // Delete the session cookie that was set over HTTPS, because the browser does not let an HTTP page replace it.

@@ -9,10 +9,6 @@ mod long {
     fn volume_excluded_from_a_backup_is_restored_empty() {
         let visit = super::super::start(1);
         let (browser, admin) = (&visit.browser, visit.demo.client());
-        let wait_for_text = |element: &str, text: &str| {
-            let expression = format!("document.querySelector('{element}')?.textContent.includes('{text}')");
-            browser.wait(text, &expression);
-        };
         let compose = "services: {keeper: {image: 'bramble/mosquitto:latest', command: [/bin/sleep, infinity], \
                        stop_signal: SIGKILL, volumes: ['data:/data']}}\nvolumes: {data: {}}";
         let deployed = admin.send(
@@ -25,7 +21,7 @@ mod long {
             admin.get("/api/v1/apps/wiki").json()["status"] == "running"
         });
         visit.open("/ui/settings#backup");
-        wait_for_text("#backup-volumes", "wiki/data");
+        browser.wait_for_text("#backup-volumes", "wiki/data");
         browser.wait("the form", "!document.querySelector('#backup fieldset:disabled')");
         browser.click("#backup-volumes [name=always]");
         browser.wait(
@@ -43,7 +39,7 @@ mod long {
             browser.fill(&format!("#back-up [name={field}]"), "green otter paper violet");
         }
         browser.click("#back-up button");
-        wait_for_text("#skipped", "excludes these volumes: wiki/data");
+        browser.wait_for_text("#skipped", "excludes these volumes: wiki/data");
         let file = visit.demo.wait("the download", || {
             let file = downloads.path().read_dir().ok()?.next()?.ok()?.path();
             (file.extension()? == "bramble").then_some(file)
@@ -61,14 +57,14 @@ mod long {
             browser.fill(&format!("#restore [name={field}]"), value);
         }
         browser.click("#restore button");
-        wait_for_text("#restored", "App copy is stopped");
+        browser.wait_for_text("#restored", "App copy is stopped");
         visit.open("/ui/apps/copy");
-        wait_for_text("#warnings", "restored empty: data");
-        wait_for_text("#status", "Stopped");
+        browser.wait_for_text("#warnings", "restored empty: data");
+        browser.wait_for_text("#status", "Stopped");
         browser.click("#power");
-        wait_for_text("dialog", "restored empty: data");
+        browser.wait_for_text("dialog", "restored empty: data");
         browser.click("dialog .bad");
-        wait_for_text("#status", "Running");
+        browser.wait_for_text("#status", "Running");
         visit.assert_no_errors("restoring one app", &["status of 428", "/logs?"]);
     }
 }

@@ -26,7 +26,9 @@ fn function_can_be_configured_with_the_forms_on_its_page() {
     simultaneous_patches_are_all_kept(&visit);
     events_are_chosen_from_a_list(&visit);
     patch(&visit, &json!({"annotations": {"bramble.healthcheck": "true"}}));
-    wait_for_text(&visit.browser, "#health-check-advice", "has no HEALTHCHECK");
+    visit
+        .browser
+        .wait_for_text("#health-check-advice", "has no HEALTHCHECK");
     the_page_is_translated_and_read_only_for_viewers(&visit);
     visit.assert_no_errors("configuring", &["400 (Bad Request)"]);
 }
@@ -34,11 +36,6 @@ fn function_can_be_configured_with_the_forms_on_its_page() {
 /// Returns the selector of the input for a label, an annotation or a variable.
 fn control(key: &str) -> String {
     format!("[data-setting='{key}']")
-}
-
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let text = format!("document.querySelector({})?.textContent", json!(selector));
-    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
 }
 
 fn press_save(browser: &Browser, form: &str) {
@@ -79,17 +76,17 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
     let response = visit.demo.client().send("PUT", "/api/v1/time-zone", zone);
     assert!(response.status.is_success(), "{}", response.text());
     visit.open(&format!("{PAGE}#triggers"));
-    wait_for_text(browser, "#schedule-words", "Runs Monday to Friday at 08:00.");
-    wait_for_text(browser, "#schedule-now", "Asia/Tokyo");
+    browser.wait_for_text("#schedule-words", "Runs Monday to Friday at 08:00.");
+    browser.wait_for_text("#schedule-now", "Asia/Tokyo");
     assert!(browser.text("#no-broker").contains("No MQTT broker"));
     assert_eq!(browser.field_value(&control("topic")), "door");
 
     browser.click(".weekdays [value='3']");
-    wait_for_text(browser, "#schedule-words", "every Monday, Tuesday, Thursday");
+    browser.wait_for_text("#schedule-words", "every Monday, Tuesday, Thursday");
     let runs = browser
         .value("[...document.querySelectorAll('#next-runs time')].map((run) => run.dateTime.slice(10))");
     assert_eq!(runs, json!(vec!["T08:00:00+09:00"; 3]));
-    wait_for_text(browser, "#next-runs", "at 08:00");
+    browser.wait_for_text("#next-runs", "at 08:00");
     assert_eq!(visit.function("bell")["annotations"]["schedule"], "0 8 * * 1-5");
     assert_eq!(browser.accessibility_violations(), [""; 0]);
     assert_eq!(
@@ -99,9 +96,9 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
 
     browser.choose(&control("schedule"), "Custom (cron)");
     browser.fill("[data-part=cron] input", "0 0 31 2 *");
-    wait_for_text(browser, "#schedule-words", "never runs");
+    browser.wait_for_text("#schedule-words", "never runs");
     press_save(browser, "schedule");
-    wait_for_text(browser, "#schedule-form .group > .problem", "never runs");
+    browser.wait_for_text("#schedule-form .group > .problem", "never runs");
 
     // Removing the schedule also removes the `cron-function` topic, which is invalid without a schedule.
     browser.choose(&control("schedule"), "Never");
@@ -111,7 +108,7 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
         save(visit, "topics")["annotations"]["topic"],
         "garden/+/moisture,garage/#"
     );
-    wait_for_text(browser, "#port-state", "closed");
+    browser.wait_for_text("#port-state", "closed");
     browser.click(&control("bramble.public"));
     assert_eq!(save(visit, "public")["labels"]["bramble.public"], "true");
 }
@@ -122,7 +119,7 @@ fn a_schedule_runs_without_a_topic(visit: &Visit) {
     browser.choose(&control("schedule"), "Every few minutes or hours");
     browser.fill("[data-part=every] input", "2");
     browser.choose("[data-part=every] select", "seconds");
-    wait_for_text(browser, "#schedule-words", "Runs every 2 seconds.");
+    browser.wait_for_text("#schedule-words", "Runs every 2 seconds.");
     assert_eq!(
         save(visit, "schedule")["annotations"],
         json!({"schedule": "@every 2s"})
@@ -130,9 +127,9 @@ fn a_schedule_runs_without_a_topic(visit: &Visit) {
     visit.demo.wait("a scheduled run", || {
         visit.function("bell")["invocations_by_code"]["200"].as_u64()
     });
-    wait_for_text(browser, "#trigger-status", "Last run");
+    browser.wait_for_text("#trigger-status", "Last run");
     patch(visit, &json!({"annotations": {"schedule": "30 7 * * *"}}));
-    wait_for_text(browser, "#schedule-words", "Runs every day at 07:30.");
+    browser.wait_for_text("#schedule-words", "Runs every day at 07:30.");
 }
 
 fn saving_one_control_keeps_everything_else(visit: &Visit) {
@@ -142,11 +139,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     browser.choose(&control("bramble.egress"), "The Internet");
     browser.fill("#network-form input", "printer");
     press_save(browser, "network");
-    wait_for_text(
-        browser,
-        "#network-form .group > .problem",
-        "Invalid destination printer",
-    );
+    browser.wait_for_text("#network-form .group > .problem", "Invalid destination printer");
     browser.fill("#network-form input", "192.168.1.20");
     let saved = save(visit, "network");
     assert_eq!(saved["annotations"]["bramble.egress"], "internet,192.168.1.20");
@@ -158,11 +151,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     let max = control("com.openfaas.scale.max");
     browser.fill(&max, "many");
     press_save(browser, "scaling");
-    wait_for_text(
-        browser,
-        &format!("{max} + .problem"),
-        "“Maximum replicas” is many",
-    );
+    browser.wait_for_text(&format!("{max} + .problem"), "“Maximum replicas” is many");
     assert_eq!(
         browser.value("document.activeElement.dataset.setting"),
         "com.openfaas.scale.max"
@@ -179,9 +168,9 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     browser.fill(&control("exec_timeout"), "90");
     browser.fill(&control("com.openfaas.retry.attempts"), "3");
     save(visit, "calls");
-    wait_for_text(browser, "#device-gpio", "Not found on any Pi");
+    browser.wait_for_text("#device-gpio", "Not found on any Pi");
     browser.click("#devices-form [value=gpio]");
-    wait_for_text(browser, "#devices-form .control-note", "will wait");
+    browser.wait_for_text("#devices-form .control-note", "will wait");
     let saved = save(visit, "devices");
     assert_eq!(
         saved["labels"],
@@ -232,8 +221,8 @@ fn the_page_is_translated_and_read_only_for_viewers(visit: &Visit) {
     browser.set_language("de");
     browser.screen(Screen::phone(true));
     visit.open(&format!("{PAGE}#triggers"));
-    wait_for_text(browser, "#schedule-words", "Läuft täglich um 07:30 Uhr.");
-    wait_for_text(browser, "#triggers > .control-note", "nicht ändern");
+    browser.wait_for_text("#schedule-words", "Läuft täglich um 07:30 Uhr.");
+    browser.wait_for_text("#triggers > .control-note", "nicht ändern");
     let editable = "document.querySelectorAll('[data-setting]:enabled, #spec input:enabled').length";
     assert_eq!(browser.value(editable), 0);
     assert_eq!(

@@ -15,14 +15,6 @@ fn signed_in() -> Visit {
     visit
 }
 
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let (selector, text) = (json!(selector), json!(expected));
-    browser.wait(
-        expected,
-        &format!("document.querySelector({selector})?.textContent.includes({text})"),
-    );
-}
-
 fn assert_no_overflow(browser: &Browser) {
     let overflow =
         browser.value("document.documentElement.scrollWidth - document.documentElement.clientWidth");
@@ -57,26 +49,25 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
     browser.screen(Screen::phone(false));
     visit.open("/ui/deploy");
     browser.fill("[name=service]", "Figlet!");
-    wait_for_text(browser, ".name-news", "lowercase");
+    browser.wait_for_text(".name-news", "lowercase");
     browser.fill("[name=service]", "figlet");
-    wait_for_text(browser, ".name-news", "A function named figlet already exists");
+    browser.wait_for_text(".name-news", "A function named figlet already exists");
     browser.click(".name-news button");
-    wait_for_text(browser, ".name-news", "figlet-2 is available");
+    browser.wait_for_text(".name-news", "figlet-2 is available");
     browser.fill("[name=image]", "bramble/env:latest");
-    wait_for_text(browser, ".verdict", "It fits on all 2 Pis.");
+    browser.wait_for_text(".verdict", "It fits on all 2 Pis.");
     browser.fill("[name='com.openfaas.scale.min']", "5000");
-    wait_for_text(browser, ".verdict", "5,000 replicas do not fit; ");
+    browser.wait_for_text(".verdict", "5,000 replicas do not fit; ");
     assert_fits_every_screen(browser);
     browser.fill("[name='com.openfaas.scale.min']", "1");
     browser.click("details.more > summary");
     browser.fill("[name='requests.memory']", "900Gi");
-    wait_for_text(browser, ".verdict", "No Pi has 900 GiB free");
+    browser.wait_for_text(".verdict", "No Pi has 900 GiB free");
     browser.fill("[name='requests.memory']", "32Mi");
     browser.click("[data-field=constraints] > button");
     browser.press(&format!("node={}", names[0]));
-    wait_for_text(browser, ".verdict", "It fits on 1 of 2 Pis.");
-    wait_for_text(
-        browser,
+    browser.wait_for_text(".verdict", "It fits on 1 of 2 Pis.");
+    browser.wait_for_text(
         ".pis .no",
         &format!("{} it does not match the constraint", names[1]),
     );
@@ -92,17 +83,17 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
         Vec::new(),
     );
     browser.click("#spec .primary");
-    wait_for_text(browser, "#spec .summary", "session has ended");
+    browser.wait_for_text("#spec .summary", "session has ended");
     let sign_in = "const body = new URLSearchParams({ user: 'admin', password: arguments[0] });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";
     browser.run(sign_in, vec![json!(visit.demo.password)]);
 
     browser.click("[data-field=secrets] > button");
     browser.press("key");
-    wait_for_text(browser, ".verdict", "the secret key is missing");
+    browser.wait_for_text(".verdict", "the secret key is missing");
     browser.click("[data-field=secrets] .offer button");
     save_secret(browser, "s3cret");
-    wait_for_text(browser, ".verdict", "It fits on 1 of 2 Pis.");
+    browser.wait_for_text(".verdict", "It fits on 1 of 2 Pis.");
     browser.click("#spec .primary");
     browser.wait("the function's page", "location.pathname.endsWith('/figlet-2')");
     let deployed = visit.demo.wait_for_ready("figlet-2", 1);
@@ -111,7 +102,7 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
 
     browser.set_language("de");
     visit.open("/ui/deploy?store=figlet");
-    wait_for_text(browser, ".name-news", "Der Name figlet-3 ist frei.");
+    browser.wait_for_text(".name-news", "Der Name figlet-3 ist frei.");
 
     // The settings form stays disabled until the function has loaded.
     browser.watch_network();
@@ -124,7 +115,7 @@ fn deploy_form_updates_its_preview_as_the_user_types() {
     browser.wait("settings that cannot be changed", is_disabled);
     browser.cdp("Network.setBlockedURLs", json!({"urls": []}));
     browser.reload();
-    wait_for_text(browser, "#spec .verdict", "Sie passt auf alle 2 Pis.");
+    browser.wait_for_text("#spec .verdict", "Sie passt auf alle 2 Pis.");
     assert_eq!(browser.value(is_disabled), false);
     visit.assert_no_errors("the deployment preview", &["401 (Unauthorized)", "ERR_BLOCKED"]);
 }
@@ -151,7 +142,7 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     visit.open("/ui/deploy");
     browser.wait("the page", "!!document.querySelector('#spec .primary')");
     browser.run(drop, vec![json!(notepad)]);
-    wait_for_text(browser, "[name=deploy]", "Deploy 2 functions");
+    browser.wait_for_text("[name=deploy]", "Deploy 2 functions");
     assert_fits_every_screen(browser);
     for (name, text) in [
         ("big", "No Pi has 900 GiB free"),
@@ -160,12 +151,12 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
         ("filed", "The variables in more.yml will be missing"),
         ("locked", "The secret key does not exist yet"),
     ] {
-        wait_for_text(browser, &format!("[data-name={name}]"), text);
+        browser.wait_for_text(&format!("[data-name={name}]"), text);
     }
-    wait_for_text(browser, ".notes", "The variable PATH is not set");
+    browser.wait_for_text(".notes", "The variable PATH is not set");
     browser.click("[name=deploy]");
-    wait_for_text(browser, ".outcome", "1 of 2");
-    wait_for_text(browser, "[data-name=locked]", "unable to find secret: key");
+    browser.wait_for_text(".outcome", "1 of 2");
+    browser.wait_for_text("[data-name=locked]", "unable to find secret: key");
     assert_eq!(
         visit.function("env")["envVars"],
         json!({"GREETING": "Grüße", "WHERE": "x"})
@@ -174,7 +165,7 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     save_secret(browser, "first");
     browser.wait("the secret", "!document.querySelector('#stack .offer')");
     browser.click("[name=deploy]");
-    wait_for_text(browser, ".outcome", "Deployed 1 function.");
+    browser.wait_for_text(".outcome", "Deployed 1 function.");
     assert_eq!(
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
@@ -183,17 +174,13 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     let stack_with_skips = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
         b: {image: bramble/env}, c: {image: bramble/figlte}}";
     browser.fill("#stack-text", stack_with_skips);
-    wait_for_text(
-        browser,
-        "#stack [data-name=c]",
-        "bramble/figlte is not a built-in image",
-    );
+    browser.wait_for_text("#stack [data-name=c]", "bramble/figlte is not a built-in image");
     let ticks =
         browser.value("[...document.querySelectorAll('#stack [type=checkbox]')].map((it) => it.checked)");
     assert_eq!(ticks, json!([false, true, false]));
 
     browser.fill("#stack-text", "functions: [");
-    wait_for_text(browser, "#stack .problem", "line 1: ");
+    browser.wait_for_text("#stack .problem", "line 1: ");
 
     let wait_for_secret = |value: &str| {
         let has_value = || (client.post("/function/locked", "").text() == value).then_some(());
@@ -201,7 +188,7 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     };
     wait_for_secret("first");
     visit.open("/ui/secrets");
-    wait_for_text(browser, "[data-name=key]", "Used by locked");
+    browser.wait_for_text("[data-name=key]", "Used by locked");
     browser.click("[data-name=key] button");
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File(['zwei\\nZeilen ä'], 'key.txt'));
@@ -212,18 +199,18 @@ fn stack_file_with_a_secret_can_be_deployed_by_drag_and_drop(visit: &Visit) {
     for (index, screen) in Screen::SIZES.into_iter().enumerate() {
         browser.screen(screen);
         browser.reload();
-        wait_for_text(browser, "[data-name=key]", "Used by locked");
+        browser.wait_for_text("[data-name=key]", "Used by locked");
         browser.click("#new");
         browser.fill("dialog [name=secret]", &format!("spare-{index}"));
         assert!(browser.is_in_view("dialog .primary"));
         save_secret(browser, "s3cret");
-        wait_for_text(browser, &format!("[data-name=spare-{index}]"), "Unused");
+        browser.wait_for_text(&format!("[data-name=spare-{index}]"), "Unused");
         assert_no_overflow(browser);
     }
     browser.click("[data-name=key] button:last-child");
-    wait_for_text(browser, "[data-name=key]", "A function uses this secret");
+    browser.wait_for_text("[data-name=key]", "A function uses this secret");
     browser.click("[data-name=key] button:last-child");
-    wait_for_text(browser, "[data-name=key] .status", "missing");
+    browser.wait_for_text("[data-name=key] .status", "missing");
     let listed: Value = client.get("/api/v1/secrets").json();
     let key = json!({"name": "key", "namespace": "openfaas-fn", "missing": true, "used_by": ["locked.openfaas-fn"], "may_change": true});
     assert_eq!(listed[0], key);

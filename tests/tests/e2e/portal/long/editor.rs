@@ -37,11 +37,6 @@ fn assert_suggestions(browser: &Browser, code: &str, names: &str) {
     browser.wait(code, &format!("{SUGGESTED} === {}", json!(names)));
 }
 
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let text = format!("document.querySelector({})?.innerText", json!(selector));
-    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
-}
-
 /// A handler that lists the public names of the object named in the request. It adds `map` and `Executor`, which
 /// `__all__` deliberately omits.
 const PYTHON_NAMES: &str = r#"import bramble
@@ -146,7 +141,7 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
     visit.open("/ui/functions/openfaas-fn/names-python/code");
     wait_for_code(browser, "import bramble");
     assert_suggestions(browser, "x = k", "kv");
-    wait_for_text(browser, "[role=option]", "Speichert Werte");
+    browser.wait_for_visible_text("[role=option]", "Speichert Werte");
     assert_eq!(browser.accessibility_violations(), [""; 0]);
     browser.press("\n");
     assert_eq!(code(browser), "x = k\n");
@@ -231,17 +226,17 @@ fn errors_on_the_function_page_link_to_their_line(visit: &Visit) {
     wait_for_printed(browser, "so far\n");
 
     visit.open("/ui/functions/openfaas-fn/python");
-    wait_for_text(browser, "#earlier-calls .status", "Error");
+    browser.wait_for_visible_text("#earlier-calls .status", "Error");
     browser.click("#earlier-calls button");
-    wait_for_text(browser, "#answer .failure", "NameError");
+    browser.wait_for_visible_text("#answer .failure", "NameError");
     wait_for_printed(browser, "so far\n");
-    wait_for_text(browser, "#error-place", "line 2");
+    browser.wait_for_visible_text("#error-place", "line 2");
     visit.invoke();
     wait_for_printed(browser, "so far\n");
     assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#error-place");
-    wait_for_text(browser, ".cm-line.wrong", "print(nmae)");
+    browser.wait_for_visible_text(".cm-line.wrong", "print(nmae)");
     visit.invoke();
     browser.click("#error-place");
     browser.press("#");
@@ -262,7 +257,7 @@ fn editor_shows_output_and_errors_without_http_details(visit: &Visit) {
     browser.click("#over-http");
     code_and_output_are_visible_together(visit, "#body");
     browser.click("#answer .http summary");
-    wait_for_text(browser, "#answer .http", "200 OK");
+    browser.wait_for_visible_text("#answer .http", "200 OK");
     errors_on_the_function_page_link_to_their_line(visit);
     assert_fails(
         visit,

@@ -8,11 +8,6 @@ use tests::{
     table::{PASSWORD, Pi, Table},
 };
 
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let script = format!("document.querySelector({selector:?})?.textContent.includes({expected:?})");
-    browser.wait(expected, &script);
-}
-
 fn power_on_and_open(browser: &Browser, pi: &mut Pi) {
     pi.power_on();
     wait_for("the Pi to respond", || {
@@ -43,7 +38,7 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
     );
     let submit = |problem: &str, field: &str| {
         browser.click("#welcome button");
-        wait_for_text(browser, "#problem", problem);
+        browser.wait_for_text("#problem", problem);
         assert_eq!(browser.value("document.activeElement.name"), field);
         assert_eq!(browser.field_value("[name=password]"), PASSWORD);
     };
@@ -74,8 +69,8 @@ fn pi_shows_a_status_page_until_it_can_reach_a_controller() {
 
     power_on_and_open(&browser, second);
     let waiting = wait_for("the second Pi to wait", || first.waiting().pop());
-    wait_for_text(&browser, "#fingerprint", waiting["fingerprint"].as_str().unwrap());
-    wait_for_text(&browser, "#found h3", "Pis found: 2");
+    browser.wait_for_text("#fingerprint", waiting["fingerprint"].as_str().unwrap());
+    browser.wait_for_text("#found h3", "Pis found: 2");
     assert_layout(&browser, "#fingerprint");
     let api_response = second.client().get("/system/info");
     assert_eq!(api_response.status, 503);
@@ -111,10 +106,10 @@ fn pi_shows_a_status_page_until_it_can_reach_a_controller() {
         (second.admin().get("/api/v1/nodes").status == 503).then_some(())
     });
     browser.open(&format!("{}/ui/functions", second.portal()));
-    wait_for_text(&browser, "#step", "Steck einen wieder ein");
-    wait_for_text(&browser, ".pis .silent", &leader);
-    wait_for_text(&browser, ".pis .answers", name);
-    wait_for_text(&browser, "#functions", "env");
+    browser.wait_for_text("#step", "Steck einen wieder ein");
+    browser.wait_for_text(".pis .silent", &leader);
+    browser.wait_for_text(".pis .answers", name);
+    browser.wait_for_text("#functions", "env");
     assert_layout(&browser, "#step");
 
     first.power_on();

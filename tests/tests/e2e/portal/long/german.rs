@@ -51,28 +51,22 @@ fn portal_shows_events_and_errors_in_german() {
     visit.deploy("env", "env");
     visit.open("/ui/images");
     visit.sign_in();
-    let wait_for_text = |selector: &str, text: &str| {
-        browser.wait(
-            text,
-            &format!("document.querySelector('{selector}').textContent.includes('{text}')"),
-        );
-    };
-    wait_for_text("#list", "Verwendet von env");
+    browser.wait_for_text("#list", "Verwendet von env");
 
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File(['no image'], 'wrong.tar'));
         document.querySelector('#push input').files = chosen.files;";
     browser.run(choose, Vec::new());
     browser.click("#push button");
-    wait_for_text("#push ~ .problem", "keinem Pi läuft Docker");
+    browser.wait_for_text("#push ~ .problem", "keinem Pi läuft Docker");
     assert!(browser.field_value("#push input").ends_with("wrong.tar"));
 
     // On the function's page, the status sentence, details, events and store description must all be in German.
     visit.open("/ui/functions/openfaas-fn/env");
-    wait_for_text("#sentence", "bereit");
-    wait_for_text("#why", "bereit");
-    wait_for_text("#events", "bereitgestellt");
-    wait_for_text("#described", "Umgebungsvariablen");
+    browser.wait_for_text("#sentence", "bereit");
+    browser.wait_for_text("#why", "bereit");
+    browser.wait_for_text("#events", "bereitgestellt");
+    browser.wait_for_text("#described", "Umgebungsvariablen");
     let function = visit
         .demo
         .client()
@@ -88,7 +82,7 @@ fn portal_shows_events_and_errors_in_german() {
     }
 
     visit.open("/ui/activity");
-    wait_for_text("#events", "bereitgestellt");
+    browser.wait_for_text("#events", "bereitgestellt");
     let list = |text: &str, last: Value| {
         let sentence = json!({"id": "sentence", "args": {"clause": {"id": "examples.hello"}}});
         json!({"text": text, "text_i18n": {"id": "list", "args": {"separator": " ", "items": [sentence, last]}}})
@@ -116,7 +110,7 @@ fn portal_shows_events_and_errors_in_german() {
             "document.activeElement.name === 'code'",
         );
         browser.press("wrong words\n");
-        wait_for_text("#problem", "zwei Wörter");
+        browser.wait_for_text("#problem", "zwei Wörter");
         assert!(browser.is_in_view("#problem"), "{}", screen.name);
         assert_eq!(browser.value("document.activeElement.value"), "wrong words");
     }

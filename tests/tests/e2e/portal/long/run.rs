@@ -38,11 +38,6 @@ fn wait_for_visible(browser: &Browser, selector: &str, count: usize) {
     );
 }
 
-fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
-    let text = format!("document.querySelector({})?.textContent", json!(selector));
-    browser.wait(expected, &format!("{text}.includes({})", json!(expected)));
-}
-
 /// Returns how many function calls the browser has made since its request log was last read.
 fn calls(visit: &Visit) -> usize {
     let functions = format!("{}/function/", visit.origin);
@@ -58,7 +53,7 @@ fn the_example_runs_once_after_deploy(visit: &Visit) {
     browser.screen(Screen::phone(false));
     visit.open("/ui/store");
     browser.click("[data-name=figlet] button.primary");
-    wait_for_text(browser, "#answer pre", "|____/");
+    browser.wait_for_text("#answer pre", "|____/");
     assert!(browser.is_in_view("#answer pre"));
     assert_eq!(calls(visit), 1);
 
@@ -97,7 +92,7 @@ fn run_button_is_visible_and_does_not_move(visit: &Visit) {
         visit.invoke();
         assert!(browser.is_in_view("#answer pre"), "{}", screen.name);
     }
-    wait_for_text(browser, "#invoke .keys", "Ctrl + Enter");
+    browser.wait_for_text("#invoke .keys", "Ctrl + Enter");
     visit.demo.scale("figlet", 2);
     wait_for_visible(browser, "#where .dot", 2);
 }
@@ -105,7 +100,7 @@ fn run_button_is_visible_and_does_not_move(visit: &Visit) {
 fn scaling_beyond_capacity_needs_confirmation(visit: &Visit) {
     let browser = &visit.browser;
     browser.type_into("#wanted", &format!("{CONTROL}a{RELEASE}5000"));
-    wait_for_text(browser, "#fit-words", "do not fit");
+    browser.wait_for_text("#fit-words", "do not fit");
     browser.type_into("#wanted", "\n");
     browser.click("#fit-cancel");
     assert_eq!(browser.field_value("#wanted"), "2");
@@ -119,9 +114,9 @@ fn an_unschedulable_function_shows_the_reason(visit: &Visit) {
         202
     );
     visit.open("/ui/functions/openfaas-fn/big");
-    wait_for_text(&visit.browser, "#hindrance", "memory");
+    visit.browser.wait_for_text("#hindrance", "memory");
     visit.invoke();
-    wait_for_text(&visit.browser, "#answer pre", "memory");
+    visit.browser.wait_for_text("#answer pre", "memory");
     wait_for_visible(&visit.browser, ".result .status.bad, #earlier .status.bad", 2);
 }
 
@@ -184,8 +179,8 @@ fn call_history_is_limited_in_count_and_size(visit: &Visit) {
     );
     send(1, 140_000);
     browser.click("#earlier-calls button");
-    wait_for_text(browser, "#answer", "too large to store");
-    wait_for_text(browser, "#request-problem", "larger than 128 KiB");
+    browser.wait_for_text("#answer", "too large to store");
+    browser.wait_for_text("#request-problem", "larger than 128 KiB");
 }
 
 fn the_log_is_sorted_and_can_be_filtered(visit: &Visit) {
@@ -212,15 +207,15 @@ fn the_log_is_sorted_and_can_be_filtered(visit: &Visit) {
 
     let replica = browser.text(".logline .instance");
     let option = format!("#log-replica [value={replica}]");
-    wait_for_text(browser, &option, " on pi-");
+    browser.wait_for_text(&option, " on pi-");
     browser.choose("#log-replica", &browser.text(&option));
     let shown = "[...new Set([...document.querySelectorAll('.logline:not([hidden]) .instance')].map((one) => one.textContent))]";
     browser.type_into("#search", &"\u{e003}".repeat(5));
     assert_eq!(browser.value(shown), json!([replica]));
     browser.fill("#search", "nothing of the kind");
-    wait_for_text(browser, "#log-empty", "No matching lines");
+    browser.wait_for_text("#log-empty", "No matching lines");
     browser.click("#clear");
-    wait_for_text(browser, "#log-empty", "No logs yet");
+    browser.wait_for_text("#log-empty", "No logs yet");
 }
 
 fn the_activity_page_links_to_functions_and_pis(visit: &Visit) {
@@ -235,7 +230,7 @@ fn the_activity_page_links_to_functions_and_pis(visit: &Visit) {
     visit.open("/ui/activity?search=qrcode");
     wait_for_visible(browser, "#events a.function[href$='/openfaas-fn/qrcode']", events);
     wait_for_visible(browser, "#events li", events);
-    wait_for_text(browser, "#events li", "is ready on");
+    browser.wait_for_text("#events li", "is ready on");
     browser.click("#events a.node");
     assert!(browser.address().ends_with(&format!("/ui/#pi-{node}")));
     wait_for_visible(browser, &format!("#pi-{node}"), 1);
@@ -253,11 +248,11 @@ fn a_draft_request_survives_session_expiry_but_not_sign_out(visit: &Visit) {
         .with("cookie", &format!("bramble_session={value}"))
         .with("sec-fetch-site", "same-origin");
     assert_eq!(other_client.post("/ui/sign-out", "").status, 303);
-    wait_for_text(browser, "#banner", "session has ended");
+    browser.wait_for_text("#banner", "session has ended");
     browser.reload();
     visit.sign_in();
     visit.invoke();
-    wait_for_text(browser, "#answer pre", "Http_Query=mine=1");
+    browser.wait_for_text("#answer pre", "Http_Query=mine=1");
     assert_eq!(browser.field_value("#body"), "my own words");
 
     let has_stored_data = "Object.keys(localStorage).some((key) => key.includes('openfaas-fn'))";

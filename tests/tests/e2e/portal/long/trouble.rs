@@ -27,27 +27,23 @@ fn queued_calls_that_fail_can_be_retried_and_deleted_in_bulk() {
     visit.assert_no_errors("managing the queue", &[]);
 }
 
-fn wait_for_text(visit: &Visit, selector: &str, text: &str) {
-    let found = format!("document.querySelector({selector:?})?.textContent.includes({text:?})");
-    visit.browser.wait(text, &found);
-}
-
 fn failure_and_recovery_are_shown(visit: &Visit) {
     let client = visit.demo.client();
     assert_eq!(client.post("/function/flaky", "crash").status, 500);
     for page in ["/ui/", "/ui/functions", "/ui/functions/openfaas-fn/flaky"] {
         visit.open(page);
-        wait_for_text(visit, "main .status.bad", "error");
-        wait_for_text(visit, "main", "nmae");
+        visit.browser.wait_for_text("main .status.bad", "error");
+        visit.browser.wait_for_text("main", "nmae");
     }
     visit.open("/ui/activity");
-    wait_for_text(
-        visit,
+    visit.browser.wait_for_text(
         "#events",
         "The function flaky reported an error: handler.py, line 3",
     );
     assert_eq!(client.post("/function/flaky", "").status, 200);
-    wait_for_text(visit, "#events", "Calls to flaky are succeeding again.");
+    visit
+        .browser
+        .wait_for_text("#events", "Calls to flaky are succeeding again.");
     assert_eq!(client.get("/api/v1/functions").json()[0]["status"], "ready");
 }
 
@@ -65,18 +61,16 @@ fn queued_calls_show_their_errors(visit: &Visit) {
         let is_delayed = |call: &Value| call["next_attempt_seconds"].is_u64();
         calls.as_array()?.iter().all(is_delayed).then_some(())
     });
-    wait_for_text(visit, "#queue-range", "1–25 of 30");
-    wait_for_text(
-        visit,
-        "#queue-rows tr:first-child .queue-error",
-        "handler.py, line 3",
-    );
-    wait_for_text(
-        visit,
-        "#queue-rows tr:last-child .queue-error",
-        "no <b>database</b>",
-    );
-    wait_for_text(visit, "#queue-rows tr:last-child .queue-next", "min");
+    visit.browser.wait_for_text("#queue-range", "1–25 of 30");
+    visit
+        .browser
+        .wait_for_text("#queue-rows tr:first-child .queue-error", "handler.py, line 3");
+    visit
+        .browser
+        .wait_for_text("#queue-rows tr:last-child .queue-error", "no <b>database</b>");
+    visit
+        .browser
+        .wait_for_text("#queue-rows tr:last-child .queue-next", "min");
     assert_eq!(visit.browser.text("#queue-rows .queue-attempts"), "1");
     assert_eq!(visit.browser.accessibility_violations(), [""; 0]);
 }
@@ -128,19 +122,21 @@ fn queued_calls_are_retried_and_deleted(visit: &Visit) {
     // Only two attempts are allowed, so the calls fail permanently after this retry.
     browser.click("#queue-page");
     browser.click("#queue-retry");
-    wait_for_text(visit, "#queue-state", "Failed (25)");
-    wait_for_text(visit, "#queue-rows .queue-attempts", "2");
-    wait_for_text(visit, "#queue-rows .queue-error", "handler.py, line 3");
+    visit.browser.wait_for_text("#queue-state", "Failed (25)");
+    visit.browser.wait_for_text("#queue-rows .queue-attempts", "2");
+    visit
+        .browser
+        .wait_for_text("#queue-rows .queue-error", "handler.py, line 3");
 
     browser.click("#queue-rows input");
     browser.click("#queue-retry");
-    wait_for_text(visit, "#queue-state", "Waiting (6)");
+    visit.browser.wait_for_text("#queue-state", "Waiting (6)");
 
     browser.click("#queue-next");
-    wait_for_text(visit, "#queue-range", "26–30 of 30");
+    visit.browser.wait_for_text("#queue-range", "26–30 of 30");
     browser.click("#queue-rows input");
     (0..2).for_each(|_| browser.click("#queue-delete"));
-    wait_for_text(visit, "#queue-range", "26–29 of 29");
+    visit.browser.wait_for_text("#queue-range", "26–29 of 29");
 
     browser.click("#queue-page");
     browser.click("#queue-everything");
