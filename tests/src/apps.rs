@@ -1,11 +1,6 @@
 //! A bramble for apps. Each host has its own network namespace and Docker Engine.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, path::PathBuf, time::Duration};
 
 use serde_json::{Value, json};
 use wait::{Check, Wait};
@@ -14,6 +9,7 @@ use crate::{
     demo::TestResponse,
     docker::DockerEngine,
     hosts::{Host, Lan},
+    process::folder_from_script,
 };
 
 /// The time limit for any wait. It is long because several Docker Engines share one busy disk.
@@ -21,16 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Returns the folder with the container images and the Python wheel from `scripts/test-images`.
 pub fn test_images() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test-images");
-    let output = Command::new(script)
-        .output()
-        .expect("the script is in the repository");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8_lossy(&output.stdout).trim().into()
+    folder_from_script("test-images")
 }
 
 /// Waits for a host's Docker Engine, and writes the settings that use it.

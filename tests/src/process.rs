@@ -1,6 +1,25 @@
 //! Runs the other programs that tests and benchmarks need.
 
-use std::process::{Child, Command};
+use std::{
+    path::{Path, PathBuf},
+    process::{Child, Command},
+};
+
+/// Runs `scripts/NAME`, and returns the folder that it prints.
+pub(crate) fn folder_from_script(name: &str) -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../scripts")
+        .join(name);
+    let output = Command::new(script)
+        .output()
+        .expect("the script is in the repository");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8_lossy(&output.stdout).trim().into()
+}
 
 /// A process that is killed on drop.
 #[derive(Debug)]

@@ -4,11 +4,11 @@
 use std::{
     fs,
     net::IpAddr,
-    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
 
 use super::machine::Machine;
+use crate::process::folder_from_script;
 
 /// A resolver, and the IP versions that it uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,23 +60,10 @@ pub struct Resolver {
     log: tempfile::NamedTempFile,
 }
 
-fn unpack_resolvers() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test-resolvers");
-    let output = Command::new(script)
-        .output()
-        .expect("the script is in the repository");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8_lossy(&output.stdout).trim().into()
-}
-
 impl Resolver {
     /// Starts a resolver and waits until it is ready. avahi publishes `name.local` for its machine.
     pub(super) fn start(machine: &Machine, software: Software, name: &str) -> Self {
-        let root = unpack_resolvers();
+        let root = folder_from_script("test-resolvers");
         let libraries = format!("{0}/usr/lib/native:{0}/usr/lib/native/systemd", root.display());
         let edit = match software {
             Software::Avahi | Software::Resolved => "",
