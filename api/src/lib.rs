@@ -31,6 +31,7 @@ pub mod message;
 pub mod names;
 pub mod nodes;
 pub mod packages;
+mod problem_kind;
 pub mod problems;
 pub mod protection;
 pub mod queue;

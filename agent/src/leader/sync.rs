@@ -15,6 +15,7 @@ use api::{
         totals::Totals,
     },
     nodes::sensors::{Severity, Warning},
+    problems::ProblemKind,
     updates::UpdateOrder,
 };
 use bytes::Bytes;
@@ -459,7 +460,7 @@ impl SyncLoop {
         vitals.name = report;
         let settings_warnings = self.inputs.settings_problems.iter().map(|problem| {
             let (sentence, fix) = api::settings::file::explain(problem.clone());
-            Warning::new("settings-mistake", Severity::Warning, sentence, fix)
+            Warning::new(ProblemKind::SettingsMistake, Severity::Warning, sentence, fix)
         });
         vitals
             .problems

@@ -12,8 +12,9 @@ use api::{
     message,
     nodes::{
         facts::Shortage,
-        sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
+        sensors::{Card, CardKind, Link, Sensors, Severity, Warning},
     },
+    problems::ProblemKind,
 };
 use durable::replace;
 use hardware::{
@@ -308,7 +309,7 @@ fn to_api_warning(warning: hardware::Warning) -> Warning {
     Warning {
         light: warning.code.light(),
         ..Warning::new(
-            warning.code.as_str(),
+            warning.code.kind(),
             warning.code.severity(),
             warning.sentence,
             warning.fix,
@@ -318,7 +319,11 @@ fn to_api_warning(warning: hardware::Warning) -> Warning {
 
 /// Returns a warning if the node is not accepting new replicas.
 fn shortage_warning(shortage: Shortage) -> Option<Warning> {
-    (shortage == Shortage::Lasting).then(|| Warning::new(MEMORY_SHORT, Severity::Warning, message!("nodes.memory-short", "This Pi is short of memory. It accepts no new replicas until memory has been available for a minute."), message!("nodes.memory-short-fix", "Remove functions, set their `limits.memory`, or add another Pi to the bramble.")))
+    (shortage == Shortage::Lasting).then(|| {
+        let sentence = message!("nodes.memory-short", "This Pi is short of memory. It accepts no new replicas until memory has been available for a minute.");
+        let fix = message!("nodes.memory-short-fix", "Remove functions, set their `limits.memory`, or add another Pi to the bramble.");
+        Warning::new(ProblemKind::MemoryShort, Severity::Warning, sentence, fix)
+    })
 }
 
 #[cfg(test)]

@@ -30,7 +30,8 @@ use std::{
 
 use api::{
     message,
-    nodes::sensors::{CONTROLLER_STOPPED, Warning},
+    nodes::sensors::Warning,
+    problems::ProblemKind,
     updates::{SystemFacts, UpdateOrder, Version},
 };
 use gateway::Gateway;
@@ -252,7 +253,7 @@ impl Updates {
         tokio::select! {
             // The trial fails if the controller stops even once. Waiting for the warning to clear would hide the fault,
             // because the bramble removes a stopped controller and the node then appears healthy.
-            Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
+            Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.is(ProblemKind::ControllerStopped))) => {}
             () = self.pass_trial_when_healthy(channels) => {}
         }
         pending().await

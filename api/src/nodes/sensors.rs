@@ -7,7 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, ToMessage, i18n, nodes::light::LightSignal};
+use crate::{Message, ToMessage, i18n, nodes::light::LightSignal, problem_kind::ProblemKind};
 
 /// The approximate number of devices that a Pi's Wi-Fi chip supports as an access point.
 pub const ACCESS_POINT_LIMIT: usize = 8;
@@ -147,15 +147,6 @@ pub struct Link {
     pub signal_dbm: Option<i32>,
 }
 
-/// The [`Warning::code`] of a node whose controller has stopped unexpectedly.
-pub const CONTROLLER_STOPPED: &str = "controller-stopped";
-
-/// The [`Warning::code`] of a node that has too little memory to accept new replicas.
-pub const MEMORY_SHORT: &str = "memory-short";
-
-/// The [`Warning::code`] of a node whose card has become read-only.
-pub const CARD_READ_ONLY: &str = "card-read-only";
-
 /// A problem with a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
@@ -179,14 +170,23 @@ pub struct Warning {
 
 impl Warning {
     /// Creates a warning without a light signal.
-    pub fn new(code: &str, severity: Severity, sentence: Message, cure: Message) -> Self {
+    pub fn new(kind: ProblemKind, severity: Severity, sentence: Message, cure: Message) -> Self {
+        debug_assert!(
+            severity == Severity::Notice || ProblemKind::of_warning(kind.as_str()).is_some(),
+            "{kind:?} is declared as a notice"
+        );
         Self {
-            code: code.to_owned(),
+            code: kind.as_str().to_owned(),
             severity,
             sentence,
             cure,
             light: None,
         }
+    }
+
+    /// Whether this warning is of exactly this kind.
+    pub fn is(&self, kind: ProblemKind) -> bool {
+        self.code == kind.as_str()
     }
 }
 

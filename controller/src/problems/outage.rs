@@ -8,7 +8,7 @@ use std::{io::Write as _, time::Duration};
 use api::{
     NodeId,
     encoding::versioned::{decode, encode, encode_checked},
-    nodes::sensors::CARD_READ_ONLY,
+    problems::ProblemKind,
 };
 use cluster::{
     Moment, ProblemAction,
@@ -160,7 +160,7 @@ impl Witness<'_> {
             );
             if bramble.is_read_only() {
                 let mut listed = self.problems.current().into_iter();
-                let cause = listed.find(|problem| problem.details.kind == CARD_READ_ONLY);
+                let cause = listed.find(|problem| problem.details.kind == ProblemKind::CardReadOnly.as_str());
                 outage.problem = cause.unwrap_or(outage.problem);
             }
             self.outage = Some(outage.with_apps(&no_leader.stopped_apps(&bramble.displayed_state())));

@@ -7,10 +7,8 @@ use std::{fmt, time::Duration};
 
 use api::{
     Message,
-    nodes::{
-        light::LightSignal,
-        sensors::{CARD_READ_ONLY, Severity},
-    },
+    nodes::{light::LightSignal, sensors::Severity},
+    problems::ProblemKind,
 };
 
 use crate::{Board, CardSpeed, History, Readings, System};
@@ -32,8 +30,8 @@ pub struct Warning {
 }
 
 macro_rules! codes {
-    ($($(#[$doc:meta])* $name:ident $code:tt $severity:ident $light:expr;)*) => {
-        /// Identifies the kind of a warning.
+    ($($(#[$doc:meta])* $name:ident $severity:ident $light:expr;)*) => {
+        /// The kinds of warning that the hardware can cause. Each has the name of its [`ProblemKind`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Code { $($(#[$doc])* $name),* }
 
@@ -41,9 +39,9 @@ macro_rules! codes {
             /// All codes.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// Returns the code's stable string form.
-            pub const fn as_str(self) -> &'static str {
-                match self { $(Self::$name => $code),* }
+            /// Returns the kind of problem.
+            pub const fn kind(self) -> ProblemKind {
+                match self { $(Self::$name => ProblemKind::$name),* }
             }
 
             /// Returns the severity of this kind of warning.
@@ -61,58 +59,58 @@ macro_rules! codes {
 
 codes! {
     /// The voltage is too low.
-    PowerLow "power-low" Serious Some(LightSignal::WarningPower);
+    PowerLow Serious Some(LightSignal::WarningPower);
     /// The voltage was too low.
-    PowerDipped "power-dipped" Warning Some(LightSignal::WarningPower);
+    PowerDipped Warning Some(LightSignal::WarningPower);
     /// The processor is hot enough for the firmware to throttle it.
-    TooHot "too-hot" Serious Some(LightSignal::WarningHeat);
+    TooHot Serious Some(LightSignal::WarningHeat);
     /// The processor is close to its thermal limit.
-    Hot "hot" Warning Some(LightSignal::WarningHeat);
+    Hot Warning Some(LightSignal::WarningHeat);
     /// The processor is running below full speed.
-    Slowed "slowed" Notice None;
+    Slowed Notice None;
     /// The data file system is read-only.
-    ReadOnly CARD_READ_ONLY Serious Some(LightSignal::WarningCard);
+    CardReadOnly Serious Some(LightSignal::WarningCard);
     /// The root file system has unexpectedly become read-only.
-    RootReadOnly "root-read-only" Serious Some(LightSignal::WarningCard);
+    RootReadOnly Serious Some(LightSignal::WarningCard);
     /// The file system has recorded errors.
-    CardErrors "card-errors" Serious Some(LightSignal::WarningCard);
+    CardErrors Serious Some(LightSignal::WarningCard);
     /// No space is left.
-    DiskFull "disk-full" Serious Some(LightSignal::WarningCard);
+    DiskFull Serious Some(LightSignal::WarningCard);
     /// Hardly any space is left.
-    DiskNearlyFull "disk-nearly-full" Warning Some(LightSignal::WarningCard);
+    DiskNearlyFull Warning Some(LightSignal::WarningCard);
     /// The card is worn out.
-    CardWorn "card-worn" Warning Some(LightSignal::WarningCard);
+    CardWorn Warning Some(LightSignal::WarningCard);
     /// The card is slow.
-    CardSlow "card-slow" Notice None;
+    CardSlow Notice None;
     /// The write rate will wear out the card quickly.
-    CardBusy "card-busy" Notice None;
+    CardBusy Notice None;
     /// Hardly any memory is left.
-    MemoryLow "memory-low" Warning None;
+    MemoryLow Warning None;
     /// Programs are often stalled waiting for memory.
-    MemoryPressure "memory-pressure" Warning None;
+    MemoryPressure Warning None;
     /// The load average is too high for the number of cores.
-    Overloaded "overloaded" Notice None;
+    Overloaded Notice None;
     /// Memory limits are not enforced.
-    MemoryLimitsOff "memory-limits-off" Warning None;
+    MemoryLimitsOff Warning None;
     /// The Ethernet link is running at 10 Mbit/s or less.
-    NetworkSlow "network-slow" Warning None;
+    NetworkSlow Warning None;
     /// The Wi-Fi signal is weak.
-    WifiWeak "wifi-weak" Notice None;
+    WifiWeak Notice None;
     /// This machine is an access point, which supports only a few devices.
-    AccessPointLimit "access-point-limit" Notice None;
+    AccessPointLimit Notice None;
     /// The access point is full or nearly full.
-    AccessPointFull "access-point-full" Warning None;
+    AccessPointFull Warning None;
     /// Another device is using this machine's fixed address.
-    AddressInUse "address-in-use" Warning None;
+    AddressInUse Warning None;
     /// The time of day is not known.
-    ClockNotSet "clock-not-set" Notice None;
+    ClockNotSet Notice None;
     /// Memory pages are larger than 4 KiB, which some programs do not support.
-    LargePages "large-pages" Notice None;
+    LargePages Notice None;
 }
 
 impl fmt::Display for Code {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+        f.write_str(self.kind().as_str())
     }
 }
 

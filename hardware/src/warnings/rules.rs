@@ -185,7 +185,7 @@ fn read_only(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
             "This Pi's SD card has become read-only, because it has failed or its files are corrupt."
         );
         (
-            Code::ReadOnly,
+            Code::CardReadOnly,
             sentence,
             message!(
                 "hardware.card-read-only-fix",

@@ -119,7 +119,7 @@ pub(crate) const CASES: &[Case] = &[
             "proc/self/mountinfo",
             "1 0 179:2 / / rw - ext4 /dev/root ro,errors=remount-ro\n",
         )]),
-        Code::ReadOnly,
+        Code::CardReadOnly,
         "write the image to a new card",
     ),
     (

@@ -171,7 +171,7 @@ fn warnings_are_sorted_by_severity() {
         ("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n"),
     ])
     .poll();
-    let codes: Vec<&str> = found.iter().map(|warning| warning.code.as_str()).collect();
+    let codes: Vec<&str> = found.iter().map(|warning| warning.code.kind().as_str()).collect();
     assert_eq!(codes, ["power-low", "hot", "large-pages"]);
 }
 
@@ -179,7 +179,7 @@ fn warnings_are_sorted_by_severity() {
 fn every_warning_code_has_a_test_case() {
     let raised: BTreeSet<Code> = CASES.iter().map(|(_, code, _)| *code).collect();
     assert_eq!(raised, Code::ALL.iter().copied().collect());
-    let names: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
+    let names: BTreeSet<&str> = Code::ALL.iter().map(|code| code.kind().as_str()).collect();
     assert_eq!(names.len(), Code::ALL.len());
 }
 

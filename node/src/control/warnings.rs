@@ -6,29 +6,27 @@ use api::{
     Message, message,
     nodes::{
         light::LightSignal,
-        sensors::{CONTROLLER_STOPPED, Severity, Warning},
+        sensors::{Severity, Warning},
     },
+    problems::ProblemKind,
 };
 
-fn warning(code: &str, severity: Severity, message: Message, fix: Message) -> Warning {
+fn warning(kind: ProblemKind, severity: Severity, message: Message, fix: Message) -> Warning {
     Warning {
         light: Some(LightSignal::WarningCard),
-        ..Warning::new(code, severity, message, fix)
+        ..Warning::new(kind, severity, message, fix)
     }
 }
 
-/// The warning code for when no controller has a complete copy of the state.
-const LOST: &str = "controller-lost";
-
 /// Returns whether the warning means that no controller has a complete copy of the state.
 pub(crate) fn is_lost(warning: &Warning) -> bool {
-    warning.code == LOST
+    warning.is(ProblemKind::ControllerLost)
 }
 
 /// The local copy of the state was damaged, and the other controllers are sending a new one.
 pub(crate) fn fetching_copy() -> Warning {
     warning(
-        "controller-damaged",
+        ProblemKind::ControllerDamaged,
         Severity::Warning,
         message!(
             "nodes.controller-damaged",
@@ -46,7 +44,7 @@ pub(crate) fn fetching_copy() -> Warning {
 pub(crate) fn no_leader(directory: &Path) -> Warning {
     let damaged = directory.with_file_name("raft-damaged");
     warning(
-        LOST,
+        ProblemKind::ControllerLost,
         Severity::Serious,
         message!(
             "nodes.controller-no-copy",
@@ -67,7 +65,7 @@ pub(crate) fn no_leader(directory: &Path) -> Warning {
 /// a copy.
 pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
     warning(
-        LOST,
+        ProblemKind::ControllerLost,
         Severity::Serious,
         message!(
             "nodes.controller-lost",
@@ -88,7 +86,7 @@ pub(crate) fn lost(reason: &Message, directory: &Path) -> Warning {
 /// The only voting controller has lost the end of its log, and with it the changes after `time`.
 pub(crate) fn changes_lost(time: String) -> Warning {
     warning(
-        "changes-lost",
+        ProblemKind::ChangesLost,
         Severity::Serious,
         message!(
             "nodes.changes-lost",
@@ -108,7 +106,7 @@ pub(crate) fn outdated() -> Warning {
     Warning {
         light: None,
         ..warning(
-            CONTROLLER_STOPPED,
+            ProblemKind::ControllerStopped,
             Severity::Serious,
             message!(
                 "nodes.controller-outdated",
@@ -126,7 +124,7 @@ pub(crate) fn outdated() -> Warning {
 /// The controller is blocked because the SD card is not responding.
 pub(crate) fn card_stalled() -> Warning {
     warning(
-        "card-stalls",
+        ProblemKind::CardStalls,
         Severity::Serious,
         message!(
             "nodes.card-stalls",
@@ -143,7 +141,7 @@ pub(crate) fn card_stalled() -> Warning {
 /// The controller stopped, usually because the card is not writable.
 pub(crate) fn stopped(reason: &str) -> Warning {
     warning(
-        CONTROLLER_STOPPED,
+        ProblemKind::ControllerStopped,
         Severity::Serious,
         message!(
             "nodes.controller-stopped",

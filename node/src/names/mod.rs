@@ -29,6 +29,7 @@ use api::{
         join::{Announcement, BrambleId, Sighting, Standing},
         sensors::{Severity, Warning},
     },
+    problems::ProblemKind,
 };
 use parking_lot::RwLock;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
@@ -230,7 +231,7 @@ fn conflict_warning(conflict: &Conflict) -> Warning {
         "names.conflict-fix",
         "Rename that device, or open this bramble by its IP address and choose another name in Settings."
     );
-    Warning::new("name-conflict", Severity::Warning, sentence, fix)
+    Warning::new(ProblemKind::NameConflict, Severity::Warning, sentence, fix)
 }
 
 fn app_conflict_warning(conflict: &Conflict) -> Warning {
@@ -245,7 +246,7 @@ fn app_conflict_warning(conflict: &Conflict) -> Warning {
         "names.app-conflict-fix",
         "Rename that device or this bramble. The app's published ports still work."
     );
-    Warning::new("app-name-conflict", Severity::Warning, sentence, fix)
+    Warning::new(ProblemKind::AppNameConflict, Severity::Warning, sentence, fix)
 }
 
 fn rename_notice(local: &LocalName) -> Option<Warning> {
@@ -259,5 +260,10 @@ fn rename_notice(local: &LocalName) -> Option<Warning> {
         "names.automatic-fix",
         "To dismiss this notice, save this name or another one in Settings."
     );
-    Some(Warning::new("name-automatic", Severity::Notice, sentence, fix))
+    Some(Warning::new(
+        ProblemKind::NameAutomatic,
+        Severity::Notice,
+        sentence,
+        fix,
+    ))
 }

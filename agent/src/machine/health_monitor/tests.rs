@@ -165,9 +165,9 @@ async fn only_a_lasting_memory_shortage_raises_a_warning() {
     machine.write("proc/meminfo", "MemTotal: 946176 kB\nMemAvailable: 60000 kB\n");
     let vitals = health_monitor.check();
     assert_eq!(vitals.shortage, Shortage::Short);
-    assert!(!codes(&vitals).contains(MEMORY_SHORT));
+    assert!(!codes(&vitals).contains("memory-short"));
     tokio::time::advance(Duration::from_secs(20)).await;
     let vitals = health_monitor.check();
     assert_eq!(vitals.shortage, Shortage::Lasting);
-    assert!(codes(&vitals).contains(MEMORY_SHORT));
+    assert!(codes(&vitals).contains("memory-short"));
 }

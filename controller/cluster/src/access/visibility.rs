@@ -6,7 +6,7 @@
 //!
 //! These rules apply in addition to each route's role check, and do not repeat that check.
 
-use api::{FunctionName, Message, ToMessage, message, message::Argument};
+use api::{FunctionName, Message, ToMessage, message, message::Argument, problems::ProblemKind};
 
 use crate::{access::permissions::allows, roles::Permission, state::State};
 
@@ -64,16 +64,16 @@ pub fn may_view_listed(state: &State, user: &str, name: &str) -> bool {
     function.is_none_or(|function| may_view_function(state, user, &function))
 }
 
-/// The key and the title's message id of each problem that everyone may see, although it affects no particular node or
+/// The kind and the title's message id of each problem that everyone may see, although it affects no particular node or
 /// function. The other such problems concern apps and settings, and are for admins only.
-const SHARED_PROBLEMS: [(&str, &str); 2] = [
-    ("no-leader", "problems.no-leader"),
-    ("no-spare-controller", "problems.no-spare"),
+const SHARED_PROBLEMS: [(ProblemKind, &str); 2] = [
+    (ProblemKind::NoLeader, "problems.no-leader"),
+    (ProblemKind::NoSpareController, "problems.no-spare"),
 ];
 
 /// Whether everyone may see the problem `key`, which affects no particular node or function.
 pub(crate) fn is_shared_problem(key: &str) -> bool {
-    SHARED_PROBLEMS.iter().any(|(shared, _)| *shared == key)
+    SHARED_PROBLEMS.iter().any(|(shared, _)| shared.as_str() == key)
 }
 
 /// Like [`is_shared_problem`], for an entry in the activity list. Entries record only the problem's title.

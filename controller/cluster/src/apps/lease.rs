@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::{Message, NodeId, apps::sync::Task, message, v1::AppPhase};
+use api::{Message, NodeId, apps::sync::Task, message, problems::ProblemKind, v1::AppPhase};
 
 use super::{App, orders::home_task, place::Nodes, plan::FENCE_DELAY};
 use crate::{nodes::NodePhase, state::State, time::Moment};
@@ -72,7 +72,7 @@ pub(super) fn status(nodes: Nodes<'_>, name: &str, app: &App) -> Option<(AppPhas
     if !matches!(home_task(state, app), Task::Run { .. }) {
         return None;
     }
-    if let Some(open) = state.problems.open.get(&format!("app-stopped:{name}")) {
+    if let Some(open) = state.problems.open.get(&ProblemKind::AppStopped.id(name)) {
         return Some((AppPhase::Failing, open.problem.details.text.clone()));
     }
     let sentence = message!(

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     NodeId,
-    nodes::sensors::{CONTROLLER_STOPPED, Card, Link, Sensors},
+    nodes::sensors::{Card, Link, Sensors},
+    problems::ProblemKind,
 };
 
 use crate::{
@@ -99,7 +100,7 @@ fn candidate(
             vitals
                 .problems
                 .iter()
-                .any(|problem| problem.code == CONTROLLER_STOPPED)
+                .any(|problem| problem.is(ProblemKind::ControllerStopped))
         }),
     }
 }

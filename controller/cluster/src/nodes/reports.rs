@@ -11,10 +11,8 @@ use api::{
     functions::images::{HeldImage, Holdings},
     leader::sync::SyncRequest,
     memory::{EngineHealth, MemoryReport, tuning::ENGINE_RESTART},
-    nodes::{
-        facts::Shortage,
-        sensors::{CARD_READ_ONLY, Sensors},
-    },
+    nodes::{facts::Shortage, sensors::Sensors},
+    problems::ProblemKind,
     updates::{UpdateId, UpdateReport},
 };
 
@@ -189,7 +187,7 @@ impl Reports {
     pub fn failed_cards(&self) -> BTreeSet<NodeId> {
         let has_failed = |report: &NodeReport| {
             let mut problems = report.vitals.problems.iter();
-            problems.any(|problem| problem.code == CARD_READ_ONLY)
+            problems.any(|problem| problem.is(ProblemKind::CardReadOnly))
         };
         let report = self.latest.iter();
         report

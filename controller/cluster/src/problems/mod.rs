@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{
     FunctionName, Message, NodeId, Reason, Revision, Timestamp,
     nodes::sensors::Severity,
+    problems::ProblemKind,
     problems::{NotificationFormat, ProblemDetails},
 };
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,7 @@ use crate::{
 /// limit are still shown to users.
 pub const MAX_PROBLEMS: usize = 128;
 
-pub(crate) const BACKUP_FAILED: &str = "backup-failed";
+pub(crate) const BACKUP_FAILED: &str = ProblemKind::BackupFailed.as_str();
 
 /// The maximum number of unsent notices. The oldest are dropped first.
 const MAX_NOTICES: usize = 2 * MAX_PROBLEMS;

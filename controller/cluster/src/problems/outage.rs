@@ -8,6 +8,7 @@ use api::{
     encoding::versioned::Versioned,
     message,
     nodes::{power::PowerAction, sensors::Severity},
+    problems::ProblemKind,
 };
 use serde::{Deserialize, Serialize};
 
@@ -183,13 +184,18 @@ pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Probl
         Message::join(" ", [text].into_iter().chain(missing)),
         advice,
     ];
-    Problem::new("no-leader", Severity::Serious, RECOVERY_PAGE, texts)
+    Problem::new(
+        ProblemKind::NoLeader.as_str(),
+        Severity::Serious,
+        RECOVERY_PAGE,
+        texts,
+    )
 }
 
 /// Lists the apps that a loss of quorum interrupts. This replaces their usual problems, whose fixes need a leader.
 pub fn add_stopped_apps(survey: &mut Survey, stopped: Vec<(&str, Message)>) {
     for (name, text) in stopped {
-        let id = format!("app-stopped:{name}");
+        let id = ProblemKind::AppStopped.id(name);
         let title = message!("problems.app-stopped", "The app {name} is not running", name);
         let problem = Problem::new(&id, Severity::Serious, RECOVERY_PAGE, [title, text, fix()]);
         survey.found.insert(id, (problem, Onset::ListOnly));

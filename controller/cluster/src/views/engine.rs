@@ -11,6 +11,7 @@ use api::{
         facts::EngineKind,
         sensors::{Severity, Warning},
     },
+    problems::ProblemKind,
 };
 
 use crate::{
@@ -19,9 +20,6 @@ use crate::{
     placement::Replica,
     state::State,
 };
-
-/// The code of the warning, and the kind of the problem.
-pub(super) const DOCKER_DOWN: &str = "docker-down";
 
 /// The uptime, in seconds, by which Docker has started even on a slow card. The node does not wait for it.
 const DOCKER_START_S: u64 = 180;
@@ -48,7 +46,12 @@ pub(super) fn warning(memory: &LeaderMemory, id: NodeId, node: &Node) -> Option<
             "This Pi has just started, and is waiting for Docker."
         );
         let fix = message!("nodes.docker-starting-fix", "This can take a few minutes.");
-        return Some(Warning::new(DOCKER_DOWN, Severity::Notice, sentence, fix));
+        return Some(Warning::new(
+            ProblemKind::DockerDown,
+            Severity::Notice,
+            sentence,
+            fix,
+        ));
     }
     let sentence = message!(
         "nodes.docker-down",
@@ -58,7 +61,12 @@ pub(super) fn warning(memory: &LeaderMemory, id: NodeId, node: &Node) -> Option<
         "nodes.docker-down-fix",
         "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again. If Docker still does not start, its records may be damaged. A card with the system of 0.10 or later repairs them automatically; on any other, download a backup and use Replace this Pi. With the Debian package, `journalctl -u docker` shows the cause."
     );
-    Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
+    Some(Warning::new(
+        ProblemKind::DockerDown,
+        Severity::Serious,
+        sentence,
+        fix,
+    ))
 }
 
 /// Whether the node `id` is up, but its Docker cannot start replicas.
@@ -81,7 +89,12 @@ pub(super) fn hung_starts(memory: &LeaderMemory, id: NodeId) -> Option<Warning> 
         "nodes.docker-starts-hang-fix",
         "Find the Pi on the portal's overview, and select Manage, then Restart. If that does not help, unplug it and plug it in again. If this keeps happening, replace its card."
     );
-    Some(Warning::new(DOCKER_DOWN, Severity::Serious, sentence, fix))
+    Some(Warning::new(
+        ProblemKind::DockerDown,
+        Severity::Serious,
+        sentence,
+        fix,
+    ))
 }
 
 /// Names the nodes on which the function `name` has a replica but no working Docker. Hanging starts matter only to a replica

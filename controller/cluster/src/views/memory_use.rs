@@ -6,7 +6,8 @@ use api::{
     Memory, NodeId,
     memory::{MemoryAccount, Residence},
     message,
-    nodes::sensors::{MEMORY_SHORT, Severity, Warning},
+    nodes::sensors::{Severity, Warning},
+    problems::ProblemKind,
     v1::{MemoryHolder, MemoryPart, MemoryUse},
 };
 
@@ -95,5 +96,10 @@ pub(super) fn kills(memory: &LeaderMemory, id: NodeId) -> Option<Warning> {
         "nodes.memory-kills-fix",
         "Lower the `limits.memory` of its largest functions and apps, stop other programs on it, or add another Pi. It uses all of its memory again once that is free and nothing has been killed for five minutes."
     );
-    Some(Warning::new(MEMORY_SHORT, Severity::Warning, sentence, fix))
+    Some(Warning::new(
+        ProblemKind::MemoryShort,
+        Severity::Warning,
+        sentence,
+        fix,
+    ))
 }

@@ -166,7 +166,7 @@ fn problems(facts: &Facts) -> Vec<Warning> {
 fn part_of(code: Code) -> Part {
     match code {
         Code::PowerLow | Code::PowerDipped => Part::Power,
-        Code::ReadOnly
+        Code::CardReadOnly
         | Code::RootReadOnly
         | Code::CardErrors
         | Code::DiskFull

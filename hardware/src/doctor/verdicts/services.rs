@@ -260,12 +260,7 @@ pub fn gateway_blocked() -> Warning {
         "doctor.gateway-blocked-fix",
         "In this Pi's firewall (nftables, firewalld, ufw or iptables), allow TCP ports 8080 and 8079 from the interfaces whose names start with `br-`."
     );
-    Warning::new(
-        ProblemKind::GatewayBlocked.as_str(),
-        Severity::Serious,
-        sentence,
-        fix,
-    )
+    Warning::new(ProblemKind::GatewayBlocked, Severity::Serious, sentence, fix)
 }
 
 fn container_failed(error: &RedactedText) -> Message {

@@ -64,7 +64,7 @@ fn find_warning(demo: &Demo, node: &str, code: Code, expected: &str) -> Option<S
     let node = nodes.iter().find(|found| found["name"] == node)?;
     let matching_text = |problem: &&Value| {
         let text = format!("{} {}", problem["sentence"].as_str()?, problem["cure"].as_str()?);
-        (problem["code"] == code.as_str() && text.contains(expected)).then_some(text)
+        (problem["code"] == code.kind().as_str() && text.contains(expected)).then_some(text)
     };
     let text = node["problems"]
         .as_array()?

@@ -319,7 +319,7 @@ impl Record {
             )
         };
         Some(Warning::new(
-            ProblemKind::ImageDamaged.as_str(),
+            ProblemKind::ImageDamaged,
             Severity::Serious,
             sentence,
             fix,

@@ -35,7 +35,7 @@ pub fn nodes_with_damage(state: &State, reports: &Reports) -> Vec<NodeId> {
             .vitals(*id)
             .into_iter()
             .flat_map(|vitals| &vitals.problems);
-        warnings.any(|warning| warning.code == ProblemKind::ImageDamaged.as_str())
+        warnings.any(|warning| warning.is(ProblemKind::ImageDamaged))
     };
     state.nodes().keys().copied().filter(has_damage).collect()
 }

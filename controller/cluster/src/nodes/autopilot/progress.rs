@@ -8,6 +8,7 @@ use std::{
 use api::{
     NodeId, message,
     nodes::sensors::{Severity, Warning},
+    problems::ProblemKind,
 };
 
 use crate::time::Moment;
@@ -55,7 +56,7 @@ impl Progress {
     /// The warning for a node whose controller is stuck.
     pub(crate) fn warning() -> Warning {
         Warning::new(
-            "controller-behind",
+            ProblemKind::ControllerBehind,
             Severity::Serious,
             message!(
                 "nodes.controller-behind",

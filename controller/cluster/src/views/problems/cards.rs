@@ -1,6 +1,6 @@
 //! Describes what a dead or failing card endangers, and how to replace it.
 
-use api::{Message, NodeId, message, nodes::sensors::CARD_READ_ONLY};
+use api::{Message, NodeId, message, problems::ProblemKind};
 
 use crate::{leader::memory::LeaderMemory, state::State};
 
@@ -15,7 +15,7 @@ pub(super) fn is_read_only(memory: &LeaderMemory, id: NodeId) -> bool {
         vitals
             .problems
             .iter()
-            .any(|warning| warning.code == CARD_READ_ONLY)
+            .any(|warning| warning.is(ProblemKind::CardReadOnly))
     })
 }
 

@@ -63,7 +63,7 @@ impl Evidence<'_> {
         debug_assert!(
             survey.found.values().all(|(problem, _)| {
                 problem.node.is_some()
-                    || ProblemKind::ALL
+                    || ProblemKind::LISTED
                         .iter()
                         .any(|kind| kind.as_str() == problem.details.kind)
             }),

@@ -6,7 +6,7 @@ use api::{
     Message, NodeId, message,
     nodes::{
         power::PowerAction,
-        sensors::{CONTROLLER_STOPPED, Severity, Warning},
+        sensors::{Severity, Warning},
     },
     problems::ProblemKind,
 };
@@ -17,10 +17,7 @@ use crate::{
     nodes::{Node, NodePhase, autopilot::Progress},
     problems::{Onset, Problem, Survey},
     state::State,
-    views::{
-        engine::{self, DOCKER_DOWN},
-        memory_use,
-    },
+    views::{engine, memory_use},
 };
 
 const NO_SPARE: &str = ProblemKind::NoSpareController.as_str();
@@ -69,16 +66,16 @@ pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
         for warning in node_warnings(memory, *id, node) {
             let delay = match warning.severity {
                 // A restart has fixed Docker only once it responds.
-                Severity::Notice if warning.code == DOCKER_DOWN => {
-                    survey.unknown.insert(format!("{DOCKER_DOWN}:{id}"));
+                Severity::Notice if warning.is(ProblemKind::DockerDown) => {
+                    survey.unknown.insert(ProblemKind::DockerDown.id(id));
                     continue;
                 }
                 Severity::Notice => continue,
                 Severity::Warning => WARNING_DELAY,
                 Severity::Serious => SERIOUS_DELAY,
             };
-            let is_effect = cards::is_read_only(memory, *id)
-                && READ_ONLY_EFFECTS.iter().any(|kind| kind.as_str() == warning.code);
+            let is_effect =
+                cards::is_read_only(memory, *id) && READ_ONLY_EFFECTS.iter().any(|kind| warning.is(*kind));
             let onset = if is_effect {
                 Onset::ListOnly
             } else {
@@ -309,12 +306,9 @@ pub(in crate::views) fn node_warnings(memory: &LeaderMemory, id: NodeId, node: &
         warnings.insert(place, warning);
     }
     // A stopped or stalled controller already has a warning that names the cause.
-    let causes = [CONTROLLER_STOPPED, ProblemKind::CardStalls.as_str()];
-    if memory.stuck.contains(&id)
-        && warnings
-            .iter()
-            .all(|warning| !causes.contains(&warning.code.as_str()))
-    {
+    let is_cause =
+        |warning: &Warning| warning.is(ProblemKind::ControllerStopped) || warning.is(ProblemKind::CardStalls);
+    if memory.stuck.contains(&id) && !warnings.iter().any(is_cause) {
         warnings.insert(0, Progress::warning());
     }
     warnings
@@ -342,5 +336,5 @@ fn not_joined(address: IpAddr) -> Warning {
         "nodes.not-joined-fix",
         "If this lasts more than a minute, check that it is on, and that the network lets the Pis connect to each other. Its screen shows the cause."
     );
-    Warning::new("not-joined", Severity::Notice, sentence, fix)
+    Warning::new(ProblemKind::NotJoined, Severity::Notice, sentence, fix)
 }

@@ -93,7 +93,13 @@ fn hardware_problem_stays_open_until_the_node_reports_recovery() {
     let mut fixture = Fixture::new(bramble().nodes(2));
     for code in ["hot", "too-hot"] {
         let warnings = [(code, Severity::Warning), ("card-slow", Severity::Notice)];
-        let warnings = warnings.map(|(code, severity)| Warning::new(code, severity, "".into(), "".into()));
+        let warnings = warnings.map(|(code, severity)| Warning {
+            code: code.into(),
+            severity,
+            sentence: "".into(),
+            cure: "".into(),
+            light: None,
+        });
         assert_eq!(
             fixture
                 .receive_report(2, |report| report.vitals.problems = warnings.into())

@@ -6,8 +6,9 @@ use api::{
         Port, Protocol,
         sync::{CopyPhase, CopyReport, Crashes, Report, ServicePhase, ServiceReport},
     },
-    nodes::sensors::{CARD_READ_ONLY, CONTROLLER_STOPPED, Severity, Warning},
+    nodes::sensors::{Severity, Warning},
     problems::ProblemDetails,
+    problems::ProblemKind,
 };
 use cluster::{
     BackupAction, LeaderMemory, ProblemAction,
@@ -268,8 +269,10 @@ fn overdue_standby_copy_has_its_own_alert_unless_its_pi_is_lost() {
 fn failed_card_has_one_alert_that_names_its_apps_and_leads_to_the_replacement() {
     let mut watch = Watch::new(Leader::with_shop());
     let mut request = fixtures::report(facts(2));
-    let warning = |code| Warning::new(code, Severity::Serious, "".into(), "".into());
-    request.vitals.problems = [CARD_READ_ONLY, CONTROLLER_STOPPED].map(warning).into();
+    let warning = |kind| Warning::new(kind, Severity::Serious, "".into(), "".into());
+    request.vitals.problems = [ProblemKind::CardReadOnly, ProblemKind::ControllerStopped]
+        .map(warning)
+        .into();
     watch.leader.receive_report(pi(2), &request).unwrap();
     assert_eq!(
         watch.spend(ServicePhase::Failing, 60).changes,
