@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, Memory, ReplicaId, functions::images::HeldImage};
+use api::{FunctionName, Memory, ReplicaId, functions::images::HeldImage, nodes::sensors::Warning};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -32,8 +32,8 @@ pub struct FakeEngine {
     pub images: Vec<HeldImage>,
     /// The value reported in [`EngineFacts`].
     pub is_open: bool,
-    /// Simulates a firewall between the replicas and the gateway.
-    pub is_gateway_blocked: bool,
+    /// The result of [`Engine::warnings`].
+    pub warnings: Vec<Warning>,
     /// The server behind every replica's watchdog.
     pub upstream: Option<Upstream>,
 }
@@ -190,8 +190,8 @@ impl Engine for SharedFakeEngine {
         })
     }
 
-    async fn is_gateway_blocked(&self) -> bool {
-        self.lock().is_gateway_blocked
+    async fn warnings(&self) -> Vec<Warning> {
+        self.lock().warnings.clone()
     }
 
     async fn list(&self) -> Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError> {

@@ -33,6 +33,7 @@ use api::{
     functions::{images::HeldImage, sandboxes::SandboxKind, source::Runtime},
     leader::sync::DesiredReplica,
     message,
+    nodes::sensors::Warning,
 };
 use futures_util::stream::BoxStream;
 use tokio_util::sync::CancellationToken;
@@ -83,9 +84,9 @@ pub trait Engine: Send + Sync + 'static {
         async { Ok(()) }
     }
 
-    /// Returns whether the host's firewall keeps replicas from the gateway. This is slow after the firewall has changed.
-    fn is_gateway_blocked(&self) -> impl Future<Output = bool> + Send {
-        async { false }
+    /// Checks for faults that need an admin's attention. This may be slow, so it runs beside the reconciler.
+    fn warnings(&self) -> impl Future<Output = Vec<Warning>> + Send {
+        async { Vec::new() }
     }
 
     /// Returns when a function was last assigned to the recycled sandbox at `address`.
@@ -305,8 +306,8 @@ pub(crate) fn publish_file(path: &Path, contents: &[u8]) -> io::Result<()> {
 pub struct EngineFacts {
     /// The supported platforms, if the engine supports fewer than the board. Otherwise empty.
     pub platforms: Vec<Platform>,
-    /// Problems and missing features, each with its fix.
-    pub warnings: BTreeSet<Message>,
+    /// What the engine cannot do here, and why. Unlike [`Engine::warnings`], these are only shown in the node's details.
+    pub limitations: BTreeSet<Message>,
     /// The address at which replicas reach this node: the node listens there for functions that call
     /// `http://gateway:8080`.
     pub gateway: Option<IpAddr>,

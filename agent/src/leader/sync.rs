@@ -3,10 +3,10 @@
 //! The leader holds each request open for up to a second. When a replica changes phase or a call waits for a replica,
 //! the open request is replaced immediately. A node that cannot reach any controller leaves its replicas running.
 
-use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use api::{
-    Generation, Message, NodeId, NodeVitals,
+    Generation, NodeId, NodeVitals,
     backoff::Backoff,
     encoding::versioned,
     functions::images::Holdings,
@@ -400,9 +400,11 @@ impl SyncLoop {
         let (systems, programs): (Vec<_>, Vec<_>) = on_stick.into_iter().partition(|id| id.system.is_some());
         let activities = self.gateway.activity().into_iter();
         let calls = activities.map(|(id, activity)| (id, activity.started));
+        let limitations = report.engine_facts.limitations.into_iter();
         let vitals = NodeVitals {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
-            ..self.vitals(report.engine_facts.warnings, report.is_gateway_blocked)
+            warnings: limitations.map(bounded::message).collect(),
+            ..self.vitals(report.engine_warnings)
         };
         let brief = self.synced_with == Some(to.id) && Instant::now() < self.brief_until;
         SyncRequest {
@@ -450,8 +452,7 @@ impl SyncLoop {
     }
 
     /// Combines the machine's vitals with the warnings from the controller and the engine.
-    fn vitals(&self, warnings: BTreeSet<Message>, is_gateway_blocked: bool) -> NodeVitals {
-        let warnings = warnings.into_iter().map(bounded::message).collect();
+    fn vitals(&self, engine_warnings: Vec<Warning>) -> NodeVitals {
         let mut vitals = self.inputs.vitals.borrow().clone();
         let NameStatus {
             report,
@@ -465,15 +466,13 @@ impl SyncLoop {
         vitals
             .problems
             .extend(name_warnings.into_iter().chain(settings_warnings));
-        vitals
-            .problems
-            .extend(is_gateway_blocked.then(hardware::doctor::gateway_blocked));
+        vitals.problems.extend(engine_warnings);
         let images = self.inputs.image_store.as_ref();
         vitals.problems.extend(images.and_then(|store| store.warning()));
         vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);
-        NodeVitals { warnings, ..vitals }
+        vitals
     }
 
     /// Returns the version of the image list, and the list itself if the leader does not have it.

@@ -12,6 +12,7 @@ use api::{
     FunctionName, Generation, Memory, ReplicaId,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
     memory::{EngineHealth, MemoryReport},
+    nodes::sensors::Warning,
 };
 use gateway::Gateway;
 use parking_lot::{Mutex, MutexGuard};
@@ -41,8 +42,7 @@ pub(crate) struct Report {
     pub(crate) images: Option<Arc<ImageList>>,
     pub(crate) engine_facts: EngineFacts,
     pub(crate) engine: EngineHealth,
-    /// Whether the host's firewall keeps replicas from the gateway.
-    pub(crate) is_gateway_blocked: bool,
+    pub(crate) engine_warnings: Vec<Warning>,
     /// The called replicas that cannot be loaded soon.
     pub(crate) blocked: BTreeSet<ReplicaId>,
     /// The sum of the peaks that exceed their requests, and of the withheld memory.

@@ -31,8 +31,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before a failed request to the engine is repeated.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
 
-/// The time between checks of the host's firewall.
-const FIREWALL_INTERVAL: Duration = Duration::from_secs(30);
+/// The time between checks for the engine's warnings.
+const WARNINGS_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Monitor<E> {
     engine: Arc<E>,
@@ -147,16 +147,16 @@ impl<E: Engine> Monitor<E> {
         }
     }
 
-    /// Reports whether the host's firewall blocks the gateway. Never returns.
-    pub(super) async fn watch_firewall(&self, report: &watch::Sender<Report>) {
+    /// Reports the engine's warnings. Never returns.
+    pub(super) async fn watch_warnings(&self, report: &watch::Sender<Report>) {
         let mut status = self.status.subscribe();
         loop {
             _ = status.wait_for(|status| matches!(status, Some(Ok(_)))).await;
-            let is_blocked = self.engine.is_gateway_blocked().await;
+            let warnings = self.engine.warnings().await;
             report.send_if_modified(|report| {
-                std::mem::replace(&mut report.is_gateway_blocked, is_blocked) != is_blocked
+                std::mem::replace(&mut report.engine_warnings, warnings) != report.engine_warnings
             });
-            sleep(FIREWALL_INTERVAL).await;
+            sleep(WARNINGS_INTERVAL).await;
         }
     }
 

@@ -138,7 +138,7 @@ impl<E: Engine> Reconciler<E> {
             () = monitor.watch_health() => {}
             () = monitor.watch_replicas(&outputs.bridge) => {}
             () = monitor.watch_images(list_requests, &outputs.report) => {}
-            () = monitor.watch_firewall(&outputs.report) => {}
+            () = monitor.watch_warnings(&outputs.report) => {}
             () = self.run_passes() => {}
         }
         self.tasks.values().for_each(|(_, task)| task.abort());
@@ -373,7 +373,7 @@ impl<E: Engine> Reconciler<E> {
         let engine_facts = match self.monitor.status() {
             Some(Ok(mut facts)) => {
                 if facts.is_open && replicas.wants_closed_networks() {
-                    facts.warnings.insert(message!(
+                    facts.limitations.insert(message!(
                         "engine.network-unrestricted",
                         "Functions can reach the whole network, even if their access is restricted: \
                          restrictions need Docker"
@@ -382,7 +382,7 @@ impl<E: Engine> Reconciler<E> {
                 facts
             }
             Some(Err(reason)) => EngineFacts {
-                warnings: [reason].into(),
+                limitations: [reason].into(),
                 ..last.engine_facts.clone()
             },
             None => EngineFacts::default(),
@@ -392,7 +392,7 @@ impl<E: Engine> Reconciler<E> {
             images: last.images.clone(),
             engine_facts,
             engine: replicas.engine,
-            is_gateway_blocked: last.is_gateway_blocked,
+            engine_warnings: last.engine_warnings.clone(),
             blocked: replicas.plan.blocked.keys().copied().collect(),
             overuse: replicas
                 .overuse()

@@ -68,7 +68,8 @@ impl Nodes {
 
     /// Sets whether a node's engine finds a firewall between its replicas and the gateway.
     pub fn block_gateway(&self, node: usize, is_blocked: bool) {
-        self.nodes[node].engine.lock().is_gateway_blocked = is_blocked;
+        let warning = is_blocked.then(hardware::doctor::gateway_blocked);
+        self.nodes[node].engine.lock().warnings = Vec::from_iter(warning);
     }
 
     /// Prevents a node's controller from restarting.

@@ -66,8 +66,12 @@ use std::{
 };
 
 use api::{
-    FunctionName, Memory, Message, NodeId, Platform, ReplicaId, access::namespaces::Egress,
-    functions::images::HeldImage, leader::sync::DesiredReplica, message, nodes::facts::memory_for_replicas,
+    FunctionName, Memory, Message, NodeId, Platform, ReplicaId,
+    access::namespaces::Egress,
+    functions::images::HeldImage,
+    leader::sync::DesiredReplica,
+    message,
+    nodes::{facts::memory_for_replicas, sensors::Warning},
 };
 use bollard::{
     Docker,
@@ -296,23 +300,23 @@ impl Engine for DockerEngine {
                 .filter(|memory| *memory > Memory::ZERO),
             selinux,
         };
-        let mut warnings = BTreeSet::new();
+        let mut limitations = BTreeSet::new();
         if info.memory_limit == Some(false) {
-            warnings.insert(message!(
+            limitations.insert(message!(
                 "engine.no-memory-limits",
                 "limits.memory has no effect: this kernel does not limit memory; add cgroup_enable=memory to \
                  cmdline.txt and restart"
             ));
         }
         if !capabilities.cpu_quota {
-            warnings.insert(message!(
+            limitations.insert(message!(
                 "engine.no-cpu-limits",
                 "limits.cpu has no effect: this kernel does not limit CPU time"
             ));
         }
         if self.config.is_virtual {
             let gap = FirewallGap::probe().await;
-            warnings.extend(gap.as_ref().map(FirewallGap::warning));
+            limitations.extend(gap.as_ref().map(FirewallGap::warning));
             self.networks.lock().await.tolerate(gap);
         }
         self.config.image_store.arrivals.recover(&docker).await;
@@ -342,7 +346,7 @@ impl Engine for DockerEngine {
         });
         Ok(EngineFacts {
             platforms: vec![platform],
-            warnings,
+            limitations,
             gateway,
             is_open: false,
         })
@@ -424,8 +428,9 @@ impl Engine for DockerEngine {
         }
     }
 
-    async fn is_gateway_blocked(&self) -> bool {
-        Box::pin(self.check_host_firewall()).await
+    async fn warnings(&self) -> Vec<Warning> {
+        let is_blocked = Box::pin(self.check_host_firewall()).await;
+        Vec::from_iter(is_blocked.then(hardware::doctor::gateway_blocked))
     }
 
     fn address_reused_at(&self, address: IpAddr) -> Option<Instant> {

@@ -481,7 +481,7 @@ impl Engine for ProcessEngine {
         // Outside that namespace, its replicas are still root, so they are not really confined.
         let is_root = rustix::process::geteuid().is_root();
         let confinement = if is_root { &dedicated } else { &isolation };
-        let warning = match confinement {
+        let limitation = match confinement {
             Ok(()) => message!(
                 "engine.plain-processes",
                 "Replicas run as plain processes, without Docker: memory is limited per process instead of \
@@ -505,7 +505,7 @@ impl Engine for ProcessEngine {
         });
         Ok(EngineFacts {
             platforms: vec![platform],
-            warnings: [warning].into(),
+            limitations: [limitation].into(),
             gateway: Some(self.config.gateway),
             is_open: true,
         })

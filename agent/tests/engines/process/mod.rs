@@ -55,7 +55,7 @@ fn example() -> PathBuf {
 struct World {
     engine: ProcessEngine,
     directory: TempDir,
-    warnings: Vec<String>,
+    limitations: Vec<String>,
 }
 
 impl World {
@@ -84,7 +84,7 @@ impl World {
         Self {
             engine,
             directory,
-            warnings: engine_facts.warnings.into_iter().map(String::from).collect(),
+            limitations: engine_facts.limitations.into_iter().map(String::from).collect(),
         }
     }
 
@@ -134,7 +134,7 @@ impl World {
 
     /// Returns whether each replica has its own root directory, isolated from the host's files.
     fn isolates(&self) -> bool {
-        !self.warnings[0].contains("see this machine's files")
+        !self.limitations[0].contains("see this machine's files")
     }
 
     async fn state(&self, replica: ReplicaId) -> State {
@@ -301,7 +301,7 @@ async fn function_can_open_dev_stdout_and_dev_stderr() {
 async fn replicas_are_isolated_from_the_host_if_the_kernel_allows_it() {
     let world = World::new().await;
     let isolated = world.isolates();
-    println!("{}", world.warnings[0]);
+    println!("{}", world.limitations[0]);
     let marker = world.directory.path().join("secret");
     std::fs::write(&marker, "of the node").unwrap();
     let fprocess = format!(r#","envProcess":"cat {}""#, marker.display());
@@ -381,7 +381,7 @@ async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
         example().into(),
     ])
     .await;
-    let warning = &world.warnings[0];
+    let warning = &world.limitations[0];
     assert!(
         warning.contains("see this machine's files") && warning.contains("not allowed here"),
         "{warning}"

@@ -272,7 +272,8 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
             run(&format!(
                 "iptables {change} INPUT -p tcp --dport {GATEWAY_PORT} -j REJECT --reject-with tcp-reset"
             ));
-            assert_eq!(fixture.engine.is_gateway_blocked().await, is_blocked);
+            let expected = Vec::from_iter(is_blocked.then(hardware::doctor::gateway_blocked));
+            assert_eq!(fixture.engine.warnings().await, expected);
         }
     });
 }
