@@ -2,7 +2,7 @@
 
 use api::memory::{MemoryAccount, Residence, Wait, tuning::CONCURRENT_LOADS};
 
-use super::{Class, Entry, Eviction, Need, ledger::Ledger, overdraw, snapshot::total, update};
+use super::{Claim, Entry, Eviction, Need, ledger::Ledger, overdraw, snapshot::total, update};
 
 /// The answer for one waiting replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,14 +29,14 @@ pub(super) fn reserved(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Admission {
     let mut present = Vec::from_iter(&ledger.node.entries);
     present.retain(|other| other.residence.holds_memory() || ledger.load.contains(&other.replica));
     let started = MemoryAccount {
-        reserved: total(&present, |other| other.class == Class::Reserved),
+        reserved: total(&present, |other| other.claim == Claim::Reserved),
         ..ledger.node.account()
     };
     if entry.charge <= started.free() {
         return Admission::Load;
     }
     let is_freeing =
-        !ledger.unloading.is_empty() || present.iter().any(|other| other.class == Class::Leaving);
+        !ledger.unloading.is_empty() || present.iter().any(|other| other.claim == Claim::Leaving);
     // The leader may overcommit a node during an update. It has not yet made room for a replica that was unloaded when
     // its function stopped being allowed to sleep.
     let has_place = entry.is_new || entry.charge <= started.cache();

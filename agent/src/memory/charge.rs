@@ -5,7 +5,7 @@
 
 use api::Memory;
 
-use super::{Class, Need, Snapshot, update};
+use super::{Claim, Need, Snapshot, update};
 
 impl Snapshot<'_> {
     /// Turns a snapshot of requests into one of charges.
@@ -13,14 +13,14 @@ impl Snapshot<'_> {
     pub fn with_charges(mut self) -> Self {
         let withheld = std::mem::take(&mut self.withheld);
         let cache = self.account().cache();
-        let reserved = self.entries.iter().filter(|entry| entry.class == Class::Reserved);
+        let reserved = self.entries.iter().filter(|entry| entry.claim == Claim::Reserved);
         let overuse: Memory = reserved
             .filter_map(|entry| Some(entry.peak?.saturating_sub(entry.charge)))
             .sum();
         let needed = self
             .entries
             .iter()
-            .filter(|entry| entry.class == Class::Cached && entry.need != Need::Nothing);
+            .filter(|entry| entry.claim == Claim::Cached && entry.need != Need::Nothing);
         let largest = needed
             .map(|entry| entry.charge)
             .filter(|request| *request <= cache)
@@ -33,7 +33,7 @@ impl Snapshot<'_> {
         for entry in self
             .entries
             .iter_mut()
-            .filter(|entry| entry.class != Class::Reserved)
+            .filter(|entry| entry.claim != Claim::Reserved)
         {
             entry.overuse = entry
                 .peak

@@ -7,12 +7,12 @@ use api::memory::{
     tuning::{ENGINE_HUNG, IN_USE, SLOW_STEP},
 };
 
-use super::{Class, Entry, Need, Snapshot};
+use super::{Claim, Entry, Need, Snapshot};
 
 impl Entry<'_> {
     /// Whether the replica could be unloaded now.
     pub(super) fn is_idle(&self) -> bool {
-        self.class == Class::Cached && self.is_at_rest()
+        self.claim == Claim::Cached && self.is_at_rest()
     }
 
     /// Whether the replica is loaded, and no call needs it.
@@ -23,7 +23,7 @@ impl Entry<'_> {
     /// Whether the replica holds a part of the cache for work in progress.
     pub(super) fn is_working(&self) -> bool {
         match self.residence {
-            _ if self.class == Class::Reserved => false,
+            _ if self.claim == Claim::Reserved => false,
             Residence::Unloaded | Residence::Waiting | Residence::Unloading => false,
             _ => !self.is_idle(),
         }
@@ -36,7 +36,7 @@ impl Entry<'_> {
 
     /// Whether the replica belongs to the cache, and is in this state.
     pub(super) fn is_cached_and(&self, residence: Residence) -> bool {
-        (self.class, self.residence) == (Class::Cached, residence)
+        (self.claim, self.residence) == (Claim::Cached, residence)
     }
 
     /// Whether loading the replica uses up a turn. An image that nobody waits for may be downloading, so it does not.

@@ -5,7 +5,7 @@ use api::{
     memory::{MemoryAccount, Residence, tuning::MEASURED_AFTER},
 };
 
-use super::{Cause, Class, Entry, Eviction, Snapshot, admit::Admission, spares::Spares};
+use super::{Cause, Claim, Entry, Eviction, Snapshot, admit::Admission, spares::Spares};
 
 /// The node as it will be once the decisions so far have been carried out.
 pub(super) struct Ledger<'a> {
@@ -98,7 +98,7 @@ impl<'a> Ledger<'a> {
         if admission == Admission::Load {
             self.load.push(entry.replica);
         }
-        if entry.class == Class::Cached {
+        if entry.claim == Claim::Cached {
             self.account.busy = self.account.busy.saturating_add(entry.charge);
             self.working.push(entry);
             self.turns += usize::from(entry.takes_turn());

@@ -46,5 +46,5 @@ mod wake;
 
 pub use evict::{Cause, Eviction};
 pub use planner::{Plan, plan};
-pub use snapshot::{Class, Entry, Need, Snapshot};
+pub use snapshot::{Claim, Entry, Need, Snapshot};
 pub use stock::{SandboxStock, StartPolicy, VacantSandbox};

@@ -8,7 +8,7 @@ use api::{
     memory::{Residence, tuning::MEASURED_AFTER},
 };
 
-use super::{Class, Entry, ledger::Ledger};
+use super::{Claim, Entry, ledger::Ledger};
 
 /// Returns the amount by which loading `entry` may exceed the capacity.
 pub(super) fn allowance(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
@@ -59,7 +59,7 @@ fn for_nested_call(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
 /// and a version that never gets ready would block the old one.
 fn for_update(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Memory {
     match ledger.working.iter().find(|other| other.is_twin(entry)) {
-        Some(twin) if twin.class == Class::Cached => {
+        Some(twin) if twin.claim == Claim::Cached => {
             let both = twin.charge.saturating_add(entry.charge);
             both.saturating_sub(ledger.account.cache())
         }

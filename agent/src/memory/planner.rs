@@ -8,7 +8,7 @@ use api::{
 };
 
 use super::{
-    Class, Entry, Eviction, Need, Snapshot, StartPolicy,
+    Claim, Entry, Eviction, Need, Snapshot, StartPolicy,
     admit::{self, Admission, Room},
     evict,
     ledger::Ledger,
@@ -104,13 +104,13 @@ fn shed(ledger: &mut Ledger<'_>) {
 fn load(ledger: &mut Ledger<'_>) -> BTreeMap<ReplicaId, Wait> {
     let node = ledger.node;
     let is_reserved =
-        |entry: &&Entry<'_>| (entry.class, entry.residence) == (Class::Reserved, Residence::Waiting);
+        |entry: &&Entry<'_>| (entry.claim, entry.residence) == (Claim::Reserved, Residence::Waiting);
     let cached = queue(node, ledger.account.available());
     let mut waits = BTreeMap::new();
     for entry in node.entries.iter().filter(is_reserved).chain(cached) {
-        let admission = match entry.class {
-            Class::Reserved => load_reserved(ledger, entry),
-            Class::Cached | Class::Leaving => load_cached(ledger, entry),
+        let admission = match entry.claim {
+            Claim::Reserved => load_reserved(ledger, entry),
+            Claim::Cached | Claim::Leaving => load_cached(ledger, entry),
         };
         match admission {
             Admission::Load => {}

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use api::{Memory, memory::Residence};
 
-use super::{Class, Entry, Need, Snapshot, update};
+use super::{Claim, Entry, Need, Snapshot, update};
 
 /// A waiting replica's place in the queue. The lowest goes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,7 @@ struct Turn {
 
 /// Returns the waiting replicas of the cache, in the order of their turns.
 pub(super) fn queue<'a>(node: &'a Snapshot<'a>, available: Memory) -> Vec<&'a Entry<'a>> {
-    let cached = || node.entries.iter().filter(|entry| entry.class == Class::Cached);
+    let cached = || node.entries.iter().filter(|entry| entry.claim == Claim::Cached);
     let mut waiting: Vec<_> = cached()
         .filter(|entry| entry.residence == Residence::Waiting)
         .collect();

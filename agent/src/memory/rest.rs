@@ -11,7 +11,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, Snapshot, StartPolicy, ledger::Ledger};
+use super::{Claim, Entry, Need, Snapshot, StartPolicy, ledger::Ledger};
 
 /// Returns when `entry` will have been idle for long enough to be frozen.
 pub(super) fn freeze_time(entry: &Entry<'_>) -> Option<Duration> {
@@ -107,7 +107,7 @@ fn forking(ledger: &Ledger<'_>, starting: &[&Entry<'_>]) -> BTreeSet<ReplicaId> 
         return BTreeSet::new();
     }
     let gains = |entry: &&&Entry<'_>| {
-        let is_passing = (entry.class, entry.need) == (Class::Cached, Need::Call) && !entry.is_popular;
+        let is_passing = (entry.claim, entry.need) == (Claim::Cached, Need::Call) && !entry.is_popular;
         let mut jobs = node.jobs.iter();
         is_passing || jobs.any(|job| (job.namespace(), job.name()) == (entry.namespace, entry.function))
     };

@@ -55,7 +55,7 @@ pub struct Entry<'a> {
     /// The version of its function.
     pub version: u64,
     /// Its claim to memory.
-    pub class: Class,
+    pub claim: Claim,
     /// Its state.
     pub residence: Residence,
     /// When it entered that state.
@@ -99,7 +99,7 @@ pub struct Entry<'a> {
 
 /// A replica's claim to memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Class {
+pub enum Claim {
     /// The replica must stay up.
     Reserved,
     /// The replica may be unloaded while it is idle.
@@ -138,8 +138,8 @@ impl Snapshot<'_> {
             ..MemoryAccount::default()
         };
         for entry in &self.entries {
-            let sum = match entry.class {
-                Class::Reserved => &mut account.reserved,
+            let sum = match entry.claim {
+                Claim::Reserved => &mut account.reserved,
                 _ if entry.is_idle() => &mut account.idle,
                 _ if entry.residence.holds_memory() => &mut account.busy,
                 _ => continue,

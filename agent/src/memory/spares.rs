@@ -14,7 +14,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, Snapshot, VacantSandbox};
+use super::{Claim, Entry, Need, Snapshot, VacantSandbox};
 
 #[derive(Clone)]
 pub(super) struct Spares<'a> {
@@ -42,7 +42,7 @@ impl<'a> Spares<'a> {
                 spares.take(entry);
             }
         }
-        spares.occupants.retain(|entry| entry.class != Class::Reserved);
+        spares.occupants.retain(|entry| entry.claim != Claim::Reserved);
         spares
     }
 
@@ -56,7 +56,7 @@ impl<'a> Spares<'a> {
     pub(super) fn take(&mut self, entry: &'a Entry<'a>) {
         if let Some(index) = self.find(entry, Some(entry.namespace)).or(self.find(entry, None)) {
             self.vacant.remove(index);
-        } else if entry.kind.is_some() && (entry.class, entry.need) == (Class::Cached, Need::Call) {
+        } else if entry.kind.is_some() && (entry.claim, entry.need) == (Claim::Cached, Need::Call) {
             self.creating.push(entry);
         }
         self.occupants.push(entry);
@@ -106,7 +106,7 @@ impl<'a> Spares<'a> {
         self.node
             .entries
             .iter()
-            .any(|entry| entry.class == Class::Cached && suits(entry))
+            .any(|entry| entry.claim == Claim::Cached && suits(entry))
             && !self.occupants.iter().any(|entry| suits(entry))
             && !self.node.sandboxes.vacant.iter().any(is_newer)
     }

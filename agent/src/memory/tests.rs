@@ -15,7 +15,7 @@ use api::{
     },
 };
 
-use super::{Class, Entry, Need, SandboxStock, Snapshot, VacantSandbox, plan};
+use super::{Claim, Entry, Need, SandboxStock, Snapshot, VacantSandbox, plan};
 
 const NOW: Duration = Duration::from_secs(1000);
 
@@ -73,7 +73,7 @@ fn entry(id: u64, residence: Residence, mib: u32) -> Entry<'static> {
         namespace: "anna",
         function: "hello",
         version: 1,
-        class: Class::Cached,
+        claim: Claim::Cached,
         residence,
         since: ago(10),
         need: if matches!(residence, Waiting | Busy) {
@@ -325,10 +325,10 @@ fn refilling_and_clearing_up_wait_for_calls() {
     (node.sandboxes, node.pools) = (&sandboxes, &pools);
     assert_eq!(plan(&node).sandboxes.refill.unwrap().size, 3);
 
-    for class in [Class::Cached, Class::Reserved] {
+    for claim in [Claim::Cached, Claim::Reserved] {
         for residence in [Waiting, Residence::Loading] {
             node.entries = vec![Entry {
-                class,
+                claim,
                 since: ago(1),
                 need: Need::Call,
                 ..python(1, "anna", residence)

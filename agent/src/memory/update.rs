@@ -11,7 +11,7 @@ use api::{
     memory::{Residence, Wait, tuning::HANDOVER},
 };
 
-use super::{Cause, Class, Entry, Eviction, Need, Snapshot, ledger::Ledger, snapshot::total};
+use super::{Cause, Claim, Entry, Eviction, Need, Snapshot, ledger::Ledger, snapshot::total};
 
 /// Whether `new` is an update of `old` that has not failed.
 fn succeeds(new: &Entry<'_>, old: &Entry<'_>) -> bool {
@@ -35,7 +35,7 @@ pub(super) fn share_charges(node: &mut Snapshot<'_>) {
             continue;
         };
         paired.insert(new);
-        let is_charged = |entry: &Entry<'_>| entry.class == Class::Reserved || entry.residence.holds_memory();
+        let is_charged = |entry: &Entry<'_>| entry.claim == Claim::Reserved || entry.residence.holds_memory();
         let (guest, host) = if is_charged(&entries[new]) {
             (old, new)
         } else {
@@ -81,7 +81,7 @@ pub(super) fn handover(ledger: &Ledger<'_>, entry: &Entry<'_>) -> Option<Result<
     }
     // The leader drains an old replica that is never idle, unless it is too old to know this reason.
     let will_go =
-        |old: &Entry<'_>| old.is_working() || old.class == Class::Leaving && old.residence.holds_memory();
+        |old: &Entry<'_>| old.is_working() || old.claim == Claim::Leaving && old.residence.holds_memory();
     let is_worthwhile =
         !node.is_hung(entry) && node.entries.iter().any(|old| makes_room(old) && will_go(old));
     is_worthwhile.then_some(Err(Wait::Predecessor))

@@ -2,7 +2,7 @@
 
 use api::memory::{EngineHealth, Obstacle, Residence, Wait, tuning::PATIENCE};
 
-use super::{Class, Entry, Need, Snapshot, ledger::Ledger};
+use super::{Claim, Entry, Need, Snapshot, ledger::Ledger};
 
 /// Whether a new replica is reported as ready without loading, so that its calls wait on this node. Their depth, and so
 /// their place in the queue, is known only once they are here.
@@ -12,7 +12,7 @@ pub(super) fn is_deferred(entry: &Entry<'_>, wait: Wait) -> bool {
         Wait::Turn | Wait::Container => entry.need == Need::Call,
         _ => false,
     };
-    entry.is_new && entry.class == Class::Cached && helps
+    entry.is_new && entry.claim == Claim::Cached && helps
 }
 
 /// Returns the reason why `entry` is not running, given the answer to its request to load, if it made one.

@@ -7,7 +7,7 @@ use api::memory::{
     tuning::{ENGINE_HUNG, HANDOVER, IN_USE, MEASURED_AFTER, PATIENCE, SETTLE, SLOW_STEP},
 };
 
-use super::{Class, Entry, ledger::Ledger, overdraw, rest};
+use super::{Claim, Entry, ledger::Ledger, overdraw, rest};
 
 pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
     let node = ledger.node;
@@ -64,7 +64,7 @@ pub(super) fn due(ledger: &Ledger<'_>) -> Option<Duration> {
 fn time_limits(entry: &Entry<'_>, has_queue: bool) -> &'static [Duration] {
     match entry.residence {
         _ if entry.is_awaited() => &[PATIENCE, SLOW_STEP, ENGINE_HUNG],
-        _ if entry.class == Class::Reserved => &[],
+        _ if entry.claim == Claim::Reserved => &[],
         Residence::Waiting | Residence::Loading | Residence::Unloading => &[SLOW_STEP, ENGINE_HUNG],
         Residence::Busy if has_queue => &[PATIENCE, ENGINE_HUNG],
         _ => &[],

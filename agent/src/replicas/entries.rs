@@ -17,7 +17,7 @@ use super::{Replicas, plan::Now, tracked::TrackedReplica};
 use crate::{
     engine::{SandboxStock, sandbox_kind},
     memory::{
-        Class, Entry, Need, Snapshot,
+        Claim, Entry, Need, Snapshot,
         popularity::{self, Called, Rating},
     },
 };
@@ -43,7 +43,7 @@ pub struct Advice {
 /// The facts that follow from a replica's latest order. They are too slow to derive in every pass.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Profile {
-    pub(super) class: Class,
+    pub(super) claim: Claim,
     /// The time limit of a call, if it is known.
     pub(super) time_limit: Option<Duration>,
     namespace: String,
@@ -62,9 +62,9 @@ impl Profile {
     /// `oldest` and `newest` are versions of the same function in the orders.
     pub(super) fn new(desired: &DesiredReplica, (oldest, newest): (u64, u64)) -> Self {
         Self {
-            class: match desired.spec.idle_limit(None) {
-                Some(_) => Class::Cached,
-                None => Class::Reserved,
+            claim: match desired.spec.idle_limit(None) {
+                Some(_) => Claim::Cached,
+                None => Claim::Reserved,
             },
             time_limit: desired
                 .spec
@@ -138,7 +138,7 @@ impl TrackedReplica {
         let profile = &self.profile;
         let is_presumed_ready = self.history.is_presumed_ready();
         let request = match &self.actual.seen {
-            Some(seen) if self.class == Class::Leaving || profile.request == Memory::ZERO => seen.memory,
+            Some(seen) if self.claim == Claim::Leaving || profile.request == Memory::ZERO => seen.memory,
             _ => profile.request,
         };
         let is_busy = self.residence() == Residence::Busy;
@@ -147,11 +147,11 @@ impl TrackedReplica {
             namespace: &profile.namespace,
             function: &profile.function,
             version: profile.version,
-            class: self.class,
+            claim: self.claim,
             residence: self.residence(),
             since: self.since,
             need: self.need(),
-            is_new: !is_presumed_ready && (self.class == Class::Reserved || !self.must_prove_itself()),
+            is_new: !is_presumed_ready && (self.claim == Claim::Reserved || !self.must_prove_itself()),
             charge: request.saturating_add(parent),
             overuse: Memory::ZERO,
             peak: self.peak.max(known_peak).map(|peak| peak.saturating_add(parent)),
@@ -162,7 +162,7 @@ impl TrackedReplica {
             is_popular: self.demand.rating.is_popular,
             depth: self.demand.activity.depth,
             is_calling: self.demand.activity.is_calling,
-            is_superseded: profile.has_successor || self.class == Class::Leaving,
+            is_superseded: profile.has_successor || self.claim == Claim::Leaving,
             has_failed: self.history.has_failed(),
             is_fetching: self.state().progress().is_some_and(|text| !text.is_empty()),
             can_freeze: self.history.is_ready() && !self.cannot_freeze,
@@ -200,7 +200,7 @@ impl Replicas {
         let cached = self
             .tracked
             .iter()
-            .filter(|(_, tracked)| tracked.class == Class::Cached);
+            .filter(|(_, tracked)| tracked.claim == Claim::Cached);
         let called = cached
             .filter(|(_, tracked)| tracked.demand.activity.started > 0)
             .map(|(replica, tracked)| Called {

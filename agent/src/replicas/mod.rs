@@ -56,7 +56,7 @@ use api::{
 use crate::{
     bounded,
     engine::{ObservedReplica, SandboxStock, egress},
-    memory::{Class, Plan, kills::Recovery},
+    memory::{Claim, Plan, kills::Recovery},
     replicas::plan::{DesiredSet, Now, Step},
 };
 pub use entries::Advice;
@@ -282,10 +282,10 @@ impl Replicas {
                 tracked.actual.must_restart = false;
                 tracked.history = History::default();
             }
-            tracked.class = if desired.is_none() || is_outdated {
-                Class::Leaving
+            tracked.claim = if desired.is_none() || is_outdated {
+                Claim::Leaving
             } else {
-                tracked.profile.class
+                tracked.profile.claim
             };
         }
         // Forget replicas that no longer exist, have no step in progress, and are not in the leader's orders.

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use super::{Replicas, handles::SharedReplicas, tracked::TrackedReplica};
 use crate::{
     engine::{Engine, EngineError},
-    memory::Class,
+    memory::Claim,
 };
 
 /// How long after the agent's start the first replica is checked. By then, the trial period of an update has normally
@@ -29,7 +29,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 impl TrackedReplica {
     /// Whether the replica should be unloaded as soon as it is idle.
     pub(super) fn awaits_renewal(&self) -> bool {
-        self.has_outdated_runtime && self.history.is_ready() && self.class != Class::Leaving
+        self.has_outdated_runtime && self.history.is_ready() && self.claim != Claim::Leaving
     }
 }
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     engine::StartPolicy,
-    memory::{self, Cause, Class, Need},
+    memory::{self, Cause, Claim, Need},
 };
 
 /// Holds back a replica's calls. Returns `false` if it has one in flight.
@@ -226,7 +226,7 @@ impl Replicas {
         self.is_overdrawn
             || self.tracked.values().any(|tracked| {
                 tracked.residence() == Residence::Waiting
-                    || tracked.class == Class::Leaving && tracked.actual.in_flight > 0
+                    || tracked.claim == Claim::Leaving && tracked.actual.in_flight > 0
                     || tracked.awaits_renewal()
             })
     }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     engine::{ObservedReplica, State},
-    memory::Class,
+    memory::Claim,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct TrackedReplica {
     pub(super) runs: RunCounts,
     /// When its residence last changed.
     pub(super) since: Now,
-    pub(super) class: Class,
+    pub(super) claim: Claim,
     pub(super) profile: Profile,
     pub(super) demand: Demand,
     pub(super) loaded_at: Option<Now>,
@@ -105,7 +105,7 @@ impl TrackedReplica {
                 self.setbacks = 0;
             }
             (Step::Thaw { .. }, Err(_)) => self.actual.retry_at = self.record_setback(now),
-            (Step::Stop { .. }, Ok(())) if was_unloading && self.class != Class::Leaving => {
+            (Step::Stop { .. }, Ok(())) if was_unloading && self.claim != Claim::Leaving => {
                 self.actual.seen = None;
                 self.actual.state.settle();
                 self.setbacks = 0;

@@ -9,7 +9,7 @@ use super::{
     state::{ReplicaState, Start, Stop},
     tracked::TrackedReplica,
 };
-use crate::memory::{Class, Need};
+use crate::memory::{Claim, Need};
 
 impl TrackedReplica {
     pub(super) fn state(&self) -> &ReplicaState {
@@ -71,12 +71,12 @@ impl TrackedReplica {
 
     fn state_without_process(&self, now: Now) -> ReplicaState {
         let is_needed = self.need() == Need::Call || !self.history.is_presumed_ready();
-        match self.class {
+        match self.claim {
             // A reservation outlasts a crash, so the restart does not queue.
-            Class::Reserved if self.residence().holds_memory() => ReplicaState::Loading(Start::Done),
-            Class::Reserved => ReplicaState::Waiting,
-            Class::Cached if is_needed && now >= self.actual.retry_at => ReplicaState::Waiting,
-            Class::Cached | Class::Leaving => ReplicaState::Unloaded,
+            Claim::Reserved if self.residence().holds_memory() => ReplicaState::Loading(Start::Done),
+            Claim::Reserved => ReplicaState::Waiting,
+            Claim::Cached if is_needed && now >= self.actual.retry_at => ReplicaState::Waiting,
+            Claim::Cached | Claim::Leaving => ReplicaState::Unloaded,
         }
     }
 }
