@@ -137,8 +137,8 @@ impl Drop for Clients {
 fn state_folder() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     // Nodes keep several hundred megabytes of a card free, and other tests fill the same file system.
-    let has_room = disk_space::Space::at(memory).is_ok_and(|space| space.free >= 1 << 30);
-    let in_memory = has_room.then(|| tempfile::tempdir_in(memory).ok()).flatten();
+    let has_space = disk_space::Space::at(memory).is_ok_and(|space| space.free >= 1 << 30);
+    let in_memory = has_space.then(|| tempfile::tempdir_in(memory).ok()).flatten();
     in_memory.unwrap_or_else(|| tempfile::tempdir().unwrap())
 }
 

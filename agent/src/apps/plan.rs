@@ -179,7 +179,7 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
 
 /// Whether `step` must wait because a volume copy on the order's disk is still being deleted. The leader may have given
 /// up that copy to make room for this one. A deletion that has failed delays nothing.
-pub(super) fn awaits_room(step: &Step, order: &Order, orders: &Orders, report: &Report) -> bool {
+pub(super) fn awaits_space(step: &Step, order: &Order, orders: &Orders, report: &Report) -> bool {
     let is_deleting = |(copy, other): (&Generation, &Order)| {
         let progress = report.copies.get(copy);
         other.task == Task::Discard
@@ -315,7 +315,7 @@ mod tests {
             (deletion.task, deletion.disk) = (Task::Discard, disk.map(str::to_owned));
             let progress = report.copies.entry(Generation::default()).or_default();
             (progress.phase, progress.reason) = (phase, error.map(|text| Message::from(text).into()));
-            awaits_room(&step, &Order::default(), &orders, &report)
+            awaits_space(&step, &Order::default(), &orders, &report)
         };
         assert!(waits(Step::FetchImages, None, CopyPhase::Present, None));
         assert!(!waits(Step::Serve, None, CopyPhase::Present, None));

@@ -41,15 +41,15 @@ pub(super) fn check_copy(total: u64, written: u64, free: u64, is_on_card: bool) 
     })
 }
 
-/// Whether an app must stop, given the card's [free space](Reserve::room). `was_reached` is the previous result, and
+/// Whether an app must stop, given the card's [free space](Reserve::free_space). `was_reached` is the previous result, and
 /// adds a margin before the app may restart.
-pub(super) fn is_reached(room: u64, is_on_card: bool, was_reached: bool) -> bool {
+pub(super) fn is_reached(free: u64, is_on_card: bool, was_reached: bool) -> bool {
     let needed = if is_on_card {
         CARD_RESERVE
     } else {
         CARD_RESERVE / 2
     };
-    room < needed + if was_reached { QUARTER } else { 0 }
+    free < needed + if was_reached { QUARTER } else { 0 }
 }
 
 /// The space on this node's card that apps must leave free.
@@ -85,7 +85,7 @@ impl Reserve {
 
     /// Returns the card's free space. The reserve file's base size counts as free, but the extra part that covers
     /// root-only blocks does not.
-    pub(super) fn room(&self) -> Option<u64> {
+    pub(super) fn free_space(&self) -> Option<u64> {
         let (free, root_share) = self.space()?;
         Some(if self.is_held() {
             free.saturating_add(QUARTER)

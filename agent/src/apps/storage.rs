@@ -145,22 +145,22 @@ impl<H: Host> Storage<H> {
     }
 
     /// Checks that `total` bytes fit in `partial`, the folder from [`Self::begin`], which has received `written` bytes.
-    pub(super) fn check_room(&self, partial: &Path, total: u64, written: u64) -> Result<(), EngineError> {
+    pub(super) fn check_space(&self, partial: &Path, total: u64, written: u64) -> Result<(), EngineError> {
         let free = self.host.reserve().and_then(|reserve| match self.disk {
             Some(_) => Some(disk_space::Space::at(partial).ok()?.free),
-            None => reserve.room(),
+            None => reserve.free_space(),
         });
         free.map_or(Ok(()), |free| {
             reserve::check_copy(total, written, free, self.disk.is_none())
         })
-        .map_err(EngineError::NoRoom)
+        .map_err(EngineError::NoSpace)
     }
 
     /// Whether the card is too full for the app to run.
     pub(super) fn is_card_full(&self) -> bool {
         let was_full = self.was_card_full.load(Ordering::Relaxed);
-        let room = self.host.reserve().and_then(Reserve::room);
-        let is_full = room.is_some_and(|room| reserve::is_reached(room, self.disk.is_none(), was_full));
+        let free = self.host.reserve().and_then(Reserve::free_space);
+        let is_full = free.is_some_and(|free| reserve::is_reached(free, self.disk.is_none(), was_full));
         self.was_card_full.store(is_full, Ordering::Relaxed);
         is_full
     }

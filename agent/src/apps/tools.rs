@@ -107,7 +107,7 @@ fn failure(scratch: &Path) -> EngineError {
         error
     );
     if is_full {
-        EngineError::NoRoom(reason)
+        EngineError::NoSpace(reason)
     } else {
         EngineError::Refused(reason)
     }

@@ -179,7 +179,7 @@ pub(super) async fn import<H: Host>(
     allows_losses: bool,
 ) -> Result<(), EngineError> {
     let partial = &storage.begin().await?;
-    storage.check_room(partial, bytes, 0)?;
+    storage.check_space(partial, bytes, 0)?;
     let (chunks, receiver) = mpsc::channel(2);
     let forward = async move {
         let (mut received, mut reported) = (0, Instant::now());
@@ -188,7 +188,7 @@ pub(super) async fn import<H: Host>(
             .map_err(|_| interrupted())?
         {
             let chunk = chunk.map_err(|_| interrupted())?;
-            storage.check_room(partial, bytes, received)?;
+            storage.check_space(partial, bytes, received)?;
             received += chunk.len() as u64;
             // Ignore errors from `send`, because the result of `unpack` shows whether unpacking finished.
             _ = chunks.send(chunk).await;

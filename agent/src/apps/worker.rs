@@ -173,7 +173,7 @@ impl<H: Host> Worker<'_, H> {
         };
         self.attempts += 1;
         let cause = match error {
-            EngineError::NoRoom(_) => Cause::OutOfSpace,
+            EngineError::NoSpace(_) => Cause::OutOfSpace,
             EngineError::Refused(_) | EngineError::PullRefused(_) if self.storage.is_full() => {
                 Cause::OutOfSpace
             }
@@ -212,7 +212,7 @@ impl<H: Host> Worker<'_, H> {
         loop {
             let step = plan::step(order, obstacle, storage.folder().is_ok(), state);
             state = step.next_state(state);
-            while plan::awaits_room(&step, order, &shared.orders(), &shared.report.borrow()) {
+            while plan::awaits_space(&step, order, &shared.orders(), &shared.report.borrow()) {
                 tick::next(DISK_CHECK_INTERVAL).await;
             }
             match step {

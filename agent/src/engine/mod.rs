@@ -342,7 +342,7 @@ pub enum EngineError {
     PullRefused(Message),
     /// The card or disk is too full, so an immediate retry would fail too.
     #[error("{0}")]
-    NoRoom(Message),
+    NoSpace(Message),
     /// Something failed.
     #[error("{what}")]
     Failed {
@@ -358,7 +358,7 @@ pub enum EngineError {
 impl ToMessage for EngineError {
     fn message(&self) -> Message {
         match self {
-            Self::Refused(reason) | Self::PullRefused(reason) | Self::NoRoom(reason) => reason.clone(),
+            Self::Refused(reason) | Self::PullRefused(reason) | Self::NoSpace(reason) => reason.clone(),
             Self::Unreachable { what, source } | Self::Failed { what, source } => {
                 Message::join(": ", [what.clone(), api::text::with_causes(&**source).into()])
             }

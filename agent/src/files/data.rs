@@ -78,7 +78,7 @@ impl Cache {
     ) -> Result<(), Message> {
         if self.missing_bytes(files) > 0 {
             let (cache, wanted) = (self.clone(), files.clone());
-            if !spawn_blocking(move || cache.make_room(&wanted, BUDGET))
+            if !spawn_blocking(move || cache.make_space(&wanted, BUDGET))
                 .await
                 .unwrap_or(false)
             {
@@ -151,7 +151,7 @@ impl Cache {
 
     /// Returns whether the `wanted` files fit in `budget`. If necessary, first removes replaced versions that are
     /// unused and past their grace period.
-    fn make_room(&self, wanted: &DataFiles, budget: u64) -> bool {
+    fn make_space(&self, wanted: &DataFiles, budget: u64) -> bool {
         let needed = self.missing_bytes(wanted);
         let fits = || {
             self.sweep(wanted) + needed <= budget
@@ -232,7 +232,7 @@ mod tests {
             SourceFiles::write(&quiz, &response).unwrap();
         }
         assert!(cache.insert(&DataFile::of(b"new"), b"bad").is_err());
-        assert!(!cache.make_room(&files(b"new"), 6));
+        assert!(!cache.make_space(&files(b"new"), 6));
         assert!(!quiz.join("0").exists());
         assert_eq!(fs::read(quiz.join("1/my data/größe")).unwrap(), b"one");
 
@@ -242,10 +242,10 @@ mod tests {
             .unwrap();
         let handler = fs::File::open(quiz.join("1/handler.py")).unwrap();
         handler.lock_shared().unwrap();
-        assert!(!cache.make_room(&files(b"new"), 6));
+        assert!(!cache.make_space(&files(b"new"), 6));
         handler.unlock().unwrap();
-        assert!(cache.make_room(&files(b"new"), 6));
-        assert!(!cache.make_room(&files(b"new"), 5));
+        assert!(cache.make_space(&files(b"new"), 6));
+        assert!(!cache.make_space(&files(b"new"), 5));
         assert_eq!(fs::read(quiz.join("2/my data/größe")).unwrap(), b"two");
 
         fs::remove_dir_all(quiz).unwrap();

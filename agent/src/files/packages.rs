@@ -224,7 +224,7 @@ impl Installer {
         };
         let mut state = self.0.state.lock();
         state.jobs.remove(&folder);
-        // Expire old entries here. `make_room` removes only the entries of wheels that have a folder, so it misses
+        // Expire old entries here. `make_space` removes only the entries of wheels that have a folder, so it misses
         // wheels that were never installed.
         state.wanted_at.retain(|_, at| at.elapsed() < UNUSED_GRACE);
         state
@@ -240,7 +240,7 @@ impl Installer {
     /// Installs one wheel, using `work` as a temporary folder. Returns `false` if no controller provides it.
     async fn install(&self, sha256: &str, folder: &str, work: &Path) -> io::Result<bool> {
         let (installer, path) = (self.clone(), work.to_owned());
-        spawn_blocking(move || installer.make_room(&path)).await??;
+        spawn_blocking(move || installer.make_space(&path)).await??;
         let (wheel, unpacked) = (work.join("wheel"), work.join("files"));
         if !self.download(sha256, &wheel).await? {
             return Ok(false);
@@ -265,7 +265,7 @@ impl Installer {
     }
 
     /// Removes the wheels that are no longer needed, checks the free space and creates an empty folder `work`.
-    fn make_room(&self, work: &Path) -> io::Result<()> {
+    fn make_space(&self, work: &Path) -> io::Result<()> {
         let home = &self.0.home;
         create_packages_dir(home)?;
         _ = fs::remove_dir_all(work);

@@ -31,7 +31,7 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
         let Some(used) = sources.used_images().await else {
             continue;
         };
-        let cleaned = make_room(image_store, &used.ids, disk).await;
+        let cleaned = make_space(image_store, &used.ids, disk).await;
         if !cleaned.images.is_empty() {
             info!(images = ?cleaned.images, bytes = cleaned.freed_bytes, "removed images to free space");
             sources.report_cleaned(&cleaned).await;
@@ -41,7 +41,7 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
 
 /// Removes unneeded images from `image_store`. `used` holds the ids, digests and content hashes of the images that
 /// functions use.
-pub async fn make_room(
+pub async fn make_space(
     image_store: &dyn ImageStore,
     used: &std::collections::BTreeSet<String>,
     disk: Disk,

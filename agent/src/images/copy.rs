@@ -73,7 +73,7 @@ pub enum Refused {
     /// The start of the node's archive differs from the bytes already received.
     PrefixMismatch,
     /// The archive does not fit on the receiving node.
-    NoRoom(Message),
+    NoSpace(Message),
     /// The node responded, but cannot export the image.
     CannotExport(Message),
     /// The node is unreachable.
@@ -249,7 +249,7 @@ async fn feed_all(
                         continue;
                     }
                     Err(Refused::PrefixMismatch) => return Err(FeedError::PrefixMismatch),
-                    Err(Refused::NoRoom(reason)) => return Err(FeedError::GaveUp(reason)),
+                    Err(Refused::NoSpace(reason)) => return Err(FeedError::GaveUp(reason)),
                     Err(Refused::NotHeld) => message!("images.copy-gone", "the node no longer has it"),
                     // Nothing has arrived yet, so try the next node or the registry without waiting.
                     Err(Refused::CannotExport(reason)) if sent == 0 => {

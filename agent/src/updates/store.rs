@@ -249,7 +249,7 @@ impl VersionStore {
         if is_system {
             self.remove_files(|name| name.ends_with("-system.update"))?;
         }
-        check_room(length, is_system, disk_space::Space::at(&self.folder)?.free)?;
+        check_space(length, is_system, disk_space::Space::at(&self.folder)?.free)?;
         Ok(self.folder.join(RECEIVED))
     }
 
@@ -348,7 +348,7 @@ impl VersionStore {
 /// Fails if `free` bytes are not enough for an update file of `length` bytes, or of the maximum size if `length` is
 /// unknown. A program update needs twice its size, because it is also unpacked. A system update needs a similar margin,
 /// which is left for the node's own data.
-fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), UpdateError> {
+fn check_space(length: Option<u64>, is_system: bool, free: u64) -> Result<(), UpdateError> {
     let limit = max_file_bytes(is_system);
     let length = length.unwrap_or(limit).min(limit);
     let needed = length + length.min(max_file_bytes(false));

@@ -115,5 +115,6 @@ pub enum UpdateQuestionKind {
     /// The update puts an earlier image back. Use the offered copy instead, or answer with `confirmed`.
     Reverted,
     /// The new copy does not fit. Answer with `give_up` or `no_copy`.
-    Room,
+    #[serde(rename = "room")]
+    Space,
 }

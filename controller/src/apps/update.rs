@@ -18,7 +18,7 @@ use cluster::{
     access::permissions::Permission::ChangeNodes,
     apps::{
         App, AppChange, Content, Images,
-        copies::room,
+        copies::space,
         plan::check_source,
         update::{
             Edition, Update,
@@ -265,7 +265,7 @@ impl Apps {
         edition.images.extend(found);
         let newer = image_changes(&self.bramble.state(), app, &edition);
         let cannot_copy = self.inspect(name, |nodes, app| {
-            Ok(room::check(nodes, name, app, plan::needs(nodes, app, &edition), &[]).err())
+            Ok(space::check(nodes, name, app, plan::needs(nodes, app, &edition), &[]).err())
         })?;
         let check = v1::AppUpdateCheck {
             cannot_copy: cannot_copy.filter(|_| !newer.is_empty()).map(Reason::from),

@@ -162,7 +162,7 @@ pub(crate) enum BadBackup {
     Interrupted,
     /// An app's volumes are incomplete, because saving them failed when the backup was created.
     Abandoned,
-    NoRoom {
+    NoSpace {
         needed_mb: u64,
         free_mb: u64,
     },
@@ -214,7 +214,7 @@ impl ToMessage for BadBackup {
                 "backup.app-abandoned",
                 "the app was unavailable when this backup was created; use an earlier backup"
             ),
-            Self::NoRoom { needed_mb, free_mb } => message!(
+            Self::NoSpace { needed_mb, free_mb } => message!(
                 "backup.no-space",
                 "not enough space on the card ({needed_mb} MB needed, {free_mb} MB free); remove some images",
                 needed_mb,

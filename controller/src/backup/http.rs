@@ -427,7 +427,7 @@ async fn change_settings(
 impl From<BadBackup> for ApiError {
     fn from(error: BadBackup) -> Self {
         let status = match error {
-            BadBackup::Io(_) | BadBackup::NoRoom { .. } => StatusCode::INSUFFICIENT_STORAGE,
+            BadBackup::Io(_) | BadBackup::NoSpace { .. } => StatusCode::INSUFFICIENT_STORAGE,
             _ => StatusCode::BAD_REQUEST,
         };
         Self::with_status(status, error.message())

@@ -209,7 +209,7 @@ fn confirmation_prompt(changes: &Changes) -> Message {
 /// wheels extracted from it. It must also leave the card's reserve free.
 fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
-    disk_space::check(needed, CARD_RESERVE, free).map_err(|shortage| BadBackup::NoRoom {
+    disk_space::check(needed, CARD_RESERVE, free).map_err(|shortage| BadBackup::NoSpace {
         needed_mb: shortage.needed >> 20,
         free_mb: shortage.free >> 20,
     })

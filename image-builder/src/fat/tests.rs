@@ -74,8 +74,8 @@ fn failed_write_leaves_the_files_unchanged() {
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml", b"old").unwrap();
     // All but one cluster is used.
-    let room = usize::try_from(fat.free().unwrap()).unwrap();
-    fat.write("full", &vec![1; room - 1024]).unwrap();
+    let free = usize::try_from(fat.free().unwrap()).unwrap();
+    fat.write("full", &vec![1; free - 1024]).unwrap();
     let before = (fat.files().unwrap(), fat.free().unwrap());
     for name in ["bramble.toml", "another rather long name.toml"] {
         fat.write(name, &[b'#'; 5000]).unwrap_err();

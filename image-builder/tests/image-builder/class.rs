@@ -94,8 +94,8 @@ pub(crate) fn files(folder: &TempDir, name: &str) -> Vec<String> {
 pub(crate) fn fill(folder: &TempDir, name: &str, left: usize) {
     let opened = Image::open(&folder.path().join(name), true).unwrap();
     let fat = opened.fat().unwrap();
-    let room = usize::try_from(fat.free().unwrap()).unwrap();
-    fat.write("full", &vec![1; room - left]).unwrap();
+    let free = usize::try_from(fat.free().unwrap()).unwrap();
+    fat.write("full", &vec![1; free - left]).unwrap();
     fat.close().unwrap();
 }
 

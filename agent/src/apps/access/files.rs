@@ -83,8 +83,8 @@ async fn serve(
     // A container's own files are on the card, even if its volumes are not.
     let uses_card = order.disk.is_none() || matches!(view, View::Container { .. });
     let is_full = || {
-        let card = shared.reserve.room().filter(|_| uses_card);
-        card.is_some_and(|room| room < CARD_RESERVE + MARGIN)
+        let card = shared.reserve.free_space().filter(|_| uses_card);
+        card.is_some_and(|free| free < CARD_RESERVE + MARGIN)
             || storage.free_bytes().is_some_and(|free| free < MARGIN)
     };
     let permit = timeout(TOOL_WAIT, TOOLS.acquire()).await;

@@ -197,7 +197,7 @@ impl Images {
                 let disk = ImageDisk::of(docker).await;
                 let pulling = Box::pin(disk.watch(pull(docker, image, &best, progress)));
                 let pulled = self.image_store.arrivals.receive(docker, pulling).await?;
-                pulled.map_err(EngineError::NoRoom)??;
+                pulled.map_err(EngineError::NoSpace)??;
             }
         }
         Ok(image.clone())

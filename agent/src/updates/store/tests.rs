@@ -162,19 +162,19 @@ fn incompatible_program_is_rejected_during_installation() {
 #[test]
 fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
     let mb = |mb: u64| mb << 20;
-    assert!(check_room(Some(mb(60)), false, mb(120)).is_ok());
-    let error = check_room(Some(mb(60)), false, mb(119)).unwrap_err().to_string();
+    assert!(check_space(Some(mb(60)), false, mb(120)).is_ok());
+    let error = check_space(Some(mb(60)), false, mb(119)).unwrap_err().to_string();
     assert!(
         error.contains("120 MB are needed, but only 119 MB are free"),
         "{error}"
     );
     assert!(
-        check_room(None, false, mb(511)).is_err(),
+        check_space(None, false, mb(511)).is_err(),
         "a file of unknown size may be large"
     );
-    assert!(check_room(None, false, mb(512)).is_ok());
-    assert!(check_room(Some(mb(350)), true, mb(605)).is_err());
-    assert!(check_room(Some(mb(350)), true, mb(606)).is_ok());
+    assert!(check_space(None, false, mb(512)).is_ok());
+    assert!(check_space(Some(mb(350)), true, mb(605)).is_err());
+    assert!(check_space(Some(mb(350)), true, mb(606)).is_ok());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
 
 use agent::{
     engine::{Engine, docker::DockerEngine},
-    images::{ImageStore, LoadError, Sources, clean::Disk, cleaner::make_room},
+    images::{ImageStore, LoadError, Sources, clean::Disk, cleaner::make_space},
 };
 use api::{
     NodeId, Timestamp,
@@ -220,14 +220,14 @@ fn disk_cleanup_removes_a_copied_image_only_if_it_is_unused() {
         // Mark all other images as used, because other tests share this Docker daemon.
         let mut used = ids(world).await;
         used.remove(&copy.id);
-        let cleaned = make_room(&world.config.image_store, &used, full).await;
+        let cleaned = make_space(&world.config.image_store, &used, full).await;
         assert!(cleaned.images.is_empty(), "a container uses it: {cleaned:?}");
         world.run(stop(R1)).await;
         let mut in_use = used.clone();
         in_use.insert(content.clone());
-        let cleaned = make_room(&world.config.image_store, &in_use, full).await;
+        let cleaned = make_space(&world.config.image_store, &in_use, full).await;
         assert!(cleaned.images.is_empty(), "a function uses it: {cleaned:?}");
-        let cleaned = make_room(&world.config.image_store, &used, full).await;
+        let cleaned = make_space(&world.config.image_store, &used, full).await;
         assert_eq!(cleaned.images, [copy.id]);
         assert_eq!(copy_of(world, &content).await, None);
         stop_serving.cancel();

@@ -50,8 +50,8 @@ pub(super) fn ask<'a>(
     out.note(match question.kind {
         Kind::Partial => "Type yes to update only these services:",
         Kind::Reverted => "Type copy to return to this copy and its Compose file, or current to continue with the current data:",
-        Kind::Room if question.copies.is_empty() => "Type skip to update without a copy:",
-        Kind::Room => "Type the ids of the copies to delete permanently, or skip to update without a copy:",
+        Kind::Space if question.copies.is_empty() => "Type skip to update without a copy:",
+        Kind::Space => "Type the ids of the copies to delete permanently, or skip to update without a copy:",
     });
     let mut line = String::new();
     let read = io::stdin().read_line(&mut line);
@@ -70,12 +70,12 @@ fn interpret<'a>(
     match (question.kind, words.as_slice()) {
         (Kind::Partial, ["yes"]) | (Kind::Reverted, ["current"]) => choices.confirmed.push(question.kind),
         (Kind::Reverted, ["copy"]) => return Ok(question.copies.first()),
-        (Kind::Room, ["skip"]) => {
+        (Kind::Space, ["skip"]) => {
             // Without a new copy, there is no reason to delete the ones chosen so far.
             choices.give_up.clear();
             choices.no_copy = true;
         }
-        (Kind::Room, [_, ..]) if words.iter().all(is_offered) => {
+        (Kind::Space, [_, ..]) if words.iter().all(is_offered) => {
             choices.give_up.extend(words.iter().map(|id| (*id).to_owned()));
         }
         (_, [] | ["no"]) => return Err(Failure::failed("nothing was changed")),
@@ -112,9 +112,9 @@ mod tests {
             (Kind::Partial, ""),
             (Kind::Partial, "no"),
             (Kind::Reverted, "yes"),
-            (Kind::Room, "\n"),
-            (Kind::Room, "yes"),
-            (Kind::Room, "9 5"),
+            (Kind::Space, "\n"),
+            (Kind::Space, "yes"),
+            (Kind::Space, "9 5"),
         ] {
             let mut choices = UpdateApp::default();
             assert!(interpret(&question(kind), line, &mut choices).is_err(), "{line}");
@@ -128,13 +128,13 @@ mod tests {
         for (kind, line) in [
             (Kind::Partial, "Yes\n"),
             (Kind::Reverted, "current"),
-            (Kind::Room, "4, 9"),
+            (Kind::Space, "4, 9"),
         ] {
             assert_eq!(interpret(&question(kind), line, &mut choices).unwrap(), None);
         }
         assert_eq!(choices.confirmed, [Kind::Partial, Kind::Reverted]);
         assert_eq!(choices.give_up, ["4", "9"]);
-        interpret(&question(Kind::Room), "skip", &mut choices).unwrap();
+        interpret(&question(Kind::Space), "skip", &mut choices).unwrap();
         assert!(choices.no_copy && choices.give_up.is_empty());
     }
 }

@@ -37,7 +37,7 @@ pub(super) async fn run<M: Machine>(
     loop {
         snapshots.erased.notified().await;
         sleep(DELAY).await;
-        while !log.has_room() {
+        while !log.has_space() {
             sleep(CHECK_INTERVAL).await;
         }
         // Clear any pending notification, because this pass also covers commands that were applied during the delay.

@@ -42,7 +42,7 @@ impl<M: Machine> RaftHandle<M> {
     /// # Errors
     /// [`ProposeError`]. Some variants mean that the command may still have been applied.
     pub async fn propose(&self, command: M::Command) -> Result<M::Outcome, ProposeError> {
-        if M::takes_space(&command) && !self.inner.log.has_room() {
+        if M::takes_space(&command) && !self.inner.log.has_space() {
             return Err(ProposeError::Full);
         }
         let deadline = Instant::now() + LEADER_TIMEOUT;

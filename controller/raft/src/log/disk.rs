@@ -44,7 +44,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn sync_dir(&self) -> io::Result<()>;
     /// Returns whether there is space for a new file of `bytes` bytes, plus a few small files. If not, callers only
     /// overwrite or remove existing files.
-    fn has_room(&self, _bytes: u64) -> bool {
+    fn has_space(&self, _bytes: u64) -> bool {
         true
     }
     /// Returns whether calls may block, and so need a separate thread. It is `false` in simulations, where another thread would
@@ -158,7 +158,7 @@ impl Disk for RealDisk {
     }
 
     /// A disk that does not report its free space is assumed to have room.
-    fn has_room(&self, bytes: u64) -> bool {
+    fn has_space(&self, bytes: u64) -> bool {
         disk_space::Space::at(&self.dir).map_or(true, |space| space.fits(bytes, MIN_FREE_BYTES))
     }
 }

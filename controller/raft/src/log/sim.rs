@@ -331,7 +331,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn has_room(&self, _: u64) -> bool {
+    fn has_space(&self, _: u64) -> bool {
         !self.state.lock().full
     }
 

@@ -213,8 +213,8 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     }
 
     /// Returns whether the disk has space for commands that enlarge the state.
-    pub(crate) fn has_room(&self) -> bool {
-        self.shared.disk.has_room(0)
+    pub(crate) fn has_space(&self) -> bool {
+        self.shared.disk.has_space(0)
     }
 
     fn contents(&self) -> MutexGuard<'_, Contents<C>> {

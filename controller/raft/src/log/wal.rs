@@ -175,7 +175,7 @@ impl<C: RaftTypeConfig> Wal<C> {
             > 0;
         // On a full SD card, keep using the current segment. It has preallocated space, and there may be no room for a
         // new one.
-        let rolled = (wants_new_segment || self.offset >= SEGMENT_BYTES) && self.disk.has_room(0);
+        let rolled = (wants_new_segment || self.offset >= SEGMENT_BYTES) && self.disk.has_space(0);
         if rolled {
             self.next_segment()?;
             records.insert(0, self.metadata.begin_record());

@@ -204,7 +204,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         let is_required =
             self.newest().map_or(0, |newest| newest.next_index()) < self.required.load(Ordering::Relaxed);
         // The new snapshot is at most as large as the previous snapshot plus the log.
-        (is_required || log_bytes >= threshold) && self.disk.has_room(snapshot_bytes + log_bytes)
+        (is_required || log_bytes >= threshold) && self.disk.has_space(snapshot_bytes + log_bytes)
     }
 
     /// Stores `state` durably as a snapshot and removes older snapshots. Does nothing if a newer snapshot exists.
@@ -285,7 +285,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     /// Creates the file for a snapshot that the leader is about to send. `bytes` is the snapshot's size.
     pub(crate) fn create_incoming(&self, bytes: u64) -> Result<IncomingFile, StoreError> {
         self.remove_incoming()?;
-        let created = if self.disk.has_room(bytes) {
+        let created = if self.disk.has_space(bytes) {
             self.disk.create(INCOMING)
         } else {
             Err(std::io::ErrorKind::StorageFull.into())

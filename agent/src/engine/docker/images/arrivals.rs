@@ -198,7 +198,7 @@ pub(in super::super) async fn sync(docker: &Docker) -> Result<(), Failure> {
 
 fn failed(source: Failure) -> EngineError {
     if source.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::StorageFull) {
-        return EngineError::NoRoom(message!("engine.card-full", "this Pi's card is full"));
+        return EngineError::NoSpace(message!("engine.card-full", "this Pi's card is full"));
     }
     let what = if source.is::<DockerError>() {
         message!("engine.list-images", "failed to list the images")

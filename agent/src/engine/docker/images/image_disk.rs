@@ -158,7 +158,7 @@ impl<H: Holders> Holders for Fitting<H> {
     async fn open(&self, holder: NodeId, offset: u64, prefix: &str) -> Result<ArchivePart, Refused> {
         let part = self.0.open(holder, offset, prefix).await?;
         if offset == 0 {
-            self.1.check_load(part.size_bytes).map_err(Refused::NoRoom)?;
+            self.1.check_load(part.size_bytes).map_err(Refused::NoSpace)?;
         }
         Ok(part)
     }

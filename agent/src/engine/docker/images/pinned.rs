@@ -109,7 +109,7 @@ impl Images {
     ) -> Result<HeldImage, EngineError> {
         let image = requested.image;
         let disk = ImageDisk::of(docker).await;
-        self.check_room(docker, &disk, requested).await?;
+        self.check_space(docker, &disk, requested).await?;
         let from_registry = requested.facts.source == ImageSource::Registry;
         let holders = Fitting(self.sources.holders_of(need), disk.clone());
         let has_no_holders = copy::Holders::current(&holders).is_empty();
@@ -121,7 +121,7 @@ impl Images {
                 image
             ));
             let copying = Box::pin(self.copy(docker, need, image, &holders, progress));
-            match disk.watch(copying).await.map_err(EngineError::NoRoom)? {
+            match disk.watch(copying).await.map_err(EngineError::NoSpace)? {
                 Ok(held) => return Ok(held),
                 Err(error) if !from_registry => return Err(error),
                 Err(error) => {
@@ -134,7 +134,7 @@ impl Images {
         let id = disk
             .watch(Box::pin(self.pull(docker, &disk, requested, progress)))
             .await
-            .map_err(EngineError::NoRoom)?
+            .map_err(EngineError::NoSpace)?
             .map_err(|mut error| {
                 if let (EngineError::Refused(reason) | EngineError::PullRefused(reason), Some(copy_error)) =
                     (&mut error, copy_error)
@@ -153,7 +153,7 @@ impl Images {
 
     /// Refuses a download that would not fit. Another version of the same image may already provide most of the layers
     /// for a pull, whose size is then unknown.
-    async fn check_room(
+    async fn check_space(
         &self,
         docker: &Docker,
         disk: &ImageDisk,
@@ -179,7 +179,7 @@ impl Images {
         {
             return Ok(());
         }
-        Err(EngineError::NoRoom(shortage))
+        Err(EngineError::NoSpace(shortage))
     }
 
     async fn by_id(&self, docker: &Docker, id: &str) -> Result<HeldImage, EngineError> {
@@ -386,7 +386,7 @@ fn failed(what: Message, error: Error) -> EngineError {
 fn copy_failed(image: &str, error: Error) -> EngineError {
     let text = docker_message(&error).unwrap_or_default().to_owned();
     if text.contains("no space left") {
-        return EngineError::NoRoom(message!(
+        return EngineError::NoSpace(message!(
             "images.card-full",
             "there is no space for image `{image}`: this Pi's card is full",
             image

@@ -117,7 +117,7 @@ impl Change<'_> {
             app.updates
                 .earlier
                 .take_if(|earlier| earlier.copy == Some(*generation));
-            self.give_up(copy.location.clone(), Cause::Room(copy), effects);
+            self.give_up(copy.location.clone(), Cause::Space(copy), effects);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@
 
 use api::{Generation, Message, Timestamp, message};
 
-use super::{Label, Origin, found, room, view::title};
+use super::{Label, Origin, found, space, view::title};
 use crate::{
     apps::{
         App, AppAction, AppChange, Fate, Location, UnusedCopy,
@@ -35,7 +35,7 @@ pub(in crate::apps) enum Cause<'a> {
     /// Newer automatic copies have taken its place.
     Thinned(&'a UnusedCopy),
     /// An update needs its space.
-    Room(&'a UnusedCopy),
+    Space(&'a UnusedCopy),
 }
 
 pub(in crate::apps) fn standby_kept(name: &str, copy: Generation) -> Message {
@@ -92,8 +92,8 @@ impl Change<'_> {
                 ));
                 false
             }
-            Cause::Room(chosen) => {
-                effects.notices.push(room::given_up(chosen));
+            Cause::Space(chosen) => {
+                effects.notices.push(space::given_up(chosen));
                 !chosen.is_automatic()
             }
             Cause::Admin | Cause::Moved => true,

@@ -8,7 +8,7 @@ mod apply;
 pub mod found;
 pub mod giving_up;
 pub mod rescue;
-pub mod room;
+pub mod space;
 pub mod thinning;
 pub(super) mod view;
 

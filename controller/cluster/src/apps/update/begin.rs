@@ -14,7 +14,7 @@ use super::{Copying, Edition, Retention, Update, plan, view::matching_advice};
 use crate::apps::{
     App, UnusedCopy,
     copies::{
-        room, thinning,
+        space, thinning,
         view::{list, title},
     },
     place::{Needs, Nodes},
@@ -80,27 +80,27 @@ pub fn decide(
     let mut notes = Vec::from_iter(matching.map(matching_advice));
 
     let needs = plan::needs(nodes, app, &request.edition);
-    let is_optional = request.deployment.is_some() || (!choices.ask && room::holds_extra_copies(nodes, app));
+    let is_optional = request.deployment.is_some() || (!choices.ask && space::holds_extra_copies(nodes, app));
     // An update in progress already has its copy, and only gets a new edition.
     let is_updating = app.updates.incoming().is_some();
     if !choices.ask && !is_updating && give_up.is_empty() {
-        give_up = make_room(nodes, name, app, needs, !choices.no_copy, &spared);
+        give_up = make_space(nodes, name, app, needs, !choices.no_copy, &spared);
     }
-    let copying = match room::check(nodes, name, app, needs, &give_up) {
+    let copying = match space::check(nodes, name, app, needs, &give_up) {
         _ if is_updating => Copying::Preferred,
         _ if choices.no_copy => Copying::Skipped(None),
         Ok(()) if is_optional && !choices.ask => Copying::Preferred,
         Ok(()) => Copying::Required,
         Err(reason) if choices.ask => {
-            let mut copies = room::in_the_way(nodes, name, app);
-            let would_help = room::check(nodes, name, app, needs, &copies).is_ok();
+            let mut copies = space::in_the_way(nodes, name, app);
+            let would_help = space::check(nodes, name, app, needs, &copies).is_ok();
             copies.retain(|copy| would_help && !give_up.contains(copy));
             let text = message!(
                 "apps.ask-room",
                 "There is no room to copy the volumes before the update ({reason}).",
                 reason
             );
-            return ask(UpdateQuestionKind::Room, text, &copies);
+            return ask(UpdateQuestionKind::Space, text, &copies);
         }
         Err(reason) if is_optional => {
             notes.push(message!(
@@ -122,7 +122,7 @@ pub fn decide(
     if choices.ask && choices.no_copy {
         give_up.clear();
     }
-    notes.extend(give_up.iter().copied().map(room::given_up));
+    notes.extend(give_up.iter().copied().map(space::given_up));
 
     let retention = match plan::retention(nodes, name, app, now) {
         // Without labels, `Replace` would delete the previous copy.
@@ -187,7 +187,7 @@ fn chosen<'a>(nodes: Nodes<'a>, name: &str, choices: &v1::UpdateApp) -> Result<V
 }
 
 /// Returns the fewest expendable copies that make room for the images and the new copy, or else for the images alone.
-fn make_room<'a>(
+fn make_space<'a>(
     nodes: Nodes<'a>,
     name: &str,
     app: &App,
@@ -195,10 +195,10 @@ fn make_room<'a>(
     wants_copy: bool,
     spared: &[Generation],
 ) -> Vec<&'a UnusedCopy> {
-    let mut copies = room::expendable(nodes, name, app, spared);
+    let mut copies = space::expendable(nodes, name, app, spared);
     let count_for = |bytes| {
         let needs = Needs { bytes, ..needs };
-        (0..=copies.len()).find(|count| room::check(nodes, name, app, needs, &copies[..*count]).is_ok())
+        (0..=copies.len()).find(|count| space::check(nodes, name, app, needs, &copies[..*count]).is_ok())
     };
     let count = count_for(needs.bytes)
         .filter(|_| wants_copy)

@@ -188,7 +188,7 @@ pub(super) fn destination<'a>(
 }
 
 /// Whether the app's node is still deleting copies whose space an update may need.
-fn is_making_room(nodes: Nodes<'_>, app: &App) -> bool {
+fn is_making_space(nodes: Nodes<'_>, app: &App) -> bool {
     nodes.state.apps.unused().any(|copy| {
         let report = nodes.apps.copy(&copy.location);
         copy.fate == Fate::Discarded
@@ -251,7 +251,7 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
         };
     }
     let is_present = report.phase == CopyPhase::Present;
-    let is_prepared = report.phase == CopyPhase::Prepared && !is_making_room(nodes, app);
+    let is_prepared = report.phase == CopyPhase::Prepared && !is_making_space(nodes, app);
     let is_done = match done {
         Step::Preparing => is_prepared,
         // Also wait for the images, because the update of a stopped app skips `Preparing` and starts at this step.

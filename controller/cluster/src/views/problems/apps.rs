@@ -315,7 +315,7 @@ fn check_copies(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Sur
             || apps::plan::check_source(nodes, app).is_err()
         {
             survey.unknown.insert(id);
-        } else if let Some(reason) = apps::copies::room::shortage(nodes, name, app) {
+        } else if let Some(reason) = apps::copies::space::shortage(nodes, name, app) {
             let texts = [
                 message!(
                     "problems.app-copies",

@@ -43,7 +43,7 @@ fn explanation(leader: &Leader) -> String {
 }
 
 #[test]
-fn outgrown_copy_is_not_attempted_until_there_is_room() {
+fn outgrown_copy_is_not_attempted_until_there_is_space() {
     let mut leader = Leader::with_standby();
     report_copies(&mut leader, 2, CopyPhase::Present, 860);
     report_vitals(&mut leader, 800, None);

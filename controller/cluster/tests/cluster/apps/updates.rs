@@ -15,7 +15,7 @@ use cluster::{
     Action, AppAction, LeaderMemory,
     apps::{
         AppChange, Fate, Step,
-        copies::{room, thinning::Ages},
+        copies::{space, thinning::Ages},
         orders::{digest, orders},
         update::{
             Copying, Edition, Retention, Update, image_changes,
@@ -266,10 +266,10 @@ impl World {
         self.settle();
     }
 
-    fn room(&self) -> Result<(), api::Message> {
+    fn check_space(&self) -> Result<(), api::Message> {
         let leader = &self.leader;
         let (nodes, app) = (leader.nodes(), leader.shop());
-        room::check(nodes, "shop", app, nodes.needs(app), &[])
+        space::check(nodes, "shop", app, nodes.needs(app), &[])
     }
 
     fn home(&self) -> &Data {
@@ -354,7 +354,7 @@ fn updating_an_unhealthy_app_keeps_the_existing_rollback_version() {
     assert_eq!(world.copies(), ["1 2 bad3", "1 2"]);
     assert_contains(world.leader.warnings(), "has not been healthy since its update");
     for version in ["bad4", "bad5", "bad6"] {
-        world.room().unwrap();
+        world.check_space().unwrap();
         world.update(version);
     }
     world.begin("bad7", Copying::Skipped(None));
@@ -443,7 +443,7 @@ fn standby_volumes_are_not_overwritten_for_a_day_after_a_failed_update() {
 #[test]
 fn app_update_is_aborted_if_a_required_volume_copy_fails() {
     assert_contains(
-        World::new(1200).room().unwrap_err(),
+        World::new(1200).check_space().unwrap_err(),
         "needs 1256 MiB of disk space",
     );
     let mut world = World::new(4000);

@@ -78,7 +78,7 @@ pub(super) fn repeated_crashes(row: Row) -> Option<Cleared> {
     Some(owner.sees_it_clear())
 }
 
-pub(super) fn no_room_for_an_update(row: Row) -> Option<Cleared> {
+pub(super) fn no_space_for_an_update(row: Row) -> Option<Cleared> {
     let (mut owner, _cards) = start_on_small_cards(row, 1)?;
     let operator = Operator::new();
     sign_in(&operator, &owner.pis, 0);
@@ -101,7 +101,7 @@ pub(super) fn no_room_for_an_update(row: Row) -> Option<Cleared> {
     Some(owner.sees_it_clear())
 }
 
-pub(super) fn no_room_for_a_standby(row: Row) -> Option<Cleared> {
+pub(super) fn no_space_for_a_standby(row: Row) -> Option<Cleared> {
     let (mut owner, _cards) = start_on_small_cards(row, 2)?;
     let standby = json!({"node": owner.pis.name(1), "every_minutes": 1});
     owner.request("PUT", &format!("{APP}/standby"), &standby);

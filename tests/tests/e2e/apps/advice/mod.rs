@@ -18,8 +18,8 @@ mod long {
         apps::repeated_crashes,         AppCrashing,     1, "stop or remove it";
         apps::update_lost_in_recovery,  AppImagesDiffer, 1, "select Start";
         apps::port_on_a_vpn_address,    AppExposed,      1, "bramble app close files";
-        apps::no_room_for_an_update,    AppCopies,       1, "Delete the earlier copies";
-        apps::no_room_for_a_standby,    StandbyFailing,  1, "has enough free space";
+        apps::no_space_for_an_update,    AppCopies,       1, "Delete the earlier copies";
+        apps::no_space_for_a_standby,    StandbyFailing,  1, "has enough free space";
         apps::no_backup_yet,            AppNotBackedUp,  0, "Download a backup";
         apps::app_name_in_use,          AppNameConflict, 1, "Rename that device or this bramble";
         hosts::dead_docker,             DockerDown,      1, "select Manage, then Restart";

@@ -40,7 +40,7 @@ impl Oracle {
     }
 
     /// Accepts that a script's update has dropped a copy for lack of room.
-    pub(super) fn drop_for_room(&mut self, copy: Generation) {
+    pub(super) fn drop_for_space(&mut self, copy: Generation) {
         if self.automatic.keys().rev().skip(1).any(|other| *other == copy) {
             self.release(copy);
         }

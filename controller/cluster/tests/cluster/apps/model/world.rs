@@ -245,7 +245,7 @@ impl World {
                 .iter()
                 .any(|note| names(note, copy) && note.contains("make room"))
             {
-                self.oracle.drop_for_room(copy);
+                self.oracle.drop_for_space(copy);
             }
         }
         let (mut standby, mut saved) = (None, None);

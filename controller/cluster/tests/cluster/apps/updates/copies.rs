@@ -117,7 +117,7 @@ impl World {
         self.settle();
     }
 
-    fn has_room_problem(&self) -> bool {
+    fn has_space_problem(&self) -> bool {
         let leader = &self.leader;
         let evidence = Evidence {
             state: &leader.state,
@@ -296,13 +296,13 @@ fn standby_copy_outlives_a_failed_update_that_made_no_copy() {
 #[test]
 fn owner_chooses_a_copy_to_give_up_and_a_script_is_told() {
     let mut world = World::after(&["2", "3", "4"]);
-    assert!(!world.has_room_problem());
+    assert!(!world.has_space_problem());
     world.set_free(500);
-    assert!(world.has_room_problem());
+    assert!(world.has_space_problem());
     let question = world.question("5");
     assert_eq!(
         (question.kind, question.copies.len()),
-        (UpdateQuestionKind::Room, 3)
+        (UpdateQuestionKind::Space, 3)
     );
     let give_up = |id| UpdateApp {
         give_up: vec![id],
