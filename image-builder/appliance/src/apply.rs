@@ -28,6 +28,7 @@ pub use self::{
     network::{Assignment, wifi_mac},
     wifi::CONTROL_DIRECTORY,
 };
+pub use crate::card::MAX_FILE_BYTES;
 use crate::{
     card::{self, Card, Certificate, Wifi},
     imager,
@@ -49,9 +50,6 @@ const DEFAULT_CONTAINER_BLOCK: [u8; 2] = [10, 203];
 
 /// The /16 range of [`ACCESS_POINT_ADDRESS`]. Containers must not use this range on a Pi that acts as an access point.
 const ACCESS_POINT_BLOCK: [u8; 2] = [10, 86];
-
-/// Maximum size of a settings file. Callers of [`apply`] read one byte more, so that an oversized file is detected.
-pub const MAX_FILE_BYTES: usize = 64 * 1024;
 
 /// Maximum number of Wi-Fi networks. A key is derived from each network's password, so more networks would slow down a
 /// small Pi's boot.

@@ -25,6 +25,9 @@ pub use reader::read;
 pub use values::ssh_keys;
 pub use wifi::{Enterprise, EnterpriseFields, Method, Wifi};
 
+/// Maximum size of a settings file. Readers take one byte more, so that an oversized file is detected.
+pub const MAX_FILE_BYTES: usize = 64 * 1024;
+
 /// The operating system settings from the SD card. `None` and empty lists mean "not set".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {

@@ -9,36 +9,26 @@
 //! - `emergency`: shows and records why the system could not start.
 //! - `system-boot`, `system-trial` and `system-request`: install system updates, and roll them back.
 
+mod input;
+mod machine;
 mod note;
 mod settings;
 mod system;
 mod watch;
 
 use std::{
-    collections::BTreeSet,
-    fs,
-    io::{self, Read, Write},
+    fs, io,
     os::unix::fs::{FileExt, MetadataExt},
     path::Path,
-    process::{Command, ExitCode},
+    process::ExitCode,
 };
 
-use api::nodes::bootloader::{self, Bootloader};
-use appliance::{
-    apply::{self, Applied, CardInput},
-    grow,
-    status::Stage,
-};
-use durable::replace;
+use appliance::{apply, grow};
 
-/// Mount point of the card's first partition.
-const CARD: &str = "/boot/firmware";
-/// The status file that is copied to the card. `bramble-note.path` watches the same path.
-const NOTE: &str = "/run/bramble/status.txt";
-/// The file that holds the node's last used name.
-const NODE_NAME: &str = "/var/lib/bramble/name";
-/// Directory of the system's time zones.
-const TIME_ZONES: &str = "/usr/share/zoneinfo";
+use crate::{
+    input::applied,
+    machine::{CARD, run, serial},
+};
 
 fn main() -> ExitCode {
     let result = match std::env::args().nth(1).as_deref() {
@@ -67,79 +57,6 @@ fn main() -> ExitCode {
     }
 }
 
-fn found(card: &Path) -> CardInput {
-    let mut found = CardInput {
-        serial: serial(),
-        node_name: fs::read_to_string(NODE_NAME)
-            .unwrap_or_default()
-            .trim()
-            .to_owned(),
-        time_zones: time_zones(),
-        ..CardInput::default()
-    };
-    for entry in fs::read_dir(card).into_iter().flatten().flatten() {
-        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
-        if !apply::is_input_file(&name) {
-            continue;
-        }
-        let mut bytes = Vec::new();
-        let read = fs::File::open(entry.path()).and_then(|file| {
-            file.take(apply::MAX_FILE_BYTES as u64 + 1)
-                .read_to_end(&mut bytes)
-        });
-        match read {
-            Ok(_) => _ = found.files.insert(name, bytes),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => _ = found.unreadable.insert(name, error.to_string()),
-        }
-    }
-    found
-}
-
-fn time_zones() -> BTreeSet<String> {
-    let root = Path::new(TIME_ZONES);
-    let mut found = BTreeSet::new();
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let path = entry.path();
-            match path.strip_prefix(root) {
-                _ if entry.file_type().is_ok_and(|kind| kind.is_dir()) => folders.push(path),
-                Ok(zone) => _ = found.insert(zone.display().to_string()),
-                Err(_) => {}
-            }
-        }
-    }
-    found
-}
-
-/// Returns the board's serial number, or its MAC address if it has none.
-fn serial() -> String {
-    let text = fs::read_to_string("/proc/device-tree/serial-number").or_else(|_| {
-        fs::read_to_string("/sys/class/net/eth0/address")
-            .or_else(|_| fs::read_to_string("/sys/class/net/wlan0/address"))
-    });
-    text.unwrap_or_default()
-        .trim_matches(['\0', '\n'])
-        .replace(':', "")
-}
-
-/// Returns the configuration from the card. An unreadable card is reported, rather than treated as empty.
-fn applied() -> Applied {
-    let card = Path::new(CARD);
-    let mut applied = apply::apply(&found(card));
-    let listed = fs::read_dir(card).and_then(|mut files| files.try_for_each(|file| file.map(drop)));
-    if !is_mount_point(card) || listed.is_err() {
-        applied.complaints.insert(
-            0,
-            "the first partition cannot be read, so its settings are ignored: check the card on a computer, \
-             and flash it again if its files cannot be opened there either"
-                .to_owned(),
-        );
-    }
-    applied
-}
-
 fn apply_card() -> io::Result<()> {
     let applied = applied();
     for complaint in &applied.complaints {
@@ -149,47 +66,12 @@ fn apply_card() -> io::Result<()> {
     settings::write(Path::new("/"), &applied).and(key)
 }
 
-/// Returns the board's name.
-fn board() -> String {
-    fs::read_to_string("/proc/device-tree/model")
-        .map_or_else(|_| "a Pi".to_owned(), |text| text.trim_matches('\0').to_owned())
-}
-
-fn bootloader() -> Option<Bootloader> {
-    let read = |path| fs::read(Path::new("/").join(path)).unwrap_or_default();
-    Bootloader::parse(
-        &read(bootloader::COMPATIBLE_FILE),
-        &read(bootloader::TIMESTAMP_FILE),
-    )
-}
-
-fn is_mount_point(path: &Path) -> bool {
-    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
-    device(path).is_some() && device(path) != path.parent().and_then(device)
-}
-
-/// Makes the on-board LED flash the number of `stage`, or hands it to the node if that has started.
-fn show_on_light(stage: Stage) {
-    let flashes = if stage == Stage::Running {
-        0
-    } else {
-        stage.number()
-    };
-    if let Err(error) = run("/bin/sh", &["/usr/lib/bramble/stage-light", &flashes.to_string()]) {
-        eprintln!("cannot set the LED: {error}");
-    }
-}
-
 fn set_wifi_address(interface: &str) -> io::Result<()> {
     let address = apply::wifi_mac(&serial());
     run(
         "/usr/bin/ip",
         &["link", "set", "dev", interface, "address", &address],
     )
-}
-
-fn make_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)
 }
 
 fn grow_data_partition() -> io::Result<()> {
@@ -235,38 +117,4 @@ fn grow_data_partition() -> io::Result<()> {
         ],
     )?;
     run("resize2fs", &[&format!("/dev/{}", name(&partition))])
-}
-
-fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
-    let status = Command::new(program).args(arguments).status()?;
-    if status.success() {
-        Ok(())
-    } else {
-        Err(io::Error::other(format!(
-            "{program} {}: {status}",
-            arguments.join(" ")
-        )))
-    }
-}
-
-/// Replaces a file atomically, creating its directory if necessary.
-fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
-    make_parent(path)?;
-    replace(path, 0o644, |file| file.write_all(text.as_bytes()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unreadable_files_are_not_treated_as_missing() {
-        let card = tempfile::tempdir().unwrap();
-        fs::create_dir(card.path().join("BRAMBLE.TOML")).unwrap();
-        fs::write(card.path().join("custom.toml"), "x").unwrap();
-        fs::create_dir(card.path().join("overlays")).unwrap();
-        let found = found(card.path());
-        assert_eq!(found.files.keys().collect::<Vec<_>>(), ["custom.toml"]);
-        assert_eq!(found.unreadable.keys().collect::<Vec<_>>(), ["bramble.toml"]);
-    }
 }

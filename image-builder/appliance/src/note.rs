@@ -13,7 +13,7 @@ use appliance::status::{
     card::{self, CardFile, NO_REPORT, REPORT, STATUS},
 };
 
-use crate::{CARD, NOTE, is_mount_point, run, show_on_light};
+use crate::machine::{CARD, NOTE, is_mount_point, run, show_on_light};
 
 /// Copies the status that `watch` has published.
 pub(crate) fn copy_status() -> io::Result<()> {

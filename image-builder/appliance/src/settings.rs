@@ -10,7 +10,7 @@ use std::{
 use appliance::apply::Applied;
 use durable::replace;
 
-use crate::make_parent;
+use crate::machine::make_parent;
 
 /// The file that lists the configuration files written by the previous run.
 const WRITTEN: &str = "run/bramble/applied";

@@ -11,7 +11,10 @@ use std::{
 use api::{nodes::power::PowerAction, updates::Architecture};
 use update::system::{Installer, KEY_FILE, kernel_option};
 
-use crate::{CARD, make_parent, run, settings::link};
+use crate::{
+    machine::{CARD, make_parent, run},
+    settings::link,
+};
 
 /// The public key for verifying updates that ships with the system.
 const BUILT_IN_KEY: &str = "/usr/lib/bramble/update.pub";

@@ -20,7 +20,10 @@ use appliance::{
 };
 use if_addrs::IfAddr;
 
-use crate::{CARD, NOTE, applied, board, bootloader, make_parent, run, show_on_light, write_atomically};
+use crate::{
+    input::applied,
+    machine::{CARD, NOTE, board, bootloader, make_parent, run, show_on_light, write_atomically},
+};
 
 /// The file with the node's message for the screen. The node's systemd unit uses the same path.
 const SIGN_FILE: &str = "/run/bramble/sign";

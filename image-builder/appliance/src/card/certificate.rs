@@ -78,7 +78,7 @@ impl Certificate {
             None => Err(format!(
                 "{name} is missing or unreadable: copy it to the card, next to bramble.toml"
             )),
-            Some(bytes) if bytes.len() > crate::apply::MAX_FILE_BYTES => Err(format!(
+            Some(bytes) if bytes.len() > super::MAX_FILE_BYTES => Err(format!(
                 "{name} is larger than 64 KiB: keep only the certificates that you need"
             )),
             Some(bytes) => Self::from_bytes(bytes).map_err(|problem| format!("{name}: {problem}")),

@@ -12,7 +12,7 @@ use std::{
 use api::text::hex;
 use appliance::status::report::Log;
 
-use crate::{board, bootloader};
+use crate::machine::{board, bootloader};
 
 /// The partition that holds `/var`. The initramfs creates this link.
 pub(super) const DATA_PARTITION: &str = "/dev/bramble/data";

@@ -19,7 +19,7 @@ use appliance::{
 };
 
 use super::supplicant::Supplicant;
-use crate::{serial, write_atomically};
+use crate::machine::{serial, write_atomically};
 
 const WIFI: &str = "wlan0";
 
