@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File, Metadata},
-    io::{self, BufRead as _, Read, Write},
+    io::{self, BufRead as _, Write},
     path::{Path, PathBuf},
 };
 
@@ -10,8 +10,9 @@ use api::message;
 use tar::Header;
 
 use super::{
-    Boundary, FileError, at, is_program, names_content, names_folder, os,
+    Boundary, FileError, at, is_program, names_folder, os,
     packer::{Entry, Packer, read_ahead, walk},
+    paths::names_content,
 };
 
 /// A file, link or folder to copy.
@@ -115,17 +116,4 @@ fn not_a_file(path: &Path) -> FileError {
         "{path} is not a regular file",
         path = path.display()
     ))
-}
-
-/// A reader that fails with `UnexpectedEof` if its source ends before the limit.
-#[derive(Debug)]
-pub struct ExactReader<R>(pub io::Take<R>);
-
-impl<R: Read> Read for ExactReader<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match self.0.read(buffer)? {
-            0 if self.0.limit() > 0 && !buffer.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),
-            count => Ok(count),
-        }
-    }
 }

@@ -15,7 +15,10 @@ use std::{
 use api::apps::losses::Losses;
 use tar::{Archive, Builder, EntryType, Header};
 
-use super::{BUFFER_SIZE, ExactReader, FileError, at, interrupted};
+use super::{FileError, at, interrupted};
+
+/// The size of the buffers for a file's content.
+pub(crate) const BUFFER_SIZE: usize = 256 << 10;
 
 /// The target of a link that stands for an unreadable file. It is also that link's name if a folder could not be listed.
 pub const UNREADABLE: &str = ".bramble-unreadable";
@@ -219,4 +222,17 @@ pub fn find_losses(archive: &mut dyn Read) -> io::Result<Losses> {
     }
     io::copy(archive, &mut io::sink())?;
     Ok(losses)
+}
+
+/// A reader that fails with `UnexpectedEof` if its source ends before the limit.
+#[derive(Debug)]
+pub struct ExactReader<R>(pub io::Take<R>);
+
+impl<R: Read> Read for ExactReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.read(buffer)? {
+            0 if self.0.limit() > 0 && !buffer.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),
+            count => Ok(count),
+        }
+    }
 }

@@ -13,7 +13,7 @@ use std::{
 use api::{message, text::hex};
 use sha2::{Digest as _, Sha256};
 
-use super::{BUFFER_SIZE, FileError, at, interrupted, is_mount, os};
+use super::{FileError, at, interrupted, is_mount, os, packer::BUFFER_SIZE};
 
 /// The number of files and bytes at which a batch is committed. Each file stays open until then, and macOS
 /// allows only 256 open files by default.
