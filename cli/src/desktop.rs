@@ -1,21 +1,11 @@
 //! The program on macOS and Windows, which has no node.
 
-use std::{ffi::OsString, panic::resume_unwind, process::ExitCode, thread};
+use std::{panic::resume_unwind, process::ExitCode, thread};
 
-use clap::Args;
-
-use crate::{Command, parse, parser};
+use crate::command_line::{Command, parse, parser};
 
 /// The size of the main thread's stack on Linux. Windows provides only 1 MiB.
 const STACK_BYTES: usize = 8 << 20;
-
-// Accepts any arguments, so that the user learns why the command is unavailable.
-#[derive(Args, Debug)]
-#[command(after_help = "This command needs Linux.")]
-pub(crate) struct Ignored {
-    #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
-    _arguments: Vec<OsString>,
-}
 
 pub(crate) fn main() -> ExitCode {
     let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn(run);

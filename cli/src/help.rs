@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn every_command_is_in_exactly_one_group() {
-        let parser = crate::parser();
+        let parser = crate::command_line::parser();
         let visible = parser.get_subcommands().filter(|command| !command.is_hide_set());
         let mut commands: Vec<_> = visible.map(Command::get_name).collect();
         let mut listed: Vec<_> = grouped_names().collect();
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn help_starts_with_the_everyday_commands() {
-        let help = crate::parser().render_help().to_string();
+        let help = crate::command_line::parser().render_help().to_string();
         let start = "<COMMAND>\n\nEveryday commands:\n  login          Sign in to a bramble\n";
         assert!(help.contains(start) && help.contains("--version"), "{help}");
     }

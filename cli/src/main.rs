@@ -1,13 +1,15 @@
 //! The `bramble` program: runs a node, runs a demo, and operates a running bramble.
 //!
-//! [`mod@node`] runs one node (the `node` crate) in the version that [`launch`] starts. [`demo`] runs several
-//! virtual Pis on this computer. The operator's commands are in the `client` crate, and [`doctor`] lets them test
-//! this machine. [`builtin`] locates the files of the built-in functions, and [`help`] groups the commands.
+//! [`mod@node`] runs one node (the `node` crate) in the version that [`launch`] starts. [`demo`] runs several virtual
+//! Pis on this computer. The operator's commands are in the `client` crate, and [`doctor`] lets them test this machine.
+//! [`builtin`] locates the files of the built-in functions, [`command_line`] parses the arguments, and [`help`] groups
+//! the commands.
 //!
 //! Nodes need Linux. On other systems, `desktop` runs only the operator's commands.
 
 #[cfg(target_os = "linux")]
 mod builtin;
+mod command_line;
 #[cfg(target_os = "linux")]
 mod demo;
 #[cfg(not(target_os = "linux"))]
@@ -23,44 +25,10 @@ mod node;
 #[cfg(target_os = "linux")]
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
+#[cfg(target_os = "linux")]
+use self::command_line::{Command, parse, parser};
 #[cfg(not(target_os = "linux"))]
-use self::desktop::{Ignored as DemoArgs, Ignored as NodeArgs, main};
-#[cfg(target_os = "linux")]
-use self::{demo::DemoArgs, node::NodeArgs};
-
-/// Turns a handful of Raspberry Pis into one serverless computer.
-#[derive(Debug, Parser)]
-#[command(name = "bramble", version, about, max_term_width = 100, after_help = client::EXIT_CODES)]
-struct Cli {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    /// Run a node, as the SD card does at boot
-    Node(NodeArgs),
-    /// Run a bramble of virtual Pis on this computer
-    Demo(DemoArgs),
-    #[command(flatten)]
-    Operate(client::Command),
-}
-
-/// An internal first argument that makes this program enter a sandbox and then run the rest of the command line. The
-/// process engine starts replicas this way. The argument is handled before normal argument parsing.
-#[cfg(target_os = "linux")]
-const SANDBOX: &str = "sandbox";
-
-fn parser() -> clap::Command {
-    help::grouped(Cli::command())
-}
-
-fn parse() -> Command {
-    let cli = Cli::from_arg_matches(&parser().get_matches()).unwrap_or_else(|error| error.exit());
-    cli.command
-}
+use self::desktop::main;
 
 #[cfg(target_os = "linux")]
 fn main() -> ExitCode {
@@ -69,7 +37,7 @@ fn main() -> ExitCode {
     if first == agent::apps::file_tool::ARGUMENT {
         return agent::apps::file_tool::main();
     }
-    if first == SANDBOX {
+    if first == node::SANDBOX {
         print_error(&agent::engine::process::sandbox::exec(arguments).into());
         return ExitCode::FAILURE;
     }

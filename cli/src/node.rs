@@ -16,6 +16,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{builtin, launch};
 
+/// An internal first argument that makes this program enter a sandbox and then run the rest of the command line. The
+/// process engine starts replicas this way. The argument is handled before normal argument parsing.
+pub(crate) const SANDBOX: &str = "sandbox";
+
 #[derive(Debug, Args)]
 #[command(
     after_help = "A card's settings are in bramble.toml. See docs/reference/bramble.toml for an example \
@@ -151,7 +155,7 @@ fn config(
             address: settings.docker.clone(),
         },
         EngineKind::Process => EngineConfig::Process {
-            sandbox: vec![executable.into(), crate::SANDBOX.into()],
+            sandbox: vec![executable.into(), SANDBOX.into()],
         },
         EngineKind::Fake => bail!("the fake engine is for simulations; use docker or process"),
     };
