@@ -30,6 +30,7 @@ use super::{
     failure::Failure,
     output::{human, out::Out, table},
     passwords,
+    prompt::confirm,
 };
 use crate::api_client::full_body;
 pub(crate) use restoring::{RestoreArgs, restore, upload};
@@ -406,24 +407,6 @@ fn backup_notes(settings: &BackupSettings) -> Vec<String> {
         _ => None,
     };
     images.into_iter().chain(sticks).collect()
-}
-
-/// Asks for confirmation at the terminal.
-pub(super) fn confirm(out: &Out) -> Result<(), Failure> {
-    if !io::stdin().is_terminal() {
-        return Err(Failure::failed(
-            "nothing was changed: run the command again with --yes to continue",
-        ));
-    }
-    out.note("Type yes to continue:");
-    let mut line = String::new();
-    let read = io::stdin().read_line(&mut line);
-    read.map_err(|error| Failure::failed(format!("cannot read your answer: {error}")))?;
-    if line.trim().eq_ignore_ascii_case("yes") {
-        Ok(())
-    } else {
-        Err(Failure::failed("nothing was changed"))
-    }
 }
 
 #[cfg(test)]

@@ -11,13 +11,13 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::IgnoredAny;
 
 use super::{
-    backup::confirm,
     connection::connect::{Api, Named},
     failure::Failure,
     output::{
         out::Out,
         table::{Column, Table},
     },
+    prompt::confirm,
 };
 use crate::api_client::full_body;
 

@@ -35,7 +35,7 @@ mod packages;
 mod passwords;
 mod problems;
 mod project_file;
-mod protection;
+mod prompt;
 mod queue;
 mod runs;
 mod settings;
@@ -122,9 +122,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     /// Invoke a function
     Invoke(Box<functions::invoke::InvokeArgs>),
     /// Restrict who can call a function
-    Protect(protection::ProtectArgs),
+    Protect(functions::protection::ProtectArgs),
     /// Let anyone call a function again
-    Unprotect(protection::UnprotectArgs),
+    Unprotect(functions::protection::UnprotectArgs),
     /// Run a function's script in this terminal
     Run(runs::RunArgs),
     /// Show or set the time limit for console runs
@@ -245,8 +245,8 @@ async fn dispatch(
         Command::Up(args) => functions::up::up(*args, out).await,
         Command::Deploy(args) => functions::deploy::deploy(*args, out).await,
         Command::Invoke(args) => functions::invoke::invoke(*args, out).await,
-        Command::Protect(args) => protection::protect(args, out).await,
-        Command::Unprotect(args) => protection::unprotect(args, out).await,
+        Command::Protect(args) => functions::protection::protect(args, out).await,
+        Command::Unprotect(args) => functions::protection::unprotect(args, out).await,
         Command::Run(args) => runs::run(args, out).await,
         Command::RunLimit(args) => runs::limit(args, out).await,
         Command::EarlierFiles(command) => functions::earlier_files::run(command, out).await,

@@ -230,7 +230,7 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
                 .await?
             {
                 out.note(question);
-                super::backup::confirm(out)?;
+                super::prompt::confirm(out)?;
                 api.send_json(Method::POST, &start(true), &()).await?;
             }
             up::wait(&api, &app.name, out).await

@@ -11,10 +11,10 @@ use http::Method;
 
 use super::{app_name, path, show};
 use crate::{
-    backup::confirm,
     connection::connect::Listing,
     failure::Failure,
     output::{out::Out, table},
+    prompt::confirm,
 };
 
 /// Arguments of `app names`.

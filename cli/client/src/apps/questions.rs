@@ -7,9 +7,9 @@ use clap::Args;
 
 use super::copies;
 use crate::{
-    backup::confirm,
     failure::Failure,
     output::{out::Out, table},
+    prompt::confirm,
 };
 
 /// The flag that turns questions off.

@@ -16,11 +16,11 @@ use super::{
     show, update,
 };
 use crate::{
-    backup::confirm,
     connection::connect::{Api, Target},
     failure::Failure,
     functions::up::{build::Context, folder},
     output::{out::Out, table},
+    prompt::confirm,
 };
 
 /// The time added to the request timeout, so that the bramble can look up the app's images.

@@ -12,10 +12,10 @@ use super::{
     show, up,
 };
 use crate::{
-    backup::confirm,
     connection::connect::Api,
     failure::Failure,
     output::{human, out::Out, table},
+    prompt::confirm,
 };
 
 /// Arguments of `app update`.

@@ -13,12 +13,13 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{PassphraseArgs, confirm, unreadable};
+use super::{PassphraseArgs, unreadable};
 use crate::{
     connection::connect::{Api, Target},
     failure::Failure,
     functions::image,
     output::out::Out,
+    prompt::confirm,
 };
 
 /// Arguments of `restore`.

@@ -12,7 +12,7 @@ use http::Method;
 
 use super::{
     deployment::{self, SpecFlags},
-    describe,
+    describe, protection,
     stack::{Selection, StackFunction, StringMap, source},
     wait,
 };
@@ -20,7 +20,6 @@ use crate::{
     connection::connect::{self, Api, Target},
     failure::{Exit, Failure},
     output::{out::Out, table},
-    protection,
 };
 
 /// Arguments of `deploy`.

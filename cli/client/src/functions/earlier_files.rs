@@ -16,10 +16,10 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::describe;
 use crate::{
-    backup::confirm,
     connection::connect::{Api, Named, display_name},
     failure::{Exit, Failure},
     output::{human, out::Out, table::plain},
+    prompt::confirm,
 };
 
 /// Subcommands of `earlier-files`.

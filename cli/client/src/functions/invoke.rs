@@ -18,7 +18,7 @@ use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::ReaderStream;
 
-use super::deployment::pairs;
+use super::{deployment::pairs, protection};
 use crate::{
     api_client::{RequestBody, full_body, responding_node},
     connection::{
@@ -28,7 +28,6 @@ use crate::{
     failure::{Exit, Failure},
     os::END_OF_INPUT,
     output::{human, out::Out},
-    protection,
 };
 
 /// A body up to this size is buffered, so that the function receives a `Content-Length`.

@@ -10,6 +10,7 @@ pub(super) mod invoke;
 pub(super) mod list;
 pub(super) mod logs;
 pub(super) mod new;
+pub(super) mod protection;
 pub(super) mod secret;
 pub(super) mod sleep;
 pub(super) mod stack;

@@ -5,10 +5,10 @@ use api::v1::{AdmitListed, AdmittedNodes, Identify, WaitingNode};
 use http::Method;
 
 use crate::{
-    backup::confirm,
     connection::connect::Api,
     failure::{Exit, Failure},
     output::{out::Out, table::plain},
+    prompt::confirm,
 };
 
 /// How long the lights blink while the user checks the boards. Admitting a node ends its blinking.

@@ -14,10 +14,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     apps::{keep_standby, use_standby},
-    backup::{PassphraseArgs, confirm, download, upload},
+    backup::{PassphraseArgs, download, upload},
     connection::connect::{Api, Target},
     failure::Failure,
     output::{human, out::Out, table::plain},
+    prompt::confirm,
 };
 
 const REPLACEMENTS: &str = "/api/v1/replacements";

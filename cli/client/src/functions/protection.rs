@@ -12,10 +12,10 @@ use http::{HeaderValue, Method, Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::{
+use super::describe;
+use crate::{
     connection::connect::{self, Api, Named},
     failure::{Exit, Failure},
-    functions::describe,
     output::out::Out,
 };
 
