@@ -9,32 +9,16 @@ use api::{
 };
 
 use crate::{
-    NAME_VARIABLE, extends, folders, paths,
-    reader::{Reader, too_large},
+    extends, folders,
+    messages::{cycle, too_large},
+    paths,
+    reader::Reader,
     service::{self, Scope},
     yaml::{self, Node},
 };
 
-pub(crate) fn undefined(section: &str) -> Message {
-    match section {
-        "services" => message!(
-            "compose.undefined-service",
-            "no service has this name, or its profile is not active"
-        ),
-        _ => message!(
-            "compose.undefined",
-            "this name is not defined; add it under the top-level key `{section}`",
-            section
-        ),
-    }
-}
-
-pub(crate) fn cycle() -> Message {
-    message!(
-        "compose.cycle",
-        "services refer to each other in a circle; remove one of the references"
-    )
-}
+/// The variable that names an app. It takes precedence over the name in the file.
+pub const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 
 pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
     let root = document(reader, name)?;

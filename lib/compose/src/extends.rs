@@ -3,6 +3,7 @@
 use api::message;
 
 use crate::{
+    messages::{cycle, undefined},
     reader::Reader,
     yaml::{Map, Node, Value},
 };
@@ -24,13 +25,13 @@ pub(crate) fn resolve(reader: &mut Reader, services: &Node, service: &Node) -> O
         reader.only_keys(extends, &["service"]);
         let name = extends.get("service").unwrap_or(extends);
         current = services.get(reader.text(name)?).or_else(|| {
-            reader.refuse(name, crate::app::undefined("services"));
+            reader.refuse(name, undefined("services"));
             None
         })?;
         reader.spend(extends, current.bytes())?;
         merged = merge("", current.clone(), merged);
     }
-    reader.refuse(service, crate::app::cycle());
+    reader.refuse(service, cycle());
     None
 }
 

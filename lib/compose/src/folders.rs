@@ -13,7 +13,12 @@ use api::{
 };
 use sha2::{Digest, Sha256};
 
-use crate::{optional, paths, reader::Reader, service::rights, yaml::Node};
+use crate::{
+    messages::{too_large, tunnel, undefined},
+    optional, paths,
+    reader::Reader,
+    yaml::Node,
+};
 
 /// The maximum number of mounts in an app.
 const MAX_MOUNTS: usize = 512;
@@ -96,7 +101,7 @@ impl Volumes {
     /// Adds the requested mounts and their volumes to `model`.
     pub(crate) fn mount(mut self, reader: &mut Reader, model: &mut Model) {
         if let Some(request) = self.requests.get(MAX_MOUNTS) {
-            return reader.refuse(&request.at, crate::reader::too_large());
+            return reader.refuse(&request.at, too_large());
         }
         for request in &mut self.requests {
             let Source::Named(name) = &request.source else {
@@ -106,7 +111,7 @@ impl Volumes {
             match self.declared.get(name) {
                 Some(Some(folder)) => request.source = Source::Host(folder.clone()),
                 Some(None) => {}
-                None => reader.refuse(&request.at, crate::app::undefined("volumes")),
+                None => reader.refuse(&request.at, undefined("volumes")),
             }
         }
         let mut folders = Vec::new();
@@ -181,7 +186,7 @@ impl Volumes {
             .get(&request.service)
             .and_then(|service| service.network_right);
         if path == TUN_DEVICE && right == Some(NetworkRight::Tunnel) {
-            reader.change(at, rights::tunnel());
+            reader.change(at, tunnel());
             return None;
         }
         if !is_allowed(reader, request, path, is_written) {

@@ -9,6 +9,7 @@
 //!   optional             says what an app loses with the lines that are accepted but never granted
 //!   differences          lists differences from Docker Compose that concern no single line
 //!   reader, values       collect findings, and parse typed values
+//!   messages             words the findings that several modules report
 //! ```
 //!
 //! The crate uses its own tree instead of typed structures, because every key needs a line number, and reading
@@ -23,6 +24,7 @@ mod extends;
 mod folders;
 #[doc(hidden)]
 pub mod fuzz;
+mod messages;
 mod optional;
 mod paths;
 mod reader;
@@ -43,8 +45,7 @@ use api::{
     v1::AppCheck,
 };
 
-/// The variable that names an app. It takes precedence over the name in the file.
-pub const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
+pub use app::NAME_VARIABLE;
 
 /// The result of reading a project.
 #[derive(Debug, Default)]

@@ -9,21 +9,14 @@ use api::{
     v1::{AppCheck, AppVariable, Finding, Verdict},
 };
 
-use crate::{paths, yaml::Node};
-
-/// The maximum size of a project in memory, in bytes, after expanding aliases, variables, `extends` and files that are
-/// used repeatedly.
-pub(crate) const BUDGET: usize = 3 << 20;
+use crate::{
+    messages::too_large,
+    paths,
+    yaml::{BUDGET, Node},
+};
 
 /// The maximum number of findings with the same verdict.
 const MAX_FINDINGS: usize = 250;
-
-pub(crate) fn too_large() -> Message {
-    message!(
-        "compose.too-complex",
-        "the file is nested too deeply, or becomes too large when its aliases, variables and files are expanded; simplify it"
-    )
-}
 
 pub(crate) struct Reader<'a> {
     pub(crate) project: &'a Project,

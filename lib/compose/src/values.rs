@@ -3,21 +3,14 @@
 
 use std::{collections::BTreeMap, str::FromStr};
 
-use api::{Cpu, Memory, Message, message};
+use api::{Cpu, Memory, message};
 
 use crate::{
+    messages::expected,
     paths,
     reader::Reader,
     yaml::{Node, Value},
 };
-
-pub(crate) fn expected(example: &str) -> Message {
-    message!(
-        "compose.invalid-value",
-        "invalid value; use a form such as `{example}`",
-        example
-    )
-}
 
 impl Reader<'_> {
     pub(crate) fn invalid<T>(&mut self, at: &Node, example: &str) -> Option<T> {

@@ -6,7 +6,8 @@ use api::{
 };
 
 use crate::{
-    reader::{Reader, too_large},
+    messages::too_large,
+    reader::Reader,
     yaml::{Node, Value},
 };
 

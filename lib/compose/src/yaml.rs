@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use api::{Message, message};
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
-use crate::reader::{BUDGET, too_large};
+use crate::messages::{expected, too_large};
+
+/// The maximum size of a project in memory, in bytes, after expanding aliases, variables, `extends` and files that are
+/// used repeatedly.
+pub(crate) const BUDGET: usize = 3 << 20;
 
 /// The maximum nesting depth of the YAML tree. This also limits the depth of all recursive code that walks the tree.
 const MAX_DEPTH: usize = 24;
@@ -245,7 +249,7 @@ fn mapping(items: Vec<Node>) -> Result<Map, Problem> {
     }
     for node in merged {
         let Value::Map(defaults) = node.value else {
-            return Err((node.line, crate::values::expected("<<: *anchor")));
+            return Err((node.line, expected("<<: *anchor")));
         };
         for (name, node) in defaults {
             map.entry(name).or_insert(node);

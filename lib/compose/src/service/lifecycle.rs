@@ -6,7 +6,7 @@ use api::{
 };
 
 use super::Scope;
-use crate::{app::undefined, reader::Reader, yaml::Node};
+use crate::{messages::undefined, reader::Reader, yaml::Node};
 
 /// Makes `service` depend on the service `name`. Returns whether that service exists.
 pub(super) fn wait_for(

@@ -7,8 +7,8 @@ use api::{
 
 use super::{Scope, overridden};
 use crate::{
-    app::undefined,
     folders::{Request, Source, host_path, readable_by_all},
+    messages::undefined,
     reader::Reader,
     yaml::Node,
 };

@@ -14,13 +14,6 @@ use api::{
 use super::security::capability;
 use crate::{paths, reader::Reader, yaml::Node};
 
-pub(crate) fn tunnel() -> Message {
-    message!(
-        "compose.needs-tunnel",
-        "this needs the Tunnel right, so the app does not start until an admin grants that on its page, or with `bramble app grant`"
-    )
-}
-
 pub(super) fn home_network() -> Message {
     message!(
         "compose.needs-home-network",

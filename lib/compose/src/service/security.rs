@@ -12,8 +12,7 @@ use api::{
     nodes::devices::Device,
 };
 
-use super::rights;
-use crate::{optional, paths, reader::Reader, yaml::Node};
+use crate::{messages::tunnel, optional, paths, reader::Reader, yaml::Node};
 
 /// The Linux capabilities that affect only the container or, in the case of `NET_RAW`, only the app's network.
 const CONTAINED: [&str; 16] = [
@@ -50,7 +49,7 @@ pub(super) fn added_capabilities(
     let mut added = BTreeSet::new();
     for item in reader.list(at) {
         match reader.text(item).map(capability) {
-            Some(name) if name == "NET_ADMIN" && right == Some(NetworkRight::Tunnel) => reader.change(item, rights::tunnel()),
+            Some(name) if name == "NET_ADMIN" && right == Some(NetworkRight::Tunnel) => reader.change(item, tunnel()),
             Some(name) if name == "NET_RAW" && right == Some(NetworkRight::HomeNetwork) => reader.ignore(
                 item,
                 message!(
@@ -138,7 +137,7 @@ fn device(reader: &mut Reader, at: &Node, service: &mut Service) -> Option<()> {
     }
     let source = paths::normalise(parts.first().unwrap_or(&""));
     if source == TUN_DEVICE {
-        reader.change(at, rights::tunnel());
+        reader.change(at, tunnel());
         return None;
     }
     let Some(kind) = kind(&source) else {
