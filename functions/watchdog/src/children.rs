@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix;
 use tokio::sync::oneshot;
 
-use crate::sandbox::Parent;
+use crate::parent::Parent;
 
 /// The running child processes, by pid.
 #[derive(Default)]

@@ -10,6 +10,7 @@
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
@@ -267,6 +268,19 @@ impl Config {
 }
 
 impl Variables {
+    /// Parses an optional variable, and fails if it is set but invalid.
+    fn parsed<T: FromStr>(&self, name: &'static str, kind: &'static str) -> Result<Option<T>, ConfigError> {
+        let Some(value) = self.get(name) else {
+            return Ok(None);
+        };
+        let bad = |_| ConfigError::BadValue {
+            name,
+            value: value.to_owned(),
+            kind,
+        };
+        value.parse().map(Some).map_err(bad)
+    }
+
     fn content_type(&self) -> Result<HeaderValue, ConfigError> {
         let default = HeaderValue::from_static("application/octet-stream");
         Ok(self.parsed("content_type", "header value")?.unwrap_or(default))

@@ -39,6 +39,7 @@ mod log_budget;
 mod log_sink;
 mod metrics;
 mod mode;
+mod parent;
 mod request;
 mod response;
 mod sandbox;

@@ -13,6 +13,12 @@ use hyper::{Method, Version};
 
 use crate::upload::Upload;
 
+/// The maximum number and total size of a message's headers. The size limit, just over 1 MB, matches `of-watchdog`.
+/// Unlike `of-watchdog`, this watchdog also limits the number, because hyper briefly needs 64 bytes per allowed header
+/// for every request that it parses.
+pub(crate) const MAX_HEADERS: usize = 1024;
+pub(crate) const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
+
 pub(crate) struct Request {
     pub(crate) head: Head,
     pub(crate) body: Upload,

@@ -15,51 +15,15 @@ use http_body::{Body, Frame, SizeHint};
 use http1::BoxError;
 use hyper::{Method, StatusCode};
 
-use crate::deadline::{Deadline, Limit};
+use crate::deadline::Deadline;
 use crate::duration::append_seconds;
 use crate::limit::Permit;
 use crate::log::{self, HumanSize};
 use crate::metrics::Metrics;
-use crate::mode::{BufferedResponse, Output, UpstreamBody};
-
-/// The content of a response, as produced by a mode.
-pub(crate) enum Content {
-    /// A complete body in memory.
-    Whole(Bytes),
-    /// A complete body that is large enough to be sent in chunks.
-    Buffered(BufferedResponse),
-    /// An upstream body that is forwarded as it arrives.
-    Streamed {
-        body: UpstreamBody,
-        limit: Option<Limit>,
-    },
-    /// A process's output, forwarded as it is written.
-    Output(Box<Output>),
-    /// The next `remaining` bytes of a file.
-    File { file: File, remaining: u64 },
-}
+use crate::mode::Content;
 
 /// The chunk size for sending files, in bytes.
 const FILE_CHUNK_SIZE: u64 = 64 * 1024;
-
-impl Content {
-    pub(crate) fn empty() -> Self {
-        Self::Whole(Bytes::new())
-    }
-
-    pub(crate) fn text(text: String) -> Self {
-        Self::Whole(text.into())
-    }
-
-    /// Returns the time limit for content that is still being streamed.
-    pub(crate) fn limit(&self) -> Option<Limit> {
-        match self {
-            Self::Streamed { limit, .. } => *limit,
-            Self::Output(output) => output.limit(),
-            Self::Whole(_) | Self::Buffered(_) | Self::File { .. } => None,
-        }
-    }
-}
 
 /// An error that interrupts a response after its headers were sent.
 #[derive(Debug, thiserror::Error)]

@@ -28,18 +28,12 @@ use tokio::time::{Sleep, sleep, timeout};
 use crate::config::Config;
 use crate::deadline::{Deadline, Reason};
 use crate::log::log;
-use crate::request::Request;
+use crate::request::{MAX_HEADER_BYTES, MAX_HEADERS, Request};
 use crate::response::ResponseBody;
 use crate::service::{ListenerKind, Service};
 
 /// The delay after a failed accept. Retrying immediately does not help when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-
-/// The maximum number and total size of a message's headers. The size limit, just over 1 MB, matches `of-watchdog`.
-/// Unlike `of-watchdog`, this watchdog also limits the number, because hyper briefly needs 64 bytes per allowed header
-/// for every request that it parses.
-pub(crate) const MAX_HEADERS: usize = 1024;
-pub(crate) const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 
 /// The delay between closing the listener and closing idle connections. Meanwhile, responses carry `Connection: close`,
 /// because closing without notice could race with a new request and lose it.

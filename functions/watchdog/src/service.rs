@@ -16,9 +16,10 @@ use crate::deadline::{Deadline, Limit, Reason};
 use crate::limit::{Limiter, Permit};
 use crate::lock::Lock;
 use crate::metrics::Metrics;
+use crate::mode::Content;
 use crate::mode::{INTERNAL, Runner};
 use crate::request::{Head, Request};
-use crate::response::{Call, Content, ResponseBody};
+use crate::response::{Call, ResponseBody};
 use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");

@@ -2,12 +2,9 @@
 
 use std::collections::HashMap;
 use std::ffi::OsString;
-use std::str::FromStr;
 use std::time::Duration;
 
 use text::duration;
-
-use crate::config::ConfigError;
 
 /// The kind of value that a variable expects.
 #[derive(Clone, Copy)]
@@ -88,22 +85,5 @@ impl Variables {
             "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
             _ => None,
         }
-    }
-
-    /// Parses an optional variable, and fails if it is set but invalid.
-    pub(crate) fn parsed<T: FromStr>(
-        &self,
-        name: &'static str,
-        kind: &'static str,
-    ) -> Result<Option<T>, ConfigError> {
-        let Some(value) = self.get(name) else {
-            return Ok(None);
-        };
-        let bad = |_| ConfigError::BadValue {
-            name,
-            value: value.to_owned(),
-            kind,
-        };
-        value.parse().map(Some).map_err(bad)
     }
 }

@@ -34,9 +34,9 @@ pub(crate) use self::supervisor::supervise;
 use crate::children::Children;
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, METRICS_PORT, Mode, PRIVATE_TMP};
 use crate::log::log;
+use crate::mode::Content;
 use crate::mode::verify_item;
 use crate::request::{Head, Request};
-use crate::response::Content;
 
 const PROTOCOL: &str = "bramble-run";
 

@@ -16,12 +16,12 @@ use http1::name::CONTENT_TYPE;
 use http1::{Name, Response};
 use hyper::{Method, StatusCode};
 
+use super::content::Content;
 use super::range::Range;
 use super::{error_response, media};
 use crate::cgi;
 use crate::log::log;
 use crate::request::Head;
-use crate::response::Content;
 
 const ACCEPT_RANGES: Name = Name::new("accept-ranges");
 const CONTENT_RANGE: Name = Name::new("content-range");

@@ -22,6 +22,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
+use super::content::Content;
 use super::pool::Pool;
 use super::upstream_body::UpstreamBody;
 use super::{INTERNAL, set_duration, timed_error_response, tunnel};
@@ -33,7 +34,6 @@ use crate::limit::Permit;
 use crate::log::{log, relay};
 use crate::log_sink::Stream;
 use crate::request::{Head, Request};
-use crate::response::Content;
 use crate::upload::{Upload, UploadError};
 use crate::upstream::Upstream;
 

@@ -4,6 +4,7 @@
 //! health, logging and connection timeouts.
 
 mod buffered;
+mod content;
 mod files;
 mod fork;
 mod http;
@@ -26,18 +27,15 @@ use http1::name::CONTENT_TYPE;
 use http1::{Headers, Name, Response};
 use hyper::StatusCode;
 
-pub(crate) use self::buffered::BufferedResponse;
+pub(crate) use self::content::Content;
 pub(crate) use self::http::Forked;
 pub(crate) use self::source::jobs::verify_item;
-pub(crate) use self::streaming::Output;
-pub(crate) use self::upstream_body::UpstreamBody;
 use crate::children::Children;
 use crate::config::{Config, Mode};
 use crate::deadline::Deadline;
 use crate::duration::append_seconds;
 use crate::limit::Permit;
 use crate::request::Request;
-use crate::response::Content;
 
 /// A response header that names the platform component that caused an error, so that callers know the function is not
 /// at fault.

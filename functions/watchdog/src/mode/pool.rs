@@ -15,7 +15,7 @@ use http1::client::{Connection, HeadLimit, Trust};
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use crate::server::{MAX_HEADER_BYTES, MAX_HEADERS};
+use crate::request::{MAX_HEADER_BYTES, MAX_HEADERS};
 use crate::upload::Upload;
 use crate::upstream::Host;
 

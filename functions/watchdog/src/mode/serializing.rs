@@ -13,6 +13,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 
 use super::buffered::{BufferBudget, BufferError, BufferedResponse};
+use super::content::Content;
 use super::fork::{Failure, Fork, Running};
 use super::{set_duration, timed_error_response};
 use crate::children::{Children, ExitStatus, Group};
@@ -20,7 +21,6 @@ use crate::config::{Config, Fprocess};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, log};
 use crate::request::Request;
-use crate::response::Content;
 
 /// The initial and maximum size of the output buffer. Most responses are small, and a pipe holds 64 KiB. Longer output
 /// goes to a [`BufferedResponse`].

@@ -17,6 +17,7 @@ use http1::name::CONTENT_TYPE;
 use hyper::{Method, StatusCode};
 use tokio::time::timeout;
 
+use super::content::Content;
 use super::fork::{Failure, Fork, Running};
 use super::timed_error_response;
 use crate::children::Children;
@@ -25,7 +26,6 @@ use crate::deadline::{Limit, Reason};
 use crate::duration::GoDuration;
 use crate::log::log;
 use crate::request::Request;
-use crate::response::Content;
 
 /// The maximum chunk size. A new buffer is allocated when the current buffer has room for less than an eighth of a
 /// chunk.

@@ -11,7 +11,7 @@ use tokio::task::spawn_local;
 
 use super::upstream_body::UpstreamBody;
 use crate::limit::Permit;
-use crate::server::{MAX_HEADER_BYTES, MAX_HEADERS};
+use crate::request::{MAX_HEADER_BYTES, MAX_HEADERS};
 use crate::upload::Upload;
 
 /// Sends the request on `stream`, and waits for the response headers.

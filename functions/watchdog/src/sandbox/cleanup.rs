@@ -9,7 +9,7 @@ use rustix::io::{Errno, ioctl_fionread};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, test_kill_process, wait};
 use rustix::stdio::{stderr, stdout};
 
-use super::Parent;
+use crate::parent::Parent;
 use crate::scratch;
 
 /// Every folder that a function can write to.

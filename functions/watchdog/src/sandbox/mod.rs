@@ -12,7 +12,6 @@
 //! file `imports` and sends a byte to the pipe `vacant`. The watchdog takes that byte once it has finished.
 
 mod cleanup;
-mod parent;
 
 use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};
@@ -30,9 +29,9 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::cleanup::Baseline;
-pub(crate) use self::parent::Parent;
 use crate::children::Children;
 use crate::log_sink;
+use crate::parent::Parent;
 
 /// Waits for the node to assign a function, and then re-executes this program as that function's watchdog. Returns
 /// early if the container is stopped.

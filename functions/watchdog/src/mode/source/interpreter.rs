@@ -25,7 +25,7 @@ use crate::config::{Fprocess, LogFormat};
 use crate::log::{log, relay};
 use crate::log_sink::Stream;
 use crate::mode::http::Forked;
-use crate::sandbox::Parent;
+use crate::parent::Parent;
 
 /// How long a process may take to exit after closing its socket.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -47,8 +47,8 @@ use crate::config::{Config, Fprocess};
 use crate::deadline::Deadline;
 use crate::log::log;
 use crate::log_sink::{self, Stream};
+use crate::mode::Content;
 use crate::request::{Head, Request};
-use crate::response::Content;
 use crate::scratch::{self, Excess, Scratch};
 use crate::usage::out_of_memory_kills;
 

@@ -1,6 +1,6 @@
 """The parent interpreter of a sandbox, which imports libraries once and forks an interpreter whenever the watchdog asks.
 
-The protocol is in watchdog/src/sandbox/parent.rs. Only a fork ever reads a function's variables or files. Any error ends the parent,
+The protocol is in watchdog/src/parent.rs. Only a fork ever reads a function's variables or files. Any error ends the parent,
 and the watchdog then starts new interpreters.
 """
 

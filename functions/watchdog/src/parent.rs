@@ -31,7 +31,7 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Parent {
-    pub(super) pid: Pid,
+    pub(crate) pid: Pid,
     socket: UnixStream,
 }
 
@@ -39,7 +39,7 @@ impl Parent {
     /// The command that a fork replaces.
     pub(crate) const REPLACES: &str = "functions runtime python";
 
-    pub(super) fn start() -> io::Result<Self> {
+    pub(crate) fn start() -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
         // Python adapts its streams to the kind of file, and those of a fork are pipes.
         let child = Command::new("functions")
@@ -54,7 +54,7 @@ impl Parent {
     }
 
     /// Passes `parent` to the next watchdog, as its third argument and its standard input.
-    pub(super) fn hand_over(parent: Option<Self>, watchdog: &mut Command) {
+    pub(crate) fn hand_over(parent: Option<Self>, watchdog: &mut Command) {
         match parent {
             Some(Self { pid, socket }) => watchdog
                 .arg(pid.as_raw_nonzero().to_string())
@@ -64,7 +64,7 @@ impl Parent {
     }
 
     /// Takes over the previous watchdog's parent, and ensures that no child inherits the socket.
-    pub(super) fn inherit() -> io::Result<Option<Self>> {
+    pub(crate) fn inherit() -> io::Result<Option<Self>> {
         let argument = env::args_os().nth(3);
         let Some(pid) = argument.and_then(|pid| Pid::from_raw(pid.to_str()?.parse().ok()?)) else {
             return Ok(None);
@@ -75,13 +75,13 @@ impl Parent {
     }
 
     /// Imports `modules`, which are separated by spaces.
-    pub(super) fn import(&self, modules: &str) -> io::Result<()> {
+    pub(crate) fn import(&self, modules: &str) -> io::Result<()> {
         (&self.socket).write_all(format!("{modules}\n").as_bytes())?;
         receive::<1>(&self.socket, IMPORT_TIMEOUT).map(drop)
     }
 
     /// Whether the parent responds, which also shows that it has no child and that its pid has not been reused.
-    pub(super) fn responds(&self) -> bool {
+    pub(crate) fn responds(&self) -> bool {
         (&self.socket).write_all(b"\n").is_ok() && receive::<1>(&self.socket, RESPONSE_TIMEOUT).is_ok()
     }
 
