@@ -3,7 +3,10 @@
 use std::ffi::OsString;
 use std::str::FromStr;
 
-use crate::tools::Failure;
+use crate::failure::Failure;
+
+/// The path of this executable, whatever it is called in an image.
+pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 
 /// Returns a parser for the arguments after a tool's name.
 pub(crate) fn parser(arguments: Vec<OsString>) -> lexopt::Parser {

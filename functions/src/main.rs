@@ -10,8 +10,8 @@
 //!   functions NAME … , NAME … runs a tool (tools/), directly or through a link called NAME
 //! ```
 //!
-//! In the last form, a `|` argument starts the next stage of a pipeline (`pipeline`). The watchdog splits `fprocess` at
-//! spaces and runs it without a shell, so `cat | rev | tr a-z A-Z` arrives as arguments to `cat`.
+//! In the last form, a `|` argument starts the next stage of a pipeline (`tools::pipeline`). The watchdog splits
+//! `fprocess` at spaces and runs it without a shell, so `cat | rev | tr a-z A-Z` arrives as arguments to `cat`.
 //!
 //! The tools are implemented here to save space, and support only common options. Taking sixteen of them from uutils'
 //! coreutils, with its translations and collation, cost 6.8 MB and 219 packages. This whole program is 2.3 MB.
@@ -19,9 +19,8 @@
 mod args;
 mod builtin;
 mod catalogue;
-mod pipeline;
+mod failure;
 mod runtime;
-mod shell;
 mod tools;
 mod zone;
 
@@ -31,7 +30,8 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::tools::{Failure, Streams, Tool};
+use crate::failure::Failure;
+use crate::tools::{Streams, Tool, pipeline};
 
 fn main() -> ExitCode {
     let mut arguments = env::args_os();

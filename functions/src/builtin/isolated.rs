@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::Builtin;
 use super::call::{Call, CallError, CallResponse};
-use crate::pipeline::THIS_PROGRAM;
+use crate::args::THIS_PROGRAM;
 
 /// The limits of one call.
 #[derive(Debug)]

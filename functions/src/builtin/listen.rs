@@ -28,7 +28,7 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use crate::args;
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The limits for request headers. They equal the watchdog's limits, plus room for the headers that the watchdog adds.
 const MAX_HEADER_BYTES: usize = (1 << 20) + (16 << 10);

@@ -31,7 +31,7 @@ use tokio::sync::Semaphore;
 use self::call::{Call, Reply};
 use self::isolated::Limits;
 use crate::args;
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// A built-in function.
 struct Builtin {

@@ -6,7 +6,7 @@ use tokio::runtime::{Builder, LocalOptions};
 
 use super::call::{Call, CallError, CallResponse, Reply};
 use super::{Builtin, Work, isolated};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// Handles one call.
 ///

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::call::{Call, CallError, CallResponse};
 use super::{Builtin, Work, isolated, listen};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The time limit for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);

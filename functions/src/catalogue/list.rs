@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use super::entry::Table;
 use super::functions;
 use crate::args;
-use crate::tools::{Failure, TOOLS};
+use crate::failure::Failure;
+use crate::tools::TOOLS;
 
 /// Implements `functions list [--json]`.
 ///

@@ -30,7 +30,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use self::host::{Content, Finished};
 use self::listener::Listener;
 use super::channel::{self, ASK, CALL, Frame, Inbox, LOAD, Outbox};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The stack that JavaScript may use, which limits the depth of recursion. Only the part in use takes up memory.
 const ENGINE_STACK: usize = 3584 << 10;

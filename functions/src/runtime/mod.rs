@@ -24,7 +24,7 @@ use std::{env, fs};
 
 use self::console::Console;
 use crate::args;
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The content type of text responses, including errors.
 const TEXT: &str = "text/plain; charset=utf-8";

@@ -11,7 +11,7 @@ use std::process::Command;
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::channel::{self, ASK, CALL};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The script that the interpreter is started with.
 const START: &str = include_str!("python/start.py");

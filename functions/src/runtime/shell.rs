@@ -25,7 +25,7 @@ use self::log::Log;
 use self::output::Output;
 use super::TEXT;
 use super::channel::{self, ASK, CALL, Frame, Outbox, STOP};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 const SCRIPT: &str = "handler.sh";
 

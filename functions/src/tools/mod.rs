@@ -1,4 +1,4 @@
-//! The table of tools and their shared code for streams, file operands and errors.
+//! The table of tools and their shared code for streams and file operands.
 //!
 //! Each tool takes its arguments and the standard streams, and returns an exit status. Tools work on bytes unless they
 //! specifically handle characters, and implement the common subset of their POSIX and GNU counterparts.
@@ -10,8 +10,10 @@ mod helpers;
 mod lines;
 mod ls;
 mod pattern;
+pub(crate) mod pipeline;
 mod print;
 mod sed;
+mod shell;
 mod sort;
 mod streams;
 mod system;
@@ -22,6 +24,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write as _};
 use std::os::fd::{AsFd, OwnedFd};
 use std::thread;
+
+use crate::failure::Failure;
 
 /// The size of a tool's I/O buffers, which matches the capacity of a pipe.
 const BUFFER: usize = 64 * 1024;
@@ -63,7 +67,7 @@ tools! {
     "rev" streams::rev, "Reverses each line.";
     "sed" sed::sed, "Edits all, /matching/ or numbered lines with s/…/…/, d, p and q.";
     "seq" print::seq, "Prints a sequence of numbers.";
-    "sh" crate::shell::sh, "Runs -c 'tool | tool; tool && tool', with quotes and $VARIABLES.";
+    "sh" shell::sh, "Runs -c 'tool | tool; tool && tool', with quotes and $VARIABLES.";
     "sha256sum" digest::sha256sum, "Prints SHA-256 checksums.";
     "sha512sum" digest::sha512sum, "Prints SHA-512 checksums.";
     "sleep" system::sleep, "Waits for the given number of seconds.";
@@ -82,49 +86,6 @@ tools! {
 /// Looks up a tool by name.
 pub(crate) fn find(name: &str) -> Option<&'static Tool> {
     TOOLS.iter().find(|tool| tool.name == name)
-}
-
-/// Why a tool or function failed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    #[error("{0}")]
-    Usage(String),
-    #[error("{0}")]
-    Argument(#[from] lexopt::Error),
-    /// A server refused the request, or could not be reached.
-    #[error("{0}")]
-    Request(String),
-    #[error("{0}: not found")]
-    NotFound(String),
-    #[error("{name}: {source}")]
-    File { name: String, source: io::Error },
-    #[error("{0}")]
-    Io(#[from] io::Error),
-}
-
-impl Failure {
-    /// Returns the error for a program that could not be started.
-    pub(crate) fn not_started(name: String, source: io::Error) -> Self {
-        match source.kind() {
-            io::ErrorKind::NotFound => Self::NotFound(name),
-            _ => Self::File { name, source },
-        }
-    }
-
-    pub(crate) fn is_broken_pipe(&self) -> bool {
-        matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
-    }
-
-    /// Returns the exit status, following shell and POSIX conventions.
-    pub(crate) fn status(&self) -> u8 {
-        match self {
-            Self::Usage(_) | Self::Argument(_) => 2,
-            Self::NotFound(_) => 127,
-            // Shells report this status for a process killed by SIGPIPE.
-            _ if self.is_broken_pipe() => 141,
-            Self::Request(_) | Self::File { .. } | Self::Io(_) => 1,
-        }
-    }
 }
 
 /// Buffered standard input and output.

@@ -7,7 +7,7 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Response};
 
 use crate::builtin::listen;
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// Serves requests until shutdown.
 ///

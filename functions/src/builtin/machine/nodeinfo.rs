@@ -10,7 +10,7 @@ use std::thread;
 
 use serde::Serialize;
 
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 #[derive(Serialize)]
 struct NodeInfo {

@@ -13,7 +13,7 @@ use std::env;
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 const DEFAULT: Duration = Duration::from_secs(2);
 

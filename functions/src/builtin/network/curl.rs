@@ -15,7 +15,7 @@ use super::exchange::{Exchange, read_body};
 use super::{tls, words};
 use crate::args;
 use crate::builtin::call::{Call, CallError, CallResponse, Reply};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 /// The time limit for the whole call, including redirects.
 const TIMEOUT: Duration = Duration::from_secs(15);

@@ -18,7 +18,7 @@ use super::exchange::{Exchange, connection_error};
 use super::{tls, words};
 use crate::args;
 use crate::builtin::call::{Call, CallError, CallResponse, Reply};
-use crate::tools::Failure;
+use crate::failure::Failure;
 
 const MAX_REQUESTS: usize = 20_000;
 const MAX_WORKERS: usize = 50;

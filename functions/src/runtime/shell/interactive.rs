@@ -7,8 +7,8 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{BASH_NOTICE, SCRIPT, explain, read_script, shell};
+use crate::failure::Failure;
 use crate::runtime::console::Console;
-use crate::tools::Failure;
 
 /// Shell code that defines the `clear` command. It is prepended to the script without a newline, so that line numbers
 /// stay the same.

@@ -8,10 +8,8 @@ use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
-use crate::tools::{self, Failure};
-
-/// The path of this executable, whatever it is called in an image.
-pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
+use super::{Failure, find};
+use crate::args::THIS_PROGRAM;
 
 /// Splits `words` into stages at each `|`, runs them and returns the last stage's exit status.
 ///
@@ -54,7 +52,7 @@ fn command(stage: Vec<OsString>) -> Result<Command, Failure> {
     let mut words = stage.into_iter();
     let empty = || Failure::Usage("a stage of the pipeline is empty".to_owned());
     let name = words.next().filter(|name| !name.is_empty()).ok_or_else(empty)?;
-    let mut command = if name.to_str().and_then(tools::find).is_some() {
+    let mut command = if name.to_str().and_then(find).is_some() {
         let mut command = Command::new(THIS_PROGRAM);
         command.arg("tool").arg(name);
         command

@@ -3,13 +3,12 @@
 //! Supports words, single and double quotes, `\`, `$NAME`, `${NAME}`, pipes, `;`, newlines, `&&` and `||`. Unsupported
 //! syntax (redirections, substitutions, globs, control structures) is rejected with an error that names it.
 //!
-//! Parsing does no I/O. [`sh`] runs the result through [`crate::pipeline`].
+//! Parsing does no I/O. [`sh`] runs the result through [`pipeline`].
 
 use std::ffi::OsString;
 
+use super::{Failure, Streams, pipeline};
 use crate::args;
-use crate::pipeline;
-use crate::tools::{Failure, Streams};
 
 /// The condition for running a pipeline, based on the previous pipeline's exit status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
