@@ -17,6 +17,7 @@
 
 pub mod client;
 mod headers;
+mod limits;
 mod response;
 pub mod server;
 pub mod target;

@@ -11,8 +11,9 @@ use super::{Error, framing::Framing};
 use crate::{
     Headers, Response,
     headers::{parse_decimal, write_line},
+    limits,
     name::{CONNECTION, CONTENT_LENGTH, ESCAPES, EXPECT, FRAMED, HOST, TRANSFER_ENCODING},
-    server, target,
+    target,
 };
 
 /// The number of headers that can be parsed without allocating.
@@ -43,13 +44,13 @@ pub struct RequestHead<'a> {
 
 impl RequestHead<'_> {
     /// Returns whether this request, with a body of `body_bytes`, is small and simple enough for the fast path in
-    /// [`server`].
+    /// [`crate::server`].
     pub fn is_ordinary(&self, body_bytes: usize) -> bool {
         // Covers the rest of the request line, the `Host` and `Content-Length` lines, and the blank line.
         const OVERHEAD: usize = 64;
         let head = self.path.len() + self.host.len() + self.headers.bytes() + OVERHEAD;
-        head.saturating_add(body_bytes) <= server::MAX_REQUEST_BYTES
-            && self.headers.count() + 2 <= server::MAX_HEADERS
+        head.saturating_add(body_bytes) <= limits::MAX_REQUEST_BYTES
+            && self.headers.count() + 2 <= limits::MAX_HEADERS
             && !self.headers.contains(EXPECT)
             && !self.headers.contains(ESCAPES)
     }

@@ -295,7 +295,7 @@ fn client_and_server_agree_on_fast_path_request_limits() {
     let max_body = (0..).take_while(|bytes| head.is_ordinary(*bytes)).last().unwrap();
     let mut written = Vec::new();
     head.write(Some(max_body as u64), &mut written);
-    assert!((16_000..=crate::server::MAX_REQUEST_BYTES).contains(&(written.len() + max_body)));
+    assert!((16_000..=crate::limits::MAX_REQUEST_BYTES).contains(&(written.len() + max_body)));
     let mut expecting = headers.clone();
     expecting.append(crate::name::EXPECT, "100-continue");
     assert!(

@@ -16,8 +16,9 @@ use tokio::{
 
 use super::{
     Escaping,
-    request::{MAX_REQUEST_BYTES, Parsed, Request, parse},
+    request::{Parsed, Request, parse},
 };
+use crate::limits::MAX_REQUEST_BYTES;
 
 /// A request must arrive completely within this time to stay on the fast path. The limit allows for clients that write
 /// the head and body separately, and wait 40 ms for a delayed ACK in between.

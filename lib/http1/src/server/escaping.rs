@@ -14,10 +14,10 @@ use bytes::{Buf as _, BytesMut};
 use httparse::Status;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::MAX_REQUEST_BYTES;
 use crate::{
     Headers,
     client::{Framing, Step, may_be_complete},
+    limits::MAX_REQUEST_BYTES,
     name::{CONTENT_LENGTH, ESCAPES, TRANSFER_ENCODING, UPGRADE},
     target,
 };

@@ -32,7 +32,6 @@ use client::{Client, Next};
 pub use escaping::Escaping;
 pub use host::check_host;
 pub use request::Request;
-pub(crate) use request::{MAX_HEADERS, MAX_REQUEST_BYTES};
 
 /// Handles the fast-path (ordinary) requests of one connection.
 pub trait Service {

@@ -8,14 +8,9 @@ use httparse::Status;
 
 use crate::{
     Headers,
+    limits::{MAX_HEADERS, MAX_REQUEST_BYTES},
     name::{CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING, UPGRADE},
 };
-
-/// The maximum size of a fast-path request, including its body.
-pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 10;
-
-/// The maximum number of headers in a fast-path request.
-pub(crate) const MAX_HEADERS: usize = 64;
 
 /// A fully received fast-path request.
 #[derive(Debug)]

@@ -17,6 +17,7 @@ use tokio::{
 use super::*;
 use crate::{
     Headers, Name,
+    limits::{MAX_HEADERS, MAX_REQUEST_BYTES},
     name::{CONTENT_LENGTH, DATE},
 };
 
