@@ -2,7 +2,8 @@
 
 use clap::ValueEnum;
 
-use crate::boot::pi_2_b;
+/// The file name of the device tree that `boot::pi_2_b` creates.
+pub const PI_2_B_TREE: &str = "bcm2837-rpi-2-b.dtb";
 
 /// One of an image's kernels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +108,7 @@ impl Arch {
                 "bcm2837-rpi-3-b.dtb",
                 "bcm2837-rpi-3-b-plus.dtb",
                 "bcm2837-rpi-zero-2-w.dtb",
-                pi_2_b::NAME,
+                PI_2_B_TREE,
             ],
             Self::Armhf => &["bcm2836-rpi-2-b.dtb"],
         }

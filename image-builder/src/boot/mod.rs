@@ -8,7 +8,7 @@
 
 mod config;
 mod initramfs;
-pub mod pi_2_b;
+mod pi_2_b;
 
 use std::{fs, path::Path};
 

@@ -2,9 +2,6 @@
 //! has no tree for this model, so this module modifies the Pi 3 B's tree. The modifications are taken from Debian's
 //! 32-bit tree for the Pi 2 B.
 
-/// The device tree's file name on the boot partition.
-pub const NAME: &str = "bcm2837-rpi-2-b.dtb";
-
 /// The lines for `config.txt`. Without them, the firmware looks for the tree under another name.
 pub(super) const CONFIG: &str = "[pi2]\ndevice_tree=bcm2837-rpi-2-b.dtb\n[all]\n";
 
@@ -33,6 +30,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::arch::PI_2_B_TREE;
 
     /// The relevant part of a Pi 3 B's device tree.
     const PI_3_B_TREE: &str = r#"/dts-v1/; / {
@@ -87,7 +85,7 @@ mod tests {
             .status()
             .unwrap();
         assert!(status.success());
-        let tree = boot.join(NAME);
+        let tree = boot.join(PI_2_B_TREE);
         assert_eq!(get(&tree, "/", "model"), "Raspberry Pi 2 Model B Rev 1.2");
         assert_eq!(
             get(&tree, "/", "compatible"),
@@ -106,6 +104,6 @@ mod tests {
             "okay",
             "the SD card controller must stay enabled"
         );
-        assert!(CONFIG.contains(&format!("device_tree={NAME}\n")));
+        assert!(CONFIG.contains(&format!("device_tree={PI_2_B_TREE}\n")));
     }
 }
