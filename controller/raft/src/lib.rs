@@ -10,6 +10,7 @@
 //! - [`log`]: entries and vote on the disk, one sync per batch
 //! - [`machine`]: applying committed commands, publishing the state, snapshots
 //! - [`network`]: the calls between members, over any implementation of [`Peers`]
+//! - `adapter`: sends openraft's RPCs as such calls
 //! - [`RaftHandle`]: `propose` and `watch`
 //! - `election`: stops slow cards from prolonging an election
 //! - `succession`: the state that a damaged or abandoned log passes on to its successor
@@ -17,6 +18,7 @@
 //!
 //! The crate is generic over the [`Machine`], and [`Raft`] uses `cluster::State`. An idle member writes nothing.
 
+mod adapter;
 mod election;
 mod handle;
 pub mod log;

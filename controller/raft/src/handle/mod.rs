@@ -39,10 +39,11 @@ pub use supervisor::Leadership;
 pub use survey::Survey;
 
 use super::{
+    adapter::Network,
     election::{Elections, VotingLog},
     log::{Disk, LogEvent, LogStore, RealDisk, StoreError},
     machine::{MachineStore, Snapshots},
-    network::{Network, Peers, Transfers},
+    network::{Peers, Transfers},
     types::{Machine, Member, Types},
 };
 use leader_monitor::LeaderMonitor;

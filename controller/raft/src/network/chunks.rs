@@ -90,36 +90,36 @@ impl Transfers {
 }
 
 /// Sends chunks to one peer.
-pub(super) struct ChunkSender {
+pub(crate) struct ChunkSender {
     size: ChunkSize,
     transfers: Arc<Transfers>,
 }
 
 impl ChunkSender {
-    pub(super) fn new(transfers: Arc<Transfers>) -> Self {
+    pub(crate) fn new(transfers: Arc<Transfers>) -> Self {
         let size = ChunkSize::default();
         Self { size, transfers }
     }
 
     /// Returns the current size limit for one call, in bytes.
-    pub(super) fn chunk_bytes(&self) -> usize {
+    pub(crate) fn chunk_bytes(&self) -> usize {
         self.size.bytes
     }
 
     /// Returns the length of the chunk that follows `header`.
-    pub(super) fn length<M: Machine>(&self, header: &ChunkHeader<M>) -> usize {
+    pub(crate) fn length<M: Machine>(&self, header: &ChunkHeader<M>) -> usize {
         let rest = usize::try_from(header.total - header.offset);
         rest.unwrap_or(usize::MAX).min(self.size.bytes)
     }
 
     /// Resets the chunk size to the minimum after a failed call.
-    pub(super) fn slow_down(&mut self) {
+    pub(crate) fn slow_down(&mut self) {
         self.size = ChunkSize::default();
     }
 
     /// Sends one chunk. Returns the peer's final response if the transfer is complete. Otherwise advances `header` to
     /// the next chunk and returns `None`.
-    pub(super) async fn send<M: Machine>(
+    pub(crate) async fn send<M: Machine>(
         &mut self,
         peer: &Peer,
         header: &mut ChunkHeader<M>,

@@ -8,9 +8,9 @@ mod chunks;
 mod client;
 mod messages;
 
-pub(crate) use chunks::Transfers;
+pub(crate) use chunks::{ChunkSender, Transfers};
 pub use client::{BoxFuture, Peers, RequestError};
-pub(crate) use client::{Network, Peer};
+pub(crate) use client::{Peer, timeout_for};
 pub use messages::MAX_CALL_BYTES;
 pub use messages::{
     AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, ProposeRequest, ProposeResponse,
