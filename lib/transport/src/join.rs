@@ -44,4 +44,3 @@ pub use host::{Admission, Attempt, Decision, Grant, HostInfo, JoinHost, serve_ca
 pub use key::{JoinKeyError, JoinSecret, normalise_join_key};
 pub use message::Refusal;
 pub use protocol::{Introduction, JoinRequest};
-pub(crate) use tls::JOIN;

@@ -27,12 +27,12 @@ use tracing::debug;
 
 use crate::{
     Body, BoxError, ClientError, ConnectError, Identity, Network, Peer, ResponseBody, Stream,
-    client::{Alpn, dial},
+    dial::{Alpn, dial},
     exchange::{ExchangeError, exchange},
-    liveness::{Liveness, until_silent},
-    server::{
+    limits::{
         CONNECTION_WINDOW, MAX_FRAME_BYTES, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW,
     },
+    liveness::{Liveness, until_silent},
     verify::san_of,
 };
 

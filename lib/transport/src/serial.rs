@@ -15,11 +15,7 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Stream, server::SHUTDOWN_GRACE};
-
-/// The ALPN name for serial connections. Nodes that do not support it refuse the handshake. The protocol guarantees
-/// that a request was not processed if the connection closes cleanly without a response.
-pub(crate) const SERIAL: &[u8] = b"bramble-serial/1";
+use crate::{Stream, limits::SHUTDOWN_GRACE};
 
 /// The maximum number of serial connections in each direction. Each uses about 12 kB at either end.
 pub(crate) const MAX_CONNECTIONS: usize = 256;

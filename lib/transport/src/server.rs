@@ -19,33 +19,29 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::{conn::auto, graceful::GracefulConnection},
 };
-use rustls::server::Acceptor;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::Semaphore,
     time::{sleep, timeout},
 };
-use tokio_rustls::{LazyConfigAcceptor, StartHandshake, server::TlsStream};
+use tokio_rustls::{StartHandshake, server::TlsStream};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::debug;
 
 use crate::{
     BoxError, Identity, SerialHost, SerialPeer, Stream as _,
     guarded::{Guarded, duplicate_fd},
-    join::{JOIN, JoinHost},
+    hello::{HANDSHAKE_TIMEOUT, HELLO_TIMEOUT, Hello},
+    join::JoinHost,
+    limits::{
+        CONNECTION_WINDOW, MAX_FRAME_BYTES, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW,
+    },
     pending::Pending,
     read_ahead::ReadAhead,
-    serial::{self, ConnectedPeers, SERIAL},
-    tls::H2,
+    serial::{self, ConnectedPeers},
+    tls::{H2, SERIAL},
     verify::node_of,
 };
-
-/// The TLS handshake timeout. A handshake takes almost a second on a Pi 2 that is starting 20 functions.
-pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The timeout for the ClientHello. It is short so that silent connections cannot occupy the limited slots for new
-/// connections.
-pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of concurrent handshakes. Further handshakes are queued. The limit matters because all nodes
 /// reconnect together after a power cut, and each handshake uses about 10 kB and several milliseconds of a Pi's CPU.
@@ -55,28 +51,9 @@ const MAX_HANDSHAKES: usize = 128;
 /// second. Every request is also checked.
 const ADMISSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long requests in progress may continue after shutdown starts.
-pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
-
-/// The size limit for headers, which is the OpenFaaS limit plus room for the headers that gateways add.
-pub(crate) const MAX_HEADER_LIST_BYTES: u32 = (1 << 20) + (16 << 10);
-
-/// The flow-control window of one stream. It is enough to saturate a gigabit link with a 4 ms round trip.
-pub(crate) const STREAM_WINDOW: u32 = 512 << 10;
-
-/// The flow-control window of one connection, across all streams. It bounds the memory that a peer can fill, and is
-/// large enough that 32 stalled streams do not block the others.
-pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
-
 /// The maximum number of concurrent requests on one connection. A gateway sends at most 1,000 per function
 /// (`GatewayConfig::max_calls`), so one busy function leaves room for the others.
 const MAX_STREAMS: u32 = 16 << 10;
-
-/// The maximum HTTP/2 frame size. Each frame costs one write at either end.
-pub(crate) const MAX_FRAME_BYTES: u32 = 64 << 10;
-
-/// How many bytes a stream buffers before the sender must wait.
-pub(crate) const SEND_BUFFER: usize = 128 << 10;
 
 /// The status returned for every request from a removed node. That node can trust the response, because mutual TLS
 /// proves that a member sent it.
@@ -276,34 +253,6 @@ async fn listen<S, B>(
 }
 
 type AdmissionCheck = dyn Fn(NodeId) -> PeerStatus + Send + Sync;
-
-/// The first message of a handshake, which identifies the protocol.
-pub(crate) enum Hello {
-    /// The join protocol.
-    Join(StartHandshake<ReadAhead>),
-    /// HTTP between members.
-    Member(StartHandshake<ReadAhead>),
-    /// HTTP between members on a serial connection.
-    Serial(StartHandshake<ReadAhead>),
-}
-
-impl Hello {
-    pub(crate) async fn read(socket: TcpStream) -> io::Result<Self> {
-        socket.set_nodelay(true)?;
-        let start = LazyConfigAcceptor::new(Acceptor::default(), socket.into()).await?;
-        let offers = |wanted: &[u8]| {
-            let protocols = start.client_hello().alpn();
-            protocols.is_some_and(|mut protocols| protocols.any(|protocol| protocol == wanted))
-        };
-        Ok(if offers(JOIN) {
-            Self::Join(start)
-        } else if offers(SERIAL) {
-            Self::Serial(start)
-        } else {
-            Self::Member(start)
-        })
-    }
-}
 
 /// Completes a member's handshake, and returns the stream and the authenticated node id.
 async fn complete_handshake(

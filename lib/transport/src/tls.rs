@@ -3,25 +3,31 @@
 //! Session resumption is disabled, because it would skip the certificate check and gain little for a few long-lived
 //! connections.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use rustls::{
-    ClientConfig, Error, ServerConfig, SupportedCipherSuite,
+    ClientConfig, Error, ServerConfig,
     client::{Resumption, danger::ServerCertVerifier as _},
-    crypto::{CryptoProvider, ring},
     server::danger::ClientCertVerifier as _,
     time_provider::TimeProvider,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use crate::{
-    serial::SERIAL,
+    ciphers::{lacks_aes, provider},
     verify::{PeerVerifier, VALIDATION_TIME, node_of, server_name},
 };
 
-/// The ALPN protocol names on the node-to-node port.
+/// The ALPN names of HTTP on the node-to-node port.
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
+
+/// The ALPN name for serial connections. Nodes that do not support it refuse the handshake. The protocol guarantees
+/// that a request was not processed if the connection closes cleanly without a response.
+pub(crate) const SERIAL: &[u8] = b"bramble-serial/1";
+
+/// The ALPN name of the join protocol.
+pub(crate) const JOIN: &[u8] = b"bramble-join/1";
 
 /// A clock that always returns the same time.
 #[derive(Debug)]
@@ -31,45 +37,6 @@ impl TimeProvider for FixedClock {
     fn current_time(&self) -> Option<UnixTime> {
         Some(VALIDATION_TIME)
     }
-}
-
-/// Returns whether the CPU has AES instructions. Models before the Pi 5 lack them, which makes ChaCha20-Poly1305
-/// several times faster than AES.
-fn has_aes(cpuinfo: &str) -> bool {
-    cpuinfo
-        .lines()
-        .filter(|line| line.starts_with("flags") || line.starts_with("Features"))
-        .any(|line| line.split_whitespace().any(|feature| feature == "aes"))
-}
-
-static CPU_HAS_AES: LazyLock<bool> =
-    LazyLock::new(|| has_aes(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
-
-/// Returns whether this CPU lacks AES instructions. If so, this node enforces its own cipher order when it acts as a
-/// server.
-pub(crate) fn lacks_aes() -> bool {
-    !*CPU_HAS_AES
-}
-
-/// Returns the cipher suites, fastest first.
-fn suites(has_aes: bool) -> Vec<SupportedCipherSuite> {
-    let (chacha, aes) = (
-        ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
-        ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
-    );
-    if has_aes {
-        vec![aes, chacha]
-    } else {
-        vec![chacha, aes]
-    }
-}
-
-/// Returns a crypto provider that prefers the fastest cipher suite for this CPU.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        cipher_suites: suites(*CPU_HAS_AES),
-        ..ring::default_provider()
-    })
 }
 
 /// The TLS configuration of a node, as server and client.
@@ -129,37 +96,7 @@ impl Configs {
 
 #[cfg(test)]
 mod tests {
-    use rustls::CipherSuite;
-
     use super::*;
-
-    #[test]
-    fn aes_support_is_detected_from_cpuinfo() {
-        assert!(!has_aes(
-            "model name : ARMv8\nFeatures\t: fp asimd evtstrm crc32 cpuid\n"
-        ));
-        assert!(has_aes(
-            "Features\t: fp asimd evtstrm aes pmull sha1 sha2 crc32 atomics\n"
-        ));
-        assert!(has_aes("flags\t\t: fpu vme aes avx\n"));
-        assert!(!has_aes(""));
-    }
-
-    #[test]
-    fn chacha20_is_preferred_without_hardware_aes() {
-        let names = |has_aes| {
-            suites(has_aes)
-                .iter()
-                .map(|suite| suite.suite())
-                .collect::<Vec<_>>()
-        };
-        let (chacha, aes) = (
-            CipherSuite::TLS13_CHACHA20_POLY1305_SHA256,
-            CipherSuite::TLS13_AES_128_GCM_SHA256,
-        );
-        assert_eq!(names(false), [chacha, aes]);
-        assert_eq!(names(true), [aes, chacha]);
-    }
 
     #[test]
     fn tls_clock_is_fixed() {

@@ -90,7 +90,7 @@ pub(crate) fn has_issued(
     certificate: &CertificateDer<'_>,
     node: NodeId,
 ) -> bool {
-    let provider = crate::tls::provider();
+    let provider = crate::ciphers::provider();
     PeerVerifier::new(authority, &provider).is_ok_and(|verifier| {
         verifier
             .verify_server_cert(certificate, &[], &server_name(node), &[], VALIDATION_TIME)

@@ -31,9 +31,9 @@ use super::{
 };
 use crate::{
     Identity, IdentityError, NodeKey,
+    hello::{HANDSHAKE_TIMEOUT, HELLO_TIMEOUT, Hello},
     pending::Pending,
     read_ahead::ReadAhead,
-    server::{HANDSHAKE_TIMEOUT, HELLO_TIMEOUT, Hello},
 };
 
 /// The timeout for each message from a joiner. It need not allow for slow key stretching, which joiners do before they

@@ -17,12 +17,10 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use super::proof::{Channel, hash};
 use crate::{
     Identity, IdentityError, NodeKey,
-    tls::{FixedClock, lacks_aes, provider},
+    ciphers::{lacks_aes, provider},
+    tls::{FixedClock, JOIN},
     verify::{node_of, public_key_of, tls13_signatures},
 };
-
-/// The ALPN name of the join protocol.
-pub(crate) const JOIN: &[u8] = b"bramble-join/1";
 
 /// Accepts any certificate, and identifies the node by its key.
 #[derive(Debug)]
