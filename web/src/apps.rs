@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::{extract::Path, response::Response};
 
-use crate::pages::{Frame, Visit};
+use crate::visit::{Frame, Visit};
 
 #[derive(Template)]
 #[template(path = "apps/list.html")]

@@ -11,8 +11,8 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use crate::{
-    pages::{Frame, Visit, render},
     session::{self, START},
+    visit::{Frame, Visit, render},
 };
 
 /// Sample first-visit codes in the two generated formats. The setup page that prints the class card generates the first

@@ -7,16 +7,13 @@ use askama::Template;
 use axum::response::Response;
 use http::{StatusCode, Uri};
 
-use crate::pages::{Frame, Visit, render};
-
-/// The page with the first steps and the table of contents.
-pub(crate) const HOME: &str = "/ui/help";
+use crate::{
+    guides::HOME,
+    visit::{Frame, Visit, render},
+};
 
 /// The glossary page. A script fills in the terms.
 const GLOSSARY: &str = "/ui/help/glossary";
-
-/// The short guide that every page links to when the user is a pupil.
-pub(crate) const FOR_PUPILS: &str = "/ui/help/teaching/pupils";
 
 /// One part of the manual, such as "Teaching".
 struct Topic {
@@ -53,33 +50,6 @@ static TOPICS: &[Topic] = include!(concat!(env!("OUT_DIR"), "/help.rs"));
 
 fn guides() -> impl Iterator<Item = &'static Guide> {
     TOPICS.iter().flat_map(|topic| topic.guides)
-}
-
-/// Returns the URL of the guide for a portal page. `module` is the name of that page's script.
-pub(crate) fn guide_for(module: &str) -> &'static str {
-    match module {
-        "home" => FOR_PUPILS,
-        "overview" => "/ui/help/getting-started/portal",
-        "add_pi" => "/ui/help/operating/nodes#add-a-pi",
-        "replace" => "/ui/help/operating/nodes#replace-a-card",
-        "restore" => "/ui/help/operating/backup#restore-a-backup",
-        "functions" | "function" => "/ui/help/getting-started/portal#run-a-function",
-        "code" => "/ui/help/functions/writing",
-        "store" => "/ui/help/functions",
-        "deploy" => "/ui/help/getting-started/portal#deploy-your-own-function",
-        "apps" | "app" | "app_edit" => "/ui/help/apps",
-        "app_files" => "/ui/help/apps/files",
-        "images" => "/ui/help/functions/images",
-        "secrets" => "/ui/help/getting-started/portal#store-a-secret",
-        "problems" => "/ui/help/operating/problems",
-        "activity" => "/ui/help/operating/troubleshooting",
-        "lessons" | "plan" => "/ui/help/teaching/lessons",
-        "report" => "/ui/help/teaching/lessons#print-and-download-work",
-        "people" => "/ui/help/operating/users",
-        "settings" => "/ui/help/getting-started/portal#change-settings",
-        "docs" => "/ui/help/reference/api",
-        _ => HOME,
-    }
 }
 
 #[derive(Template)]
@@ -134,6 +104,7 @@ mod tests {
     use regex_lite::Regex;
 
     use super::*;
+    use crate::guides::{FOR_PUPILS, guide_for};
     use crate::texts::complete::{scripts, templates};
 
     fn exists(link: &str) -> bool {

@@ -5,7 +5,7 @@ use axum::{extract::Query, response::Response};
 use http::StatusCode;
 use serde::Deserialize;
 
-use crate::pages::{Frame, Visit, render};
+use crate::visit::{Frame, Visit, render};
 
 #[derive(Template)]
 #[template(path = "join.html")]

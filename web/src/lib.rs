@@ -1,10 +1,10 @@
 //! The portal: the web interface at `/ui/`.
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
-//! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! `compression`, signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`, `course`), the projector (`show`, `race`),
-//! languages (`texts`), the guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the
-//! pages of a node without a controller (`meanwhile`).
+//! to date through its event stream. The other modules cover what all pages share (`visit`), permissions (`rights`), the content
+//! security policy (`policy`), `compression`, signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`,
+//! `course`), the projector (`show`, `race`), languages (`texts`), the guides (`help`, `guides`), templates for new functions
+//! (`examples`), the frame for HTML responses (`preview`) and the pages of a node without a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
 //! `controller::http`.
@@ -16,6 +16,7 @@ mod course;
 mod demos;
 mod examples;
 mod first_visit;
+mod guides;
 mod help;
 mod join;
 pub mod meanwhile;
@@ -30,6 +31,7 @@ mod rights;
 mod session;
 mod show;
 mod texts;
+mod visit;
 
 use axum::{
     Router,
@@ -70,7 +72,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/race", get(race::page))
         .route("/ui/people", get(pages::people))
         .route("/ui/settings", get(pages::settings))
-        .route(help::HOME, get(help::page))
+        .route(guides::HOME, get(help::page))
         .route("/ui/help/", get(help::page))
         .route("/ui/help/{*guide}", get(help::page))
         .route("/docs", get(pages::docs))

@@ -25,10 +25,10 @@ use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, req
 use tower::ServiceExt as _;
 
 use crate::{
-    assets, help,
-    pages::{Frame, render},
+    assets, guides, help,
     policy::{self, Nonce},
     texts::Language,
+    visit::{Frame, render},
 };
 
 /// The path that an open page polls for updates. A controller responds with 204 once the portal is available.
@@ -190,7 +190,7 @@ async fn show(
         module: "meanwhile",
         ..Frame::signed_out(nonce, Language::of(&headers), name)
     };
-    if method.is_safe() && uri.path().starts_with(help::HOME) {
+    if method.is_safe() && uri.path().starts_with(guides::HOME) {
         return help::show(frame, uri.path());
     }
     let status = match uri.path() {

@@ -5,8 +5,9 @@ use askama::Template;
 use axum::{extract::Path, response::Response};
 
 use crate::{
-    pages::{Frame, Visit, not_found},
+    pages::not_found,
     texts::Language,
+    visit::{Frame, Visit},
 };
 
 /// One plan in one language.

@@ -6,7 +6,7 @@ use askama::Template;
 use axum::{Extension, response::Response};
 use controller::Plugs;
 
-use crate::pages::{Frame, Visit};
+use crate::visit::{Frame, Visit};
 
 #[derive(Template)]
 #[template(path = "race.html")]

@@ -7,7 +7,7 @@ use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
 
-use crate::pages::{Frame, Visit, render};
+use crate::visit::{Frame, Visit, render};
 
 #[derive(Template)]
 #[template(path = "recover.html")]

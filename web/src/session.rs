@@ -11,7 +11,7 @@ use controller::{AuthError, SESSION_COOKIE, add_session_key};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use serde::Deserialize;
 
-use crate::pages::{Frame, Visit, render};
+use crate::visit::{Frame, Visit, render};
 
 /// The default page after signing in.
 pub(crate) const START: &str = "/ui/";

@@ -8,7 +8,7 @@ use controller::{Plugs, Visitor};
 use http::StatusCode;
 use serde::Deserialize;
 
-use crate::pages::{Frame, Visit, render};
+use crate::visit::{Frame, Visit, render};
 
 #[derive(Template)]
 #[template(path = "show.html")]
