@@ -13,8 +13,6 @@ use hyper::body::Incoming;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::demo::STEP_TIMEOUT;
-
 /// A response that is read line by line in the background. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct StreamingResponse {
@@ -61,7 +59,7 @@ impl StreamingResponse {
 
     /// Returns the next line, or `None` at the end of the stream.
     pub fn line(&self) -> Option<String> {
-        match self.lines.recv_timeout(STEP_TIMEOUT) {
+        match self.lines.recv_timeout(wait::LIMIT) {
             Ok(line) => {
                 self.read.borrow_mut().push(line.clone());
                 Some(line)
@@ -104,7 +102,7 @@ impl StreamingResponse {
     /// Reads until each of `kinds` has arrived, and returns the first event of every kind that was read. A portal
     /// sends its kinds in no fixed order, and other events can come between them.
     pub fn first_events(&self, kinds: &[&str]) -> BTreeMap<String, Value> {
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let deadline = Instant::now() + wait::LIMIT;
         let mut first = BTreeMap::new();
         while let Some(missing) = kinds.iter().find(|kind| !first.contains_key(**kind)) {
             let event = self.event().filter(|_| Instant::now() < deadline);

@@ -19,7 +19,6 @@ mod host;
 mod laptop;
 mod machine;
 mod pi;
-mod rack;
 pub mod recovery;
 mod resolver;
 
@@ -42,7 +41,6 @@ pub use host::Host;
 pub use laptop::AddressRecord;
 pub use machine::HOSTNAME;
 pub use pi::Pi;
-pub use rack::Rack;
 pub use resolver::{Resolver, Software};
 
 use crate::inbox::Inbox;

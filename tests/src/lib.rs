@@ -5,6 +5,7 @@
 //! - [`table`]: nodes as separate processes that a test powers on and off
 //! - [`hosts`]: nodes in separate network namespaces
 //! - [`apps`]: such nodes with their own Docker Engines, for apps
+//! - [`rack`]: such nodes on cards that can lose power
 //! - [`in_process`]: nodes inside the test process, on a simulated clock
 //! - [`sim`]: a simulated bramble
 //! - [`browser`], [`portal`]: Chromium, and the list of the portal's pages
@@ -43,6 +44,7 @@ pub mod portal;
 pub mod preload;
 pub mod process;
 pub mod process_usage;
+pub mod rack;
 pub mod reserved;
 pub mod rogue;
 pub mod sections;

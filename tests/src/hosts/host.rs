@@ -197,6 +197,11 @@ impl Host {
         kill_process(node, signal).expect("the node is a child process");
     }
 
+    /// Suspends every process of this host.
+    pub(crate) fn stop_all(&self) {
+        self.machine.stop_all();
+    }
+
     /// Returns the node's process id.
     pub fn pid(&self) -> i32 {
         self.node.as_ref().expect("the host is on").id().cast_signed()

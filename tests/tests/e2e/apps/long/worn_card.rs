@@ -4,7 +4,7 @@ use std::fs;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tests::{apps::Bramble, browser::Browser, hosts::Rack};
+use tests::{apps::Bramble, browser::Browser, rack::Rack};
 
 use super::recovery::sign_in as sign_in_to_portal;
 use crate::apps::{FILES, Operator, backup::PASSPHRASE, deploy, has_docker, sign_in};

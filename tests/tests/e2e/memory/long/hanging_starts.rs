@@ -6,7 +6,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tests::{demo::STEP_TIMEOUT, hosts::Rack};
+use tests::{demo::STEP_TIMEOUT, rack::Rack};
 
 use crate::memory::lab::{image, may_sleep};
 

@@ -10,12 +10,7 @@ use std::{
 
 use api::Memory;
 use serde_json::{Value, json};
-use tests::{
-    classroom::python,
-    demo::STEP_TIMEOUT,
-    hosts::{Host, Rack},
-    process::Background,
-};
+use tests::{classroom::python, demo::STEP_TIMEOUT, hosts::Host, process::Background, rack::Rack};
 
 /// The index of the small Pi.
 const SMALL: usize = 1;

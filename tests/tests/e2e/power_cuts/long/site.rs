@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use serde_json::{Value, json};
-use tests::{demo::Client, hosts::Rack};
+use tests::{demo::Client, rack::Rack};
 use wait::Wait;
 
 use crate::images::{archive::with_programs, lock_docker};

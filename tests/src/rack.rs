@@ -2,8 +2,10 @@
 
 use std::{ops::Deref, time::Duration};
 
-use super::{Host, Lan, Pi};
-use crate::apps::Bramble;
+use crate::{
+    apps::Bramble,
+    hosts::{Host, Lan, Pi},
+};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -69,9 +71,7 @@ impl Rack {
         indexes
             .iter()
             .for_each(|index| self.lan.hosts[*index].pause(true));
-        indexes
-            .iter()
-            .for_each(|index| self.lan.hosts[*index].machine.stop_all());
+        indexes.iter().for_each(|index| self.lan.hosts[*index].stop_all());
         indexes.iter().for_each(|index| self.cut_power(*index));
     }
 
