@@ -24,15 +24,17 @@ use tracing::warn;
 use transport::Client;
 
 use crate::{
-    activity::Signals,
-    arrival::LatestRevision,
-    backlog::Backlogs,
-    counters::{FunctionCounts, ReplicaLoad},
+    accept::protection::MAX_LOOKUPS,
+    count::{
+        activity::Signals,
+        counters::{FunctionCounts, ReplicaLoad},
+    },
     headers::NODE,
     jobs::{JobCallers, JobLimit},
-    protection::MAX_LOOKUPS,
+    route::arrival::LatestRevision,
     table::{Table, TableBuilder},
     timeline::OpenTraces,
+    wake::backlog::Backlogs,
 };
 
 /// The gateway's configuration.

@@ -21,12 +21,14 @@ use transport::read_body;
 
 use crate::{
     Caller, Delay, Gateway, NestedCall,
-    counters::Call,
+    accept::{
+        private_errors::{replacement, reveals_error},
+        protection,
+    },
+    body::request_body::Source,
+    count::counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
-    private_errors::{replacement, reveals_error},
-    protection,
     request::{AttemptError, Outgoing},
-    request_body::Source,
     responses,
     table::ReplicaLocation,
 };

@@ -21,68 +21,46 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
-mod abandoned;
-mod activity;
-mod arrival;
-mod backlog;
+mod accept;
 mod body;
-mod choose;
-mod counters;
+mod connections;
+mod count;
 mod delay;
-mod deliver;
-mod double_buffer;
-mod drained_body;
 mod gateway;
 mod headers;
-mod holding;
-mod hop;
-mod invoke;
 mod jobs;
 mod journey;
-mod last_error;
-mod limiter;
-mod loading;
-mod local;
-mod metrics;
-mod nested;
-mod ordinary;
 mod path;
 pub mod policy;
-mod pool;
-mod private_errors;
-mod protection;
-mod remote;
 mod request;
-mod request_body;
 mod responses;
-mod retry;
+mod route;
 mod runs;
-mod sandbox;
+mod send;
 mod table;
-mod threads;
 mod timeline;
-mod tunnel;
-mod waiting;
+mod wake;
 
-pub use activity::Activity;
-pub use body::Body;
-pub use counters::Demand;
+pub use accept::{
+    ordinary::{Admission, IDLE_TIMEOUT},
+    protection::{Admitted, Recognise, denial_response},
+    sandbox::sandbox_data,
+    threads::Threads,
+};
+pub use body::{
+    Body,
+    drained_body::DrainedBody,
+    request_body::{RequestBody, Source as RequestSource},
+};
+pub use count::{activity::Activity, counters::Demand};
 pub use delay::Delay;
-pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
 pub use headers::{
     Caller, FromFunction, FromOutside, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop,
 };
-pub use holding::Hold;
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
-pub use nested::NestedCall;
-pub use ordinary::{Admission, IDLE_TIMEOUT};
 pub use path::HOP_PREFIX;
-pub use protection::{Admitted, Recognise, denial_response};
-pub use request_body::{RequestBody, Source as RequestSource};
 pub use responses::{CRON_CONNECTOR_NOTICE, line_response, message_response, refuse_bad_host, text_response};
 pub use runs::RunCall;
-pub use sandbox::sandbox_data;
-pub use threads::Threads;
 pub use timeline::{HelperStep, Step};
-pub use waiting::STATUS_SUFFIX;
+pub use wake::{holding::Hold, nested::NestedCall, waiting::STATUS_SUFFIX};

@@ -5,11 +5,11 @@ use http1::{Headers, client::RequestHead, name::ESCAPES, server};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
+    body::request_body::{RequestBody, Source},
     headers::{never_index, set_upgrade},
     journey::Journey,
-    request_body::{RequestBody, Source},
+    send::tunnel,
     timeline::{Step, Trace},
-    tunnel,
 };
 
 /// Why an attempt failed.

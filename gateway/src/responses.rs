@@ -13,7 +13,7 @@ use http1::{
 
 use crate::{
     Body, Delay,
-    counters::CLIENT_DISCONNECTED,
+    count::counters::CLIENT_DISCONNECTED,
     headers::{I18N, INTERNAL, REFUSED},
 };
 

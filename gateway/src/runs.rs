@@ -10,11 +10,13 @@ use tokio::time::timeout;
 
 use crate::{
     Body, Gateway,
-    activity::LocalCall,
-    counters::{Call, Demand},
+    connections::local::LocalError,
+    count::{
+        activity::LocalCall,
+        counters::{Call, Demand},
+    },
     headers::TASK,
     journey::Journey,
-    local::LocalError,
 };
 
 /// The HTTP upgrade protocol that a watchdog switches to for a console run.

@@ -3,7 +3,7 @@
 use api::Generation;
 
 use super::*;
-use crate::counters::Call;
+use crate::count::counters::Call;
 
 const LOCAL_NODE: NodeId = NodeId::from_number(1);
 const REMOTE_NODE: NodeId = NodeId::from_number(2);

@@ -15,8 +15,8 @@ use tracing::debug;
 use transport::{Client, Peer};
 
 use crate::{
-    local,
-    pool::Pool,
+    body::pool::Pool,
+    connections::local,
     request::{AttemptError, Outgoing},
     responses::BoxedResponse,
 };

@@ -13,12 +13,12 @@ use transport::read_body;
 
 use crate::{
     Caller, Gateway,
+    count::last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
     gateway::Inner,
     headers::{I18N, NODE},
-    last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
     path,
     responses::{self, BoxedResponse},
-    waiting::RESPONSE_TIMEOUT,
+    wake::waiting::RESPONSE_TIMEOUT,
 };
 
 /// The request header with an error key. Functions never receive it.

@@ -21,7 +21,7 @@ use transport::Peer;
 
 use crate::{
     NestedCall,
-    counters::Call,
+    count::counters::Call,
     gateway::Inner,
     responses::{self, BoxedResponse},
     table::Entry,

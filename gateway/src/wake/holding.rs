@@ -7,7 +7,7 @@ use std::sync::{
 
 use api::ReplicaId;
 
-use crate::{Gateway, counters::ReplicaLoad};
+use crate::{Gateway, count::counters::ReplicaLoad};
 
 /// Blocks the calls to one replica as long as it has a [`Hold`].
 #[derive(Debug, Default)]

@@ -3,6 +3,8 @@
 //! The table is built from the leader's routes and the local replica addresses, both of which the agent provides. The
 //! call counts of functions and replicas carry over from one table to the next, as do unchanged entries.
 
+mod double_buffer;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -19,13 +21,14 @@ use api::{
 use tokio::sync::Notify;
 use transport::Peer;
 
+use self::double_buffer::{DoubleBuffer, Patch};
 use crate::{
-    activity::Signals,
-    counters::{FunctionCounts, ReplicaLoad},
-    double_buffer::{DoubleBuffer, Patch},
-    limiter::Limiter,
-    local::Local,
-    remote::Remote,
+    connections::{local::Local, remote::Remote},
+    count::{
+        activity::Signals,
+        counters::{FunctionCounts, ReplicaLoad},
+        limiter::Limiter,
+    },
 };
 
 /// One function and its ready replicas.

@@ -13,19 +13,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::text::metrics::{BUCKETS, Durations, bucket};
-use api::{FunctionName, Timestamp, leader::sync::FunctionCounters};
+use api::{
+    FunctionName, Timestamp,
+    leader::sync::FunctionCounters,
+    text::metrics::{BUCKETS, Durations, bucket},
+};
 use http::StatusCode;
 use parking_lot::RwLock;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     NestedCall,
-    activity::{Signals, Work},
-    holding::Gate,
-    last_error::LastError,
-    limiter::{Limiter, Turn},
-    waiting::Problem,
+    count::{
+        activity::{Signals, Work},
+        last_error::LastError,
+        limiter::{Limiter, Turn},
+    },
+    wake::{holding::Gate, waiting::Problem},
 };
 
 /// The status recorded when a client disconnects before the response, as in nginx.

@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Gateway,
+    connections::local::Local,
     delay::{Blame, Delay},
     gateway::Inner,
     headers,
     journey::Journey,
-    local::Local,
     policy::{Move, WaitingCall, load_limit, next_move},
     responses::{self, BoxedResponse},
     table::Target,

@@ -28,7 +28,7 @@ use crate::{
     gateway::Inner,
     responses::{self, BoxedResponse},
     table::Entry,
-    waiting::RESPONSE_TIMEOUT,
+    wake::waiting::RESPONSE_TIMEOUT,
 };
 
 /// How long a call waits for the leader to report the latest route revision. This allows for an election or an

@@ -19,7 +19,12 @@ use http1::{
 use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
 use transport::{BoxError, read_body};
 
-use crate::{headers::number, pool::Pool, request::Outgoing, request_body::Source, responses::BoxedResponse};
+use crate::{
+    body::{pool::Pool, request_body::Source},
+    headers::number,
+    request::Outgoing,
+    responses::BoxedResponse,
+};
 
 /// Idle time after which a connection is closed. It is well below the watchdogs' 30 s timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -18,7 +18,7 @@ use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use transport::BoxError;
 
-use crate::drained_body::DrainedBody;
+use crate::body::drained_body::DrainedBody;
 
 /// The maximum number of bytes of a body that are kept for a retry. This fits a client's first burst of data, while 64
 /// concurrent calls use at most 4 MiB.

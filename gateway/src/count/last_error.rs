@@ -17,7 +17,7 @@ use http1::{Headers, Name};
 use parking_lot::Mutex;
 use transport::BoxError;
 
-use crate::{Body, Gateway, counters::FunctionCounts, headers::I18N, responses::BoxedResponse};
+use crate::{Body, Gateway, count::counters::FunctionCounts, headers::I18N, responses::BoxedResponse};
 
 /// The header that gives the file and line of an error in a function's source code.
 pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
@@ -200,7 +200,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::{counters::Call, responses};
+    use crate::{count::counters::Call, responses};
 
     fn build_response(status: u16, headers: &[(Name, &str)], body: impl Into<Bytes>) -> BoxedResponse {
         let status = StatusCode::from_u16(status).unwrap();

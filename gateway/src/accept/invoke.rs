@@ -17,21 +17,26 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     Body, Caller, FromFunction, FromOutside, Gateway, NestedCall, OverHttps,
-    choose::choose,
-    counters::Call,
+    accept::{
+        private_errors,
+        protection::{self, Admitted, Origin, Recognise},
+        sandbox,
+    },
+    body::request_body::Source,
+    count::{counters::Call, last_error},
     delay::{DELAY, Delay},
     gateway::Inner,
-    headers, last_error, path, private_errors,
-    protection::{self, Admitted, Origin, Recognise},
+    headers, path,
     request::{AttemptError, Outgoing},
-    request_body::Source,
     responses::{self, BoxedResponse},
-    retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
-    sandbox,
+    route::{
+        choose::choose,
+        retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
+    },
+    send::tunnel,
     table::{Entry, ReplicaLocation, Table, Target},
     timeline::{Step, Trace},
-    tunnel,
-    waiting::RouteChanges,
+    wake::waiting::RouteChanges,
 };
 
 /// How long a call waits for new replicas after every existing replica has refused it. This allows 4.5 s for the leader

@@ -6,29 +6,28 @@
 
 use std::sync::Arc;
 
+use api::{NodeId, ReplicaId};
 use http::{Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use tokio::time::timeout_at;
 use tracing::debug;
 use transport::Peer;
 
-use api::{NodeId, ReplicaId};
-
 use crate::{
     Body, Gateway,
-    choose::choose,
-    counters::Demand,
-    deliver::report_delay,
+    accept::protection,
+    connections::remote::Remote,
+    count::counters::Demand,
     gateway::Inner,
     headers::{NODE, REFUSED, TIMELINE},
     journey::Journey,
-    path, protection,
-    remote::Remote,
+    path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
+    route::choose::choose,
+    send::{deliver::report_delay, tunnel},
     table::{Entry, ReplicaLocation, Target},
     timeline::{Step, Trace},
-    tunnel,
 };
 
 /// The reason for refusing a forwarded call when this node has no reachable replica of the function.

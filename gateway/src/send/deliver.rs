@@ -12,18 +12,18 @@ use tracing::debug;
 
 use crate::{
     Body,
-    activity::LocalCall,
+    connections::local::{HEAD_LIMIT, Local, LocalError},
+    count::activity::LocalCall,
     delay::DELAY,
     gateway::Inner,
     headers::{self, I18N, JOB, REFUSED, TIMELINE},
     journey::Journey,
-    loading::NotLoaded,
-    local::{HEAD_LIMIT, Local, LocalError},
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
     table::Target,
     timeline::Step,
+    wake::loading::NotLoaded,
 };
 
 /// How long a call waits for a replica that is at its concurrency limit, before trying another replica. A gateway can

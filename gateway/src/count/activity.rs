@@ -20,7 +20,13 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{Gateway, abandoned, counters::ReplicaLoad, delay::Delays, gateway::Inner, limiter::Turn};
+use crate::{
+    Gateway,
+    count::{counters::ReplicaLoad, limiter::Turn},
+    delay::Delays,
+    gateway::Inner,
+    wake::abandoned,
+};
 
 /// The work on one local replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

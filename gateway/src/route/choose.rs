@@ -70,9 +70,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        counters::{Call, ReplicaLoad},
-        local::Local,
-        remote::Remote,
+        connections::{local::Local, remote::Remote},
+        count::counters::{Call, ReplicaLoad},
     };
 
     fn remote_target(replica: u64) -> Target {

@@ -24,7 +24,7 @@ use tokio::{
 };
 use transport::{BoxError, Stream};
 
-use crate::{request_body::RequestBody, responses::BoxedResponse};
+use crate::{body::request_body::RequestBody, responses::BoxedResponse};
 
 /// The number of idle connections that are retained for the full idle timeout. Each costs about 5 kB on this node and
 /// 12 kB in a replica.
@@ -276,7 +276,7 @@ mod tests {
     async fn surplus_idle_connections_expire_early() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let limit = 5 * SURPLUS_IDLE_TIMEOUT;
-        let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());
+        let pool = Pool::new(limit, crate::connections::local::HEAD_LIMIT, Trust::default());
         let mut accepted = Vec::new();
         for _ in 0..2 * BASE_IDLE_CONNECTIONS {
             let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -299,7 +299,11 @@ mod tests {
         for is_closed in [false, true] {
             let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let pool = Pool::new(Duration::MAX, crate::local::HEAD_LIMIT, Trust::default());
+            let pool = Pool::new(
+                Duration::MAX,
+                crate::connections::local::HEAD_LIMIT,
+                Trust::default(),
+            );
             other.block_on(async {
                 let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
                 pool.put(pool.link(Box::new(stream.await.unwrap())));

@@ -12,10 +12,9 @@ use tokio::{
 };
 
 use crate::{
-    activity::LocalCall,
-    counters::ReplicaLoad,
+    connections::local::LocalError,
+    count::{activity::LocalCall, counters::ReplicaLoad},
     gateway::Inner,
-    local::LocalError,
     policy::{AbandonedCall, is_still_running},
 };
 

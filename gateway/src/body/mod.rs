@@ -1,5 +1,9 @@
 //! The body type of the gateway's responses.
 
+pub(crate) mod drained_body;
+pub(crate) mod pool;
+pub(crate) mod request_body;
+
 use std::{
     pin::Pin,
     task::{Context, Poll},
@@ -11,7 +15,10 @@ use http_body_util::{BodyExt as _, combinators::UnsyncBoxBody};
 use hyper::body::Incoming;
 use transport::BoxError;
 
-use crate::{activity::LocalCall, counters::Call, pool::PooledBody};
+use crate::{
+    body::pool::PooledBody,
+    count::{activity::LocalCall, counters::Call},
+};
 
 /// A response body: a short message, or a replica's streamed data. The call is in flight as long as the body exists.
 /// Dropping the body finishes the call and discards any unread data.

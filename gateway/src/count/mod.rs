@@ -1,0 +1,7 @@
+//! Counts the calls of each function and replica, with guards that last as long as the call.
+
+pub(crate) mod activity;
+pub(crate) mod counters;
+pub(crate) mod last_error;
+pub(crate) mod limiter;
+pub(crate) mod metrics;
