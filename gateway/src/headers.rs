@@ -211,7 +211,7 @@ pub(crate) fn prepare(
     user_agent: &HeaderValue,
 ) {
     headers.remove_hop_by_hop();
-    crate::accept::sandbox::hide_session(headers);
+    crate::accept::confine::hide_session(headers);
     if !is_proxy {
         headers.remove(&FORWARDED);
     }

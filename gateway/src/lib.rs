@@ -42,9 +42,9 @@ mod timeline;
 mod wake;
 
 pub use accept::{
+    confine::confine_data,
     ordinary::{Admission, IDLE_TIMEOUT},
     protection::{Admitted, Recognise, denial_response},
-    sandbox::sandbox_data,
     threads::Threads,
 };
 pub use body::{

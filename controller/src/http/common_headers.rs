@@ -5,7 +5,7 @@ use http::HeaderValue;
 
 /// Sandboxes responses that have no content security policy, and stops reverse proxies from buffering streams.
 pub(super) async fn add(mut response: Response) -> Response {
-    gateway::sandbox_data(response.headers_mut());
+    gateway::confine_data(response.headers_mut());
     if response.body().size_hint().exact().is_none() {
         // By default, nginx forwards nothing until its buffer is full.
         let no = HeaderValue::from_static("no");

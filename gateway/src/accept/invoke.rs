@@ -18,9 +18,8 @@ use tokio::time::{Instant, timeout};
 use crate::{
     Body, Caller, FromFunction, FromOutside, Gateway, NestedCall, OverHttps,
     accept::{
-        private_errors,
+        confine, private_errors,
         protection::{self, Admitted, Origin, Recognise},
-        sandbox,
     },
     body::request_body::Source,
     count::{counters::Call, last_error},
@@ -141,7 +140,7 @@ impl Inner {
         caller: &Caller,
         recognise: Recognise<'_>,
     ) -> BoxedResponse {
-        let service_worker = sandbox::wants_service_worker(&outgoing.headers);
+        let service_worker = confine::wants_service_worker(&outgoing.headers);
         // The cron connector sends only empty POST requests. Checking for that first spares most requests the header
         // look-up.
         let cron_connector = outgoing.method == Method::POST
@@ -177,7 +176,7 @@ impl Inner {
         ) {
             headers::set_default_content_type(&outgoing.headers, &mut response.headers);
         }
-        sandbox::confine(&mut response.headers);
+        confine::confine_response(&mut response.headers);
         headers::add_response_headers(&outgoing.headers, &mut response.headers, &self.served_by);
         if let Some(trace) = outgoing.trace.take() {
             trace.report_to_client(&mut response);

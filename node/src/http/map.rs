@@ -16,7 +16,7 @@ use api::{
     message,
 };
 use cluster::helpers::{DEPTH, next_depth};
-use gateway::{Body, Caller, DrainedBody, Gateway, JobCalls, OverHttps, sandbox_data};
+use gateway::{Body, Caller, DrainedBody, Gateway, JobCalls, OverHttps, confine_data};
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode,
     header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST},
@@ -123,7 +123,7 @@ pub(crate) async fn start(
         .header(JOB_HEADER, start.id)
         .header("x-accel-buffering", "no");
     let mut response = response.body(results).expect("the headers are valid");
-    sandbox_data(response.headers_mut());
+    confine_data(response.headers_mut());
     Ok(response)
 }
 

@@ -31,8 +31,8 @@ use crate::{
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{
-    Body, DrainedBody, FromOutside, Gateway, HelperStep, OverHttps, Step, Threads, message_response,
-    refuse_bad_host, sandbox_data, text_response,
+    Body, DrainedBody, FromOutside, Gateway, HelperStep, OverHttps, Step, Threads, confine_data,
+    message_response, refuse_bad_host, text_response,
 };
 
 /// The response to a recovery request when no reachable node has a copy of the state.
@@ -272,7 +272,7 @@ impl RequestRouter {
             // Do not record the response status in the call's timeline, because it would reveal whether a key exists.
             let _step = self.gateway.helper_step(request.headers(), Step::Store);
             let mut response = self.kv.handle(request, client.ip()).await;
-            sandbox_data(response.headers_mut());
+            confine_data(response.headers_mut());
             return response;
         }
         if below(request.uri().path(), helpers::PUBLISH).is_some() {

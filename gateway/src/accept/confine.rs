@@ -51,15 +51,15 @@ pub(crate) fn wants_service_worker(request: &Headers) -> bool {
 }
 
 /// Restricts what a browser may do with a function's response.
-pub(crate) fn confine(response: &mut Headers) {
+pub(crate) fn confine_response(response: &mut Headers) {
     response.append(CONTENT_SECURITY_POLICY, SANDBOX);
     response.remove(&ORIGIN_WIDE_HEADERS);
     response.remove_if(SET_COOKIE, sets_reserved);
 }
 
-/// Sandboxes one of Bramble's own responses that may contain a function's data. An existing Content-Security-Policy is
+/// Confines one of Bramble's own responses that may contain a function's data. An existing Content-Security-Policy is
 /// left unchanged.
-pub fn sandbox_data(response: &mut HeaderMap) {
+pub fn confine_data(response: &mut HeaderMap) {
     let policy = response.entry(header::CONTENT_SECURITY_POLICY);
     policy.or_insert(HeaderValue::from_static("sandbox allow-downloads"));
     response.insert(
@@ -140,7 +140,7 @@ mod tests {
             map.append(*name, value.parse().unwrap());
         }
         let mut headers = Headers::from(&map);
-        confine(&mut headers);
+        confine_response(&mut headers);
         headers.into()
     }
 
