@@ -152,10 +152,10 @@ impl Gateway {
             },
             upgrade: None,
             trace: None,
-            journey: None,
+            attempts: None,
         };
         if let Some(nested) = &job.nested {
-            outgoing.journey.get_or_insert_default().depth = nested.depth;
+            outgoing.attempts.get_or_insert_default().depth = nested.depth;
         }
         inner.prepare(&mut outgoing.headers, &job.caller, false);
         if let Some(policy) = &entry.policy {

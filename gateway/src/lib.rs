@@ -22,6 +22,7 @@
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod accept;
+mod attempts;
 mod body;
 mod connections;
 mod count;
@@ -29,7 +30,6 @@ mod delay;
 mod gateway;
 mod headers;
 mod jobs;
-mod journey;
 mod path;
 pub mod policy;
 mod request;

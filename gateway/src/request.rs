@@ -5,9 +5,9 @@ use http1::{Headers, client::RequestHead, name::ESCAPES, server};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
+    attempts::Attempts,
     body::request_body::{RequestBody, Source},
     headers::{never_index, set_upgrade},
-    journey::Journey,
     send::tunnel,
     timeline::{Step, Trace},
 };
@@ -45,7 +45,7 @@ pub(crate) struct Outgoing {
     /// Set if the call has asked for a timeline.
     pub(crate) trace: Option<Box<Trace>>,
     /// Set if the call is nested, or has waited for a load.
-    pub(crate) journey: Option<Box<Journey>>,
+    pub(crate) attempts: Option<Box<Attempts>>,
 }
 
 impl From<server::Request> for Outgoing {
@@ -61,7 +61,7 @@ impl From<server::Request> for Outgoing {
             },
             upgrade: None,
             trace: None,
-            journey: None,
+            attempts: None,
         }
     }
 }
@@ -85,12 +85,12 @@ impl Outgoing {
             source,
             upgrade: None,
             trace: None,
-            journey: None,
+            attempts: None,
         }
     }
 
     pub(crate) fn depth(&self) -> u8 {
-        self.journey.as_ref().map_or(0, |journey| journey.depth)
+        self.attempts.as_ref().map_or(0, |attempts| attempts.depth)
     }
 
     /// Starts the next step in the call's timeline, if it has one.

@@ -10,13 +10,13 @@ use tokio::time::timeout;
 
 use crate::{
     Body, Gateway,
+    attempts::Attempts,
     connections::local::LocalError,
     count::{
         activity::LocalCall,
         counters::{Call, Demand},
     },
     headers::TASK,
-    journey::Journey,
 };
 
 /// The HTTP upgrade protocol that a watchdog switches to for a console run.
@@ -69,11 +69,11 @@ impl Gateway {
         let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
         let target = self.0.table.load().local_replica(replica)?.clone();
         let mut local_call = LocalCall::start(target.load.clone(), 0);
-        let mut journey = Journey::default();
+        let mut attempts = Attempts::default();
         let (stream, local) = loop {
             let local = timeout(
                 wake_timeout,
-                self.0.wait_for_load(&target, function, &mut journey, false),
+                self.0.wait_for_load(&target, function, &mut attempts, false),
             )
             .await
             .ok()?

@@ -16,11 +16,11 @@ use transport::Peer;
 use crate::{
     Body, Gateway,
     accept::protection,
+    attempts::Attempts,
     connections::remote::Remote,
     count::counters::Demand,
     gateway::Inner,
     headers::{NODE, REFUSED, TIMELINE},
-    journey::Journey,
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
@@ -54,7 +54,7 @@ impl Inner {
     /// Implements [`Gateway::invoke_hop`] for requests from both hyper and the fast path.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
-        outgoing.journey = Journey::read(&outgoing.headers);
+        outgoing.attempts = Attempts::read(&outgoing.headers);
         self.job_limit.set_header(&mut outgoing.headers);
         if outgoing.headers.contains(TIMELINE) {
             outgoing.trace = Trace::for_hop(self, &mut outgoing.headers);
@@ -127,7 +127,7 @@ impl Inner {
         let path = outgoing.target.as_str();
         let find = || self.table.load().find(&path[name_at..rest_at]).cloned();
         if let Some(entry) = find().filter(|entry| entry.targets.is_empty())
-            && let Some(deadline) = outgoing.journey.as_ref().and_then(|journey| journey.deadline)
+            && let Some(deadline) = outgoing.attempts.as_ref().and_then(|attempts| attempts.deadline)
         {
             let _demand = Demand::new(entry.counts.clone());
             self.wake.notify_one();
@@ -138,8 +138,8 @@ impl Inner {
         let entry =
             entry.filter(|entry| entry.policy.is_none() || path.starts_with(path::CHECKED_HOP_PREFIX));
         let entry = entry.ok_or(AttemptError::Refused)?;
-        let journey = outgoing.journey.get_or_insert_default();
-        let target = journey
+        let attempts = outgoing.attempts.get_or_insert_default();
+        let target = attempts
             .choose(&entry.targets, None, self.now_ms())
             .ok_or(AttemptError::Refused)?;
         let outcome = match &target.location {
@@ -150,7 +150,7 @@ impl Inner {
             }
         };
         if matches!(outcome, Err(AttemptError::Refused)) {
-            let tried = &mut outgoing.journey.get_or_insert_default().tried;
+            let tried = &mut outgoing.attempts.get_or_insert_default().tried;
             tried.push(target.replica);
             if entry.targets.iter().any(|other| !tried.contains(&other.replica)) {
                 return Err(AttemptError::Moved);
@@ -201,8 +201,8 @@ impl Inner {
         outgoing: &mut Outgoing,
     ) -> Result<BoxedResponse, AttemptError> {
         outgoing.enter(Step::Remote);
-        if let Some(journey) = &outgoing.journey {
-            journey.write(&mut outgoing.headers);
+        if let Some(attempts) = &outgoing.attempts {
+            attempts.write(&mut outgoing.headers);
         }
         let rest = &outgoing.target.as_str()[rest_at..];
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());

@@ -281,8 +281,8 @@ impl Inner {
         let mut changes = None;
         loop {
             let has_turn = !entry.is_limited || call.has_turn();
-            let pick = |skip| match &outgoing.journey {
-                Some(journey) => journey.choose(&entry.targets, skip, self.now_ms()),
+            let pick = |skip| match &outgoing.attempts {
+                Some(attempts) => attempts.choose(&entry.targets, skip, self.now_ms()),
                 None => choose(&entry.targets, skip, self.now_ms(), |below| {
                     fastrand::usize(..below)
                 }),
@@ -327,9 +327,9 @@ impl Inner {
             };
             let Some(outcome) = outcome else {
                 return match outgoing
-                    .journey
+                    .attempts
                     .as_ref()
-                    .and_then(|journey| journey.delay.as_ref())
+                    .and_then(|attempts| attempts.delay.as_ref())
                 {
                     Some(delay) if delay.waited > limit / 2 => {
                         responses::platform_error(StatusCode::GATEWAY_TIMEOUT, &delay.timeout_message())
@@ -361,9 +361,9 @@ impl Inner {
                 Ok(mut response) => {
                     if let Some(delay) = Delay::take(&mut response.headers) {
                         let has_moved = outgoing
-                            .journey
+                            .attempts
                             .as_ref()
-                            .is_some_and(|journey| !journey.tried.is_empty());
+                            .is_some_and(|attempts| !attempts.tried.is_empty());
                         self.record_delay(&delay, call, &entry, (!has_moved).then_some(target));
                     }
                     outgoing.source.settle();
@@ -463,7 +463,7 @@ impl Inner {
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
                 if wait == Wait::Replica {
                     if let Some(nested) = call.nested.clone() {
-                        let deadline = outgoing.journey.as_ref().and_then(|journey| journey.deadline);
+                        let deadline = outgoing.attempts.as_ref().and_then(|attempts| attempts.deadline);
                         self.wait_as_nested(call, &nested, deadline.unwrap_or(changes.deadline), entry)
                             .await?;
                     } else {

@@ -12,12 +12,12 @@ use tracing::debug;
 
 use crate::{
     Body,
+    attempts::Attempts,
     connections::local::{HEAD_LIMIT, Local, LocalError},
     count::activity::LocalCall,
     delay::DELAY,
     gateway::Inner,
     headers::{self, I18N, JOB, REFUSED, TIMELINE},
-    journey::Journey,
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
@@ -51,7 +51,7 @@ impl Inner {
         let mut local_call = LocalCall::start(target.load.clone(), outgoing.depth());
         let mut known = target.loaded();
         let delays = &target.load.work.delays;
-        Journey::erase(&mut outgoing.headers);
+        Attempts::erase(&mut outgoing.headers);
         let (result, sent, earlier_ms) = loop {
             let loaded;
             let local = match known.take() {
@@ -144,10 +144,10 @@ impl Inner {
             .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
         let function = function.ok_or(NotLoaded::Gone)?;
         let started = Instant::now();
-        let journey = outgoing.journey.get_or_insert_default();
-        let result = self.queue_for_load(target, &function, journey).await;
+        let attempts = outgoing.attempts.get_or_insert_default();
+        let result = self.queue_for_load(target, &function, attempts).await;
         headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
-        match (result, &journey.delay) {
+        match (result, &attempts.delay) {
             // A job's coordinator chooses the next worker itself.
             (Err(NotLoaded::Moved), Some(delay)) if outgoing.headers.contains(JOB) => {
                 Err(self.give_up(delay))
@@ -178,9 +178,9 @@ impl Inner {
 
 /// Tells the client's gateway about the call's wait on this node, if that matters to its caller or to later calls.
 pub(crate) fn report_delay(outgoing: &mut Outgoing, response: &mut BoxedResponse) {
-    if let Some(journey) = &mut outgoing.journey
-        && let Some(delay) = journey.delay.take()
-        && (journey.depth > 0 || !journey.tried.is_empty() || delay.waited >= PATIENCE)
+    if let Some(attempts) = &mut outgoing.attempts
+        && let Some(delay) = attempts.delay.take()
+        && (attempts.depth > 0 || !attempts.tried.is_empty() || delay.waited >= PATIENCE)
     {
         delay.add_to(&mut response.headers);
     }

@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Gateway,
+    attempts::Attempts,
     connections::local::Local,
     delay::{Blame, Delay},
     gateway::Inner,
     headers,
-    journey::Journey,
     policy::{Move, WaitingCall, load_limit, next_move},
     responses::{self, BoxedResponse},
     table::Target,
@@ -89,7 +89,7 @@ impl Inner {
         &self,
         target: &Target,
         function: &FunctionName,
-        journey: &mut Journey,
+        attempts: &mut Attempts,
     ) -> Result<Arc<Local>, NotLoaded> {
         let is_unloaded = self
             .table
@@ -97,8 +97,8 @@ impl Inner {
             .local_replica(target.replica)
             .and_then(Target::loaded)
             .is_none();
-        let limit = self.load_deadline(journey) - Instant::now();
-        let waiter = if is_unloaded && journey.depth == 0 {
+        let limit = self.load_deadline(attempts) - Instant::now();
+        let waiter = if is_unloaded && attempts.depth == 0 {
             Some(
                 self.waking
                     .join(function, limit)
@@ -115,7 +115,7 @@ impl Inner {
         };
         let local = tokio::select! {
             biased;
-            result = self.wait_for_load(target, function, journey, true) => result?,
+            result = self.wait_for_load(target, function, attempts, true) => result?,
             true = falls_behind => return Err(self.backlog_refusal(function)),
         };
         if let Some(waiter) = waiter {
@@ -130,11 +130,11 @@ impl Inner {
         &self,
         target: &Target,
         function: &FunctionName,
-        journey: &mut Journey,
+        attempts: &mut Attempts,
         may_try_others: bool,
     ) -> Result<Arc<Local>, NotLoaded> {
         let arrived = Instant::now();
-        let limit = self.load_deadline(journey) - arrived;
+        let limit = self.load_deadline(attempts) - arrived;
         let name = function.to_string();
         let mut delay = self.delay(function, Obstacle::Starts, Duration::ZERO);
         let mut blame = Blame::default();
@@ -149,11 +149,11 @@ impl Inner {
             let call = WaitingCall {
                 waited: arrived.elapsed(),
                 limit,
-                ..self.waiting_call(target, &name, journey, may_try_others)
+                ..self.waiting_call(target, &name, attempts, may_try_others)
             };
             delay.waited = call.waited;
             delay.obstacle = blame.update(call.obstacle, call.waited);
-            if let Some(nested) = &journey.nested {
+            if let Some(nested) = &attempts.nested {
                 nested.caller.load.work.delays.record(arrived, &delay);
             }
 
@@ -196,11 +196,11 @@ impl Inner {
             }
             Err(NotLoaded::Moved) => {
                 target.load.avoid(self.now_ms());
-                journey.tried.push(target.replica);
+                attempts.tried.push(target.replica);
             }
             _ => {}
         }
-        journey.delay = Some(delay.plus(journey.delay.take()));
+        attempts.delay = Some(delay.plus(attempts.delay.take()));
         result
     }
 
@@ -208,7 +208,7 @@ impl Inner {
         &self,
         target: &Target,
         function: &str,
-        journey: &Journey,
+        attempts: &Attempts,
         may_try_others: bool,
     ) -> WaitingCall {
         let table = self.table.load();
@@ -218,19 +218,19 @@ impl Inner {
             .unwrap_or_default();
         let has_untried = targets
             .iter()
-            .any(|other| other.replica != target.replica && !journey.tried.contains(&other.replica));
+            .any(|other| other.replica != target.replica && !attempts.tried.contains(&other.replica));
         // Nodes get new routes at different times. This replica may not have been routed here yet, or another node may
         // have sent the call back to it.
         let has_left = target.load.function.get().is_some()
             && targets.iter().all(|other| other.replica != target.replica);
-        let is_back = journey
+        let is_back = attempts
             .tried
             .iter()
             .filter(|replica| **replica == target.replica)
             .count()
             > 1;
         WaitingCall {
-            depth: journey.depth,
+            depth: attempts.depth,
             obstacle: self
                 .obstacles
                 .lock()
@@ -243,8 +243,8 @@ impl Inner {
         }
     }
 
-    fn load_deadline(&self, journey: &mut Journey) -> Instant {
-        *journey.deadline.get_or_insert_with(|| {
+    fn load_deadline(&self, attempts: &mut Attempts) -> Instant {
+        *attempts.deadline.get_or_insert_with(|| {
             let timeout = self.table.load().routes.gateway.upstream_timeout();
             Instant::now() + load_limit(timeout.unwrap_or(self.config.wait_limit), None)
         })

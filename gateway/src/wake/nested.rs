@@ -87,13 +87,13 @@ impl Inner {
             None if may_wait => self.time_left(&nested.caller).await,
             None => None,
         };
-        let journey = outgoing.journey.get_or_insert_default();
+        let attempts = outgoing.attempts.get_or_insert_default();
         if left.is_some() {
-            journey.deadline =
+            attempts.deadline =
                 Some(Instant::now() + load_limit(callee.wait_limit(self.config.wait_limit), left));
         }
-        journey.depth = depth;
-        journey.nested = Some(nested);
+        attempts.depth = depth;
+        attempts.nested = Some(nested);
     }
 
     /// Returns the time left for the newest call of `caller`, since a plain request does not say which call made it.

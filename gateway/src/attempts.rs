@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::{NestedCall, delay::Delay, headers::JOB_LIMIT, route::choose::choose, table::Target};
 
-/// A journey crosses a hop as another value of this header. Gateways of release 0.8 remove it from the requests of
+/// This state crosses a hop as another value of this header. Gateways of release 0.8 remove it from the requests of
 /// both clients and nodes, whereas they would let a client supply a header with a new name.
 const HEADER: Name = JOB_LIMIT;
 
@@ -17,7 +17,7 @@ const PREFIX: &str = "hop ";
 
 /// The state of a call that is nested, or has waited for a load.
 #[derive(Debug, Default)]
-pub(crate) struct Journey {
+pub(crate) struct Attempts {
     pub(crate) depth: u8,
     /// When the call stops waiting for loads.
     pub(crate) deadline: Option<Instant>,
@@ -29,8 +29,8 @@ pub(crate) struct Journey {
     pub(crate) delay: Option<Delay>,
 }
 
-impl Journey {
-    /// Reads the journey from another node's request.
+impl Attempts {
+    /// Reads the state from another node's request.
     pub(crate) fn read(headers: &Headers) -> Option<Box<Self>> {
         let text = headers
             .get_all(HEADER)
@@ -46,7 +46,7 @@ impl Journey {
         }))
     }
 
-    /// Adds the journey to a request for another node.
+    /// Adds the state to a request for another node.
     pub(crate) fn write(&self, headers: &mut Headers) {
         let left = self.deadline.map_or_else(
             || "-".to_owned(),
@@ -60,7 +60,7 @@ impl Journey {
         headers.append(HEADER, text);
     }
 
-    /// Removes the journey from a request, so that the function does not see it.
+    /// Removes the state from a request, so that the function does not see it.
     pub(crate) fn erase(headers: &mut Headers) {
         headers.remove_if(HEADER, |value| value.starts_with(PREFIX.as_bytes()));
     }
@@ -94,17 +94,17 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn journey_crosses_a_hop_beside_the_job_limit() {
+    async fn attempts_cross_a_hop_beside_the_job_limit() {
         let mut headers = Headers::default();
         headers.append(JOB_LIMIT, "90");
         headers.append(JOB_LIMIT, "hop 2 1500 r7 r9 later-field");
-        Journey::read(&headers).unwrap().write(&mut headers);
+        Attempts::read(&headers).unwrap().write(&mut headers);
         assert!(
             headers
                 .get_all(JOB_LIMIT)
                 .eq(["90", "hop 2 1500 r7 r9"].map(str::as_bytes))
         );
-        Journey::erase(&mut headers);
-        assert!(Journey::read(&headers).is_none() && headers.contains(JOB_LIMIT));
+        Attempts::erase(&mut headers);
+        assert!(Attempts::read(&headers).is_none() && headers.contains(JOB_LIMIT));
     }
 }
