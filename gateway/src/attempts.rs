@@ -6,7 +6,7 @@ use api::ReplicaId;
 use http1::{Headers, Name};
 use tokio::time::Instant;
 
-use crate::{NestedCall, delay::Delay, headers::JOB_LIMIT, route::choose::choose, table::Target};
+use crate::{delay::Delay, headers::JOB_LIMIT, wake::nested::NestedCall};
 
 /// This state crosses a hop as another value of this header. Gateways of release 0.8 remove it from the requests of
 /// both clients and nodes, whereas they would let a client supply a header with a new name.
@@ -63,29 +63,6 @@ impl Attempts {
     /// Removes the state from a request, so that the function does not see it.
     pub(crate) fn erase(headers: &mut Headers) {
         headers.remove_if(HEADER, |value| value.starts_with(PREFIX.as_bytes()));
-    }
-
-    /// Like [`choose`], but prefers the replicas that the call has not tried.
-    pub(crate) fn choose<'a>(
-        &self,
-        targets: &'a [Target],
-        skip: Option<ReplicaId>,
-        now_ms: u64,
-    ) -> Option<&'a Target> {
-        if self.tried.is_empty() {
-            return choose(targets, skip, now_ms, |below| fastrand::usize(..below));
-        }
-        targets
-            .iter()
-            .filter(|target| Some(target.replica) != skip)
-            .min_by_key(|target| {
-                let tried_at = self.tried.iter().rposition(|replica| *replica == target.replica);
-                (
-                    tried_at,
-                    target.load.is_avoided(now_ms),
-                    target.load.known_in_flight(),
-                )
-            })
     }
 }
 

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    count::last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
+    headers::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
     responses::BoxedResponse,
 };
 

@@ -20,17 +20,20 @@ use tokio::time::{Instant, timeout};
 use transport::read_body;
 
 use crate::{
-    Caller, Delay, Gateway, NestedCall,
     accept::{
         private_errors::{replacement, reveals_error},
         protection,
     },
     body::request_body::Source,
+    caller::Caller,
     count::counters::Call,
+    delay::Delay,
+    gateway::Gateway,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     request::{AttemptError, Outgoing},
     responses,
     table::ReplicaLocation,
+    wake::nested::NestedCall,
 };
 
 /// How long a call's timeout stays suspended after its job ends. This allows time for a change of leader, and for the
@@ -196,7 +199,7 @@ impl Gateway {
                 }
             };
             if let Ok(response) = &mut sent {
-                *job.blocked.lock() = if headers::is_busy(response) {
+                *job.blocked.lock() = if responses::is_busy(response) {
                     Delay::take(&mut response.headers)
                 } else {
                     None
@@ -244,10 +247,10 @@ impl ItemResponse {
 }
 
 async fn read(response: responses::BoxedResponse, item_type: &str) -> Result<ItemResponse, NoResponse> {
-    if headers::is_busy(&response) {
+    if responses::is_busy(&response) {
         return Err(NoResponse::Refused);
     }
-    if headers::lacks_version(&response) {
+    if responses::lacks_version(&response) {
         return Err(NoResponse::OtherVersion);
     }
     // Only gateways can set the `I18N` header, so this 502 comes from the worker's node and reports a broken

@@ -24,6 +24,7 @@
 mod accept;
 mod attempts;
 mod body;
+mod caller;
 mod connections;
 mod count;
 mod delay;
@@ -52,12 +53,11 @@ pub use body::{
     drained_body::DrainedBody,
     request_body::{RequestBody, Source as RequestSource},
 };
+pub use caller::{Caller, FromFunction, FromOutside, OverHttps};
 pub use count::{activity::Activity, counters::Demand};
 pub use delay::Delay;
 pub use gateway::{Gateway, GatewayConfig};
-pub use headers::{
-    Caller, FromFunction, FromOutside, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop,
-};
+pub use headers::{is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
 pub use path::HOP_PREFIX;
 pub use responses::{CRON_CONNECTOR_NOTICE, line_response, message_response, refuse_bad_host, text_response};

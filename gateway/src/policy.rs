@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::memory::{Obstacle, tuning::PATIENCE};
 
-use crate::Activity;
+use crate::count::activity::Activity;
 
 /// Returns the depth of a call. `caller` is the local replica that it comes from, if any.
 pub fn call_depth(caller: Option<&Activity>) -> u8 {

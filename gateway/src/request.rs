@@ -1,14 +1,13 @@
 //! Stores a request while it is in flight, so that it can be rebuilt for each delivery attempt.
 
-use http::{HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
+use http::{HeaderValue, Method, Request, Uri, Version, header::HOST, request::Parts, uri::PathAndQuery};
 use http1::{Headers, client::RequestHead, name::ESCAPES, server};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
     attempts::Attempts,
     body::request_body::{RequestBody, Source},
-    headers::{never_index, set_upgrade},
-    send::tunnel,
+    headers::{never_index, set_upgrade, upgrade_protocol},
     timeline::{Step, Trace},
 };
 
@@ -31,6 +30,17 @@ pub(crate) struct Upgrade {
     pub(crate) protocol: Vec<u8>,
     /// Resolves to the client's connection once the upgrade is confirmed.
     pub(crate) client: OnUpgrade,
+}
+
+/// Returns the client's protocol upgrade, if the request asks for a valid one.
+fn requested_upgrade(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
+    if request.version != Version::HTTP_11 {
+        return None;
+    }
+    Some(Upgrade {
+        protocol: upgrade_protocol(headers)?,
+        client: request.extensions.remove()?,
+    })
 }
 
 /// A request for a replica. After preparation, it has all the headers that the function will receive, except `Host`.
@@ -70,7 +80,7 @@ impl From<Request<Incoming>> for Outgoing {
     fn from(request: Request<Incoming>) -> Self {
         let (mut parts, body) = request.into_parts();
         let mut outgoing = Self::new(&parts, Source::new(body));
-        outgoing.upgrade = tunnel::requested_upgrade(&mut parts, &outgoing.headers).map(Box::new);
+        outgoing.upgrade = requested_upgrade(&mut parts, &outgoing.headers).map(Box::new);
         outgoing
     }
 }

@@ -12,8 +12,9 @@ use http1::{
 };
 
 use crate::{
-    Body, Delay,
+    body::Body,
     count::counters::CLIENT_DISCONNECTED,
+    delay::Delay,
     headers::{I18N, INTERNAL, REFUSED},
 };
 
@@ -22,6 +23,9 @@ pub(crate) type BoxedResponse = Box<http1::Response<Body>>;
 
 const ALLOW: Name = Name::new("allow");
 const RETRY_AFTER: Name = Name::new("retry-after");
+
+/// The value of the [`INTERNAL`] header when a watchdog responds with status 429.
+const LIMITER: &[u8] = b"faas-middleware";
 
 /// The message for OpenFaaS's cron connector, whose calls are not forwarded.
 pub const CRON_CONNECTOR_NOTICE: &str =
@@ -64,6 +68,21 @@ fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> BoxedRespons
     let mut response = plain(status, text.into());
     response.headers.append(INTERNAL, "gateway");
     response
+}
+
+/// Returns whether a watchdog rejected the call without processing it, because of `max_inflight`.
+pub(crate) fn is_busy(response: &BoxedResponse) -> bool {
+    response.status == StatusCode::TOO_MANY_REQUESTS && response.headers.get(INTERNAL) == Some(LIMITER)
+}
+
+/// Marks a 429 response as a watchdog would, so that gateways of every release try another replica if there is one.
+pub(crate) fn mark_busy(response: &mut BoxedResponse) {
+    response.headers.insert(INTERNAL, LIMITER);
+}
+
+/// Returns whether a watchdog rejected a job item because the replica lacks the source code version that the job needs.
+pub(crate) fn lacks_version(response: &BoxedResponse) -> bool {
+    response.status == StatusCode::GONE && response.headers.get(INTERNAL) == Some(LIMITER)
 }
 
 /// Returns 499 for a client that disconnected. The status is counted, but the response is never read.

@@ -9,13 +9,14 @@ use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
 
 use crate::{
-    Body, Gateway,
     attempts::Attempts,
+    body::Body,
     connections::local::LocalError,
     count::{
         activity::LocalCall,
         counters::{Call, Demand},
     },
+    gateway::Gateway,
     headers::TASK,
 };
 

@@ -14,17 +14,17 @@ use tracing::debug;
 use transport::Peer;
 
 use crate::{
-    Body, Gateway,
     accept::protection,
     attempts::Attempts,
+    body::Body,
     connections::remote::Remote,
     count::counters::Demand,
-    gateway::Inner,
+    gateway::{Gateway, Inner},
     headers::{NODE, REFUSED, TIMELINE},
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
-    route::choose::choose,
+    route::choose::{choose, choose_next},
     send::{deliver::report_delay, tunnel},
     table::{Entry, ReplicaLocation, Target},
     timeline::{Step, Trace},
@@ -139,9 +139,8 @@ impl Inner {
             entry.filter(|entry| entry.policy.is_none() || path.starts_with(path::CHECKED_HOP_PREFIX));
         let entry = entry.ok_or(AttemptError::Refused)?;
         let attempts = outgoing.attempts.get_or_insert_default();
-        let target = attempts
-            .choose(&entry.targets, None, self.now_ms())
-            .ok_or(AttemptError::Refused)?;
+        let target =
+            choose_next(&entry.targets, Some(attempts), None, self.now_ms()).ok_or(AttemptError::Refused)?;
         let outcome = match &target.location {
             ReplicaLocation::Local(_) => self.deliver(target, None, rest_at, outgoing).await,
             ReplicaLocation::Remote(remote) => {
@@ -178,10 +177,7 @@ impl Inner {
             .filter(|target| matches!(target.location, ReplicaLocation::Local(_)))
             .cloned()
             .collect();
-        choose(&local_targets, refused, self.now_ms(), |below| {
-            fastrand::usize(..below)
-        })
-        .cloned()
+        choose(&local_targets, refused, self.now_ms()).cloned()
     }
 
     /// Returns the error response for a broken connection to a local replica.

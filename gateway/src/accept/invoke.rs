@@ -16,26 +16,26 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Body, Caller, FromFunction, FromOutside, Gateway, NestedCall, OverHttps,
     accept::{
-        confine, private_errors,
+        confine, prepare, private_errors,
         protection::{self, Admitted, Origin, Recognise},
     },
-    body::request_body::Source,
+    body::{Body, request_body::Source},
+    caller::{Caller, FromFunction, FromOutside, OverHttps},
     count::{counters::Call, last_error},
     delay::{DELAY, Delay},
-    gateway::Inner,
+    gateway::{Gateway, Inner},
     headers, path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
     route::{
-        choose::choose,
+        choose::choose_next,
         retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     },
     send::tunnel,
     table::{Entry, ReplicaLocation, Table, Target},
     timeline::{Step, Trace},
-    wake::waiting::RouteChanges,
+    wake::{nested::NestedCall, waiting::RouteChanges},
 };
 
 /// How long a call waits for new replicas after every existing replica has refused it. This allows 4.5 s for the leader
@@ -107,7 +107,7 @@ impl Gateway {
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
         let (mut request, mut response) = (Headers::from(&*headers), Headers::default());
         self.0.prepare(&mut request, &Caller::new(client, false), true);
-        headers::add_response_headers(&request, &mut response, &self.0.served_by);
+        prepare::add_response_headers(&request, &mut response, &self.0.served_by);
         *headers = request.into();
         response.into()
     }
@@ -174,21 +174,21 @@ impl Inner {
             response.status,
             StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED
         ) {
-            headers::set_default_content_type(&outgoing.headers, &mut response.headers);
+            prepare::set_default_content_type(&outgoing.headers, &mut response.headers);
         }
         confine::confine_response(&mut response.headers);
-        headers::add_response_headers(&outgoing.headers, &mut response.headers, &self.served_by);
+        prepare::add_response_headers(&outgoing.headers, &mut response.headers, &self.served_by);
         if let Some(trace) = outgoing.trace.take() {
             trace.report_to_client(&mut response);
         }
         response
     }
 
-    /// Calls [`headers::prepare`] with the current time and a random call id.
+    /// Calls [`prepare::prepare`] with the current time and a random call id.
     pub(crate) fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let (now, call_id) = (now.unwrap_or_default(), fastrand::u128(..));
-        headers::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
+        prepare::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
     }
 
     /// Routes a call using the current `table`, allowing at least `min_timeout` for the response.
@@ -281,12 +281,7 @@ impl Inner {
         let mut changes = None;
         loop {
             let has_turn = !entry.is_limited || call.has_turn();
-            let pick = |skip| match &outgoing.attempts {
-                Some(attempts) => attempts.choose(&entry.targets, skip, self.now_ms()),
-                None => choose(&entry.targets, skip, self.now_ms(), |below| {
-                    fastrand::usize(..below)
-                }),
-            };
+            let pick = |skip| choose_next(&entry.targets, outgoing.attempts.as_deref(), skip, self.now_ms());
             let target = match retry.next(has_turn, pick) {
                 Next::Attempt(target) => target,
                 Next::Wait(wait) => {
@@ -412,7 +407,7 @@ impl Inner {
                 None
             }
             Err(AttemptError::Moved) => Some(Failure::Moved),
-            Ok(response) => headers::is_busy(response).then_some(Failure::Throttled),
+            Ok(response) => responses::is_busy(response).then_some(Failure::Throttled),
             Err(AttemptError::Refused) => Some(Failure::Refused),
             Err(AttemptError::Broken) => Some(Failure::Broken),
             Err(AttemptError::Busy) => Some(Failure::Busy {

@@ -4,6 +4,7 @@ pub(crate) mod confine;
 pub(crate) mod hop;
 pub(crate) mod invoke;
 pub(crate) mod ordinary;
+pub(crate) mod prepare;
 pub(crate) mod private_errors;
 pub(crate) mod protection;
 pub(crate) mod threads;

@@ -16,8 +16,13 @@ use tokio_util::task::AbortOnDropHandle;
 use transport::{SerialHost, SerialPeer, Stream};
 
 use crate::{
-    Body, Caller, Gateway, HOP_PREFIX, Recognise, Threads, gateway::Inner, path::PUBLIC_PREFIX,
-    request::Outgoing, responses,
+    accept::{protection::Recognise, threads::Threads},
+    body::Body,
+    caller::Caller,
+    gateway::{Gateway, Inner},
+    path::{HOP_PREFIX, PUBLIC_PREFIX},
+    request::Outgoing,
+    responses,
 };
 
 /// The timeout for a client's handshake and for the head of each request.

@@ -12,10 +12,9 @@ use tokio::time::timeout;
 use transport::read_body;
 
 use crate::{
-    Caller, Gateway,
-    count::last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
-    gateway::Inner,
-    headers::{I18N, NODE},
+    caller::Caller,
+    gateway::{Gateway, Inner},
+    headers::{FUNCTION_ERROR, FUNCTION_ERROR_I18N, I18N, NODE},
     path,
     responses::{self, BoxedResponse},
     wake::waiting::RESPONSE_TIMEOUT,

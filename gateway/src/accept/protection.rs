@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep, timeout};
 use transport::{Peer, read_value};
 
 use crate::{
-    Body, Caller,
+    body::Body,
+    caller::Caller,
     gateway::Inner,
     headers::{FORWARDED_FOR, FORWARDED_HOST},
     responses::{self, BoxedResponse},

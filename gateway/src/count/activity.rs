@@ -21,10 +21,9 @@ use tokio::{
 };
 
 use crate::{
-    Gateway,
     count::{counters::ReplicaLoad, limiter::Turn},
     delay::Delays,
-    gateway::Inner,
+    gateway::{Gateway, Inner},
     wake::abandoned,
 };
 

@@ -23,13 +23,12 @@ use parking_lot::RwLock;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
-    NestedCall,
     count::{
         activity::{Signals, Work},
         last_error::LastError,
         limiter::{Limiter, Turn},
     },
-    wake::{holding::Gate, waiting::Problem},
+    wake::{holding::Gate, nested::NestedCall, waiting::Problem},
 };
 
 /// The status recorded when a client disconnects before the response, as in nginx.

@@ -13,17 +13,17 @@ use api::{Message, MessageId, Timestamp, leader::sync::CallError, message, messa
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use http1::{Headers, Name};
+use http1::Headers;
 use parking_lot::Mutex;
 use transport::BoxError;
 
-use crate::{Body, Gateway, count::counters::FunctionCounts, headers::I18N, responses::BoxedResponse};
-
-/// The header that gives the file and line of an error in a function's source code.
-pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
-
-/// The header with the message id of an error explanation from a runtime or watchdog.
-pub(crate) const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
+use crate::{
+    body::Body,
+    count::counters::FunctionCounts,
+    gateway::Gateway,
+    headers::{FUNCTION_ERROR, FUNCTION_ERROR_I18N, I18N},
+    responses::BoxedResponse,
+};
 
 /// The maximum stored length of an error, in bytes.
 const MAX_TEXT_BYTES: usize = 300;

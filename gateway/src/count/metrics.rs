@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use api::text::metrics::Metrics;
 
-use crate::Gateway;
+use crate::gateway::Gateway;
 
 impl Gateway {
     /// Adds the metrics for invocations by this node's clients.

@@ -7,41 +7,58 @@
 
 use api::ReplicaId;
 
-use crate::table::{ReplicaLocation, Target};
+use crate::{
+    attempts::Attempts,
+    table::{ReplicaLocation, Target},
+};
 
 /// Returns the replica for the next call, or `None` if there is none other than `excluded`. A replica that recently
 /// refused a connection or is at its limit is chosen only as a last resort. `now_ms` is the time since the gateway
-/// started, and `random` returns a random number below its argument.
-pub(crate) fn choose(
-    targets: &[Target],
-    excluded: Option<ReplicaId>,
-    now_ms: u64,
-    random: impl FnMut(usize) -> usize,
-) -> Option<&Target> {
+/// started.
+pub(crate) fn choose(targets: &[Target], excluded: Option<ReplicaId>, now_ms: u64) -> Option<&Target> {
     let eligible = |target: &Target| Some(target.replica) != excluded;
     let healthy =
         |target: &Target| eligible(target) && !target.load.is_avoided(now_ms) && !target.load.is_full();
     match targets {
         [] => None,
         [only] => eligible(only).then_some(only),
-        _ if targets.iter().any(healthy) => less_busy(targets, healthy, random),
-        _ => less_busy(targets, eligible, random),
+        _ if targets.iter().any(healthy) => less_busy(targets, healthy),
+        _ => less_busy(targets, eligible),
     }
 }
 
+/// Like [`choose`], but prefers the replicas that the call has not tried in its earlier `attempts`.
+pub(crate) fn choose_next<'a>(
+    targets: &'a [Target],
+    attempts: Option<&Attempts>,
+    excluded: Option<ReplicaId>,
+    now_ms: u64,
+) -> Option<&'a Target> {
+    let Some(Attempts { tried, .. }) = attempts.filter(|attempts| !attempts.tried.is_empty()) else {
+        return choose(targets, excluded, now_ms);
+    };
+    targets
+        .iter()
+        .filter(|target| Some(target.replica) != excluded)
+        .min_by_key(|target| {
+            let tried_at = tried.iter().rposition(|replica| *replica == target.replica);
+            (
+                tried_at,
+                target.load.is_avoided(now_ms),
+                target.load.known_in_flight(),
+            )
+        })
+}
+
 /// Picks two `usable` replicas at random and returns the less busy one.
-fn less_busy(
-    targets: &[Target],
-    usable: impl Fn(&Target) -> bool,
-    mut random: impl FnMut(usize) -> usize,
-) -> Option<&Target> {
+fn less_busy(targets: &[Target], usable: impl Fn(&Target) -> bool) -> Option<&Target> {
     let pick = |nth: usize| targets.iter().filter(|target| usable(target)).nth(nth);
     let count = targets.iter().filter(|target| usable(target)).count();
     if count < 2 {
         return pick(0);
     }
-    let first = random(count);
-    let second = (first + 1 + random(count - 1)) % count;
+    let first = fastrand::usize(..count);
+    let second = (first + 1 + fastrand::usize(..count - 1)) % count;
     let (first, second) = (pick(first)?, pick(second)?);
     let distance = |target: &Target| match target.location {
         ReplicaLocation::Local(Some(_)) => 0,
@@ -99,12 +116,8 @@ mod tests {
     }
 
     fn chosen(targets: &[Target], excluded: Option<u64>, now_ms: u64) -> Option<u64> {
-        let target = choose(targets, excluded.map(ReplicaId), now_ms, fastrand_below);
+        let target = choose(targets, excluded.map(ReplicaId), now_ms);
         target.map(|target| target.replica.0)
-    }
-
-    fn fastrand_below(limit: usize) -> usize {
-        fastrand::usize(..limit)
     }
 
     #[test]

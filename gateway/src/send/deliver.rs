@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::{
-    Body,
     attempts::Attempts,
+    body::Body,
     connections::local::{HEAD_LIMIT, Local, LocalError},
     count::activity::LocalCall,
     delay::DELAY,
@@ -112,7 +112,7 @@ impl Inner {
             Err(LocalError::Refused { .. } | LocalError::Retired) => return Err(AttemptError::Refused),
             Err(LocalError::Broken(_)) => return Err(AttemptError::Broken),
         };
-        if target.load.limit().is_some() && headers::is_busy(&response) && outgoing.source.is_short() {
+        if target.load.limit().is_some() && responses::is_busy(&response) && outgoing.source.is_short() {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
         }

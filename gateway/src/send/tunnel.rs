@@ -1,23 +1,11 @@
 //! Copies bytes in both directions on an upgraded connection, such as a WebSocket, until one side closes.
 
-use http::{StatusCode, Version, request::Parts};
-use http1::Headers;
+use http::StatusCode;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::copy_bidirectional;
 
-use crate::{headers::upgrade_protocol, request::Upgrade, responses::BoxedResponse};
-
-/// Returns the client's protocol upgrade, if the request asks for a valid one.
-pub(crate) fn requested_upgrade(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
-    if request.version != Version::HTTP_11 {
-        return None;
-    }
-    Some(Upgrade {
-        protocol: upgrade_protocol(headers)?,
-        client: request.extensions.remove()?,
-    })
-}
+use crate::{request::Upgrade, responses::BoxedResponse};
 
 /// Completes an upgrade that a replica has confirmed, and relays bytes between client and replica. Holds `call` until
 /// the tunnel closes. Returns `None` if the client did not request an upgrade.

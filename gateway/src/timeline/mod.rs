@@ -23,8 +23,7 @@ use self::{
     span::{Timeline, own_metrics, safe_name},
 };
 use crate::{
-    Gateway,
-    gateway::Inner,
+    gateway::{Gateway, Inner},
     headers::{NODE, TIMELINE, TRACEPARENT},
     responses::BoxedResponse,
 };

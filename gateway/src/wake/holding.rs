@@ -7,7 +7,7 @@ use std::sync::{
 
 use api::ReplicaId;
 
-use crate::{Gateway, count::counters::ReplicaLoad};
+use crate::{count::counters::ReplicaLoad, gateway::Gateway};
 
 /// Blocks the calls to one replica as long as it has a [`Hold`].
 #[derive(Debug, Default)]

@@ -15,12 +15,10 @@ use api::{
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Gateway,
     attempts::Attempts,
     connections::local::Local,
     delay::{Blame, Delay},
-    gateway::Inner,
-    headers,
+    gateway::{Gateway, Inner},
     policy::{Move, WaitingCall, load_limit, next_move},
     responses::{self, BoxedResponse},
     table::Target,
@@ -292,7 +290,7 @@ impl Inner {
     }
 
     fn failure(&self, mut response: BoxedResponse) -> NotLoaded {
-        headers::mark_busy(&mut response);
+        responses::mark_busy(&mut response);
         self.add_node_header(&mut response.headers);
         NotLoaded::Failed(response)
     }

@@ -11,8 +11,7 @@ use http1::Name;
 use tokio::time::Instant;
 
 use crate::{
-    Gateway,
-    gateway::Inner,
+    gateway::{Gateway, Inner},
     headers,
     policy::{call_depth, load_limit},
     request::Outgoing,

@@ -20,11 +20,11 @@ use tokio::{
 use transport::Peer;
 
 use crate::{
-    NestedCall,
     count::counters::Call,
     gateway::Inner,
     responses::{self, BoxedResponse},
     table::Entry,
+    wake::nested::NestedCall,
 };
 
 /// Follows a function's name, to ask the leader for its status even if the problem may soon pass. A leader of release
