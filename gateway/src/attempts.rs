@@ -6,7 +6,7 @@ use api::ReplicaId;
 use http1::{Headers, Name};
 use tokio::time::Instant;
 
-use crate::{delay::Delay, headers::JOB_LIMIT, wake::nested::NestedCall};
+use crate::{count::nested_call::NestedCall, delay::Delay, headers::JOB_LIMIT};
 
 /// This state crosses a hop as another value of this header. Gateways of release 0.8 remove it from the requests of
 /// both clients and nodes, whereas they would let a client supply a header with a new name.

@@ -26,8 +26,8 @@ use transport::Client;
 use crate::{
     accept::protection::MAX_LOOKUPS,
     count::{
-        activity::Signals,
-        counters::{FunctionCounts, ReplicaLoad},
+        activity::{ReplicaLoad, Signals},
+        counters::FunctionCounts,
     },
     headers::NODE,
     jobs::{JobCallers, JobLimit},

@@ -26,14 +26,13 @@ use crate::{
     },
     body::request_body::Source,
     caller::Caller,
-    count::counters::Call,
+    count::{counters::Call, nested_call::NestedCall},
     delay::Delay,
     gateway::Gateway,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     request::{AttemptError, Outgoing},
     responses,
     table::ReplicaLocation,
-    wake::nested::NestedCall,
 };
 
 /// How long a call's timeout stays suspended after its job ends. This allows time for a change of leader, and for the

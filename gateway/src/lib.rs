@@ -45,6 +45,7 @@ mod wake;
 pub use accept::{
     confine::confine_data,
     ordinary::{Admission, IDLE_TIMEOUT},
+    private_errors::hidden_error,
     protection::{Admitted, Recognise, denial_response},
     threads::Threads,
 };
@@ -54,7 +55,9 @@ pub use body::{
     request_body::{RequestBody, Source as RequestSource},
 };
 pub use caller::{Caller, FromFunction, FromOutside, OverHttps};
-pub use count::{activity::Activity, counters::Demand};
+pub use count::{
+    activity::Activity, counters::Demand, last_error::describe_failure, nested_call::NestedCall,
+};
 pub use delay::Delay;
 pub use gateway::{Gateway, GatewayConfig};
 pub use headers::{is_cron_connector, remove_forwarded, remove_hop_by_hop};
@@ -63,4 +66,4 @@ pub use path::HOP_PREFIX;
 pub use responses::{CRON_CONNECTOR_NOTICE, line_response, message_response, refuse_bad_host, text_response};
 pub use runs::RunCall;
 pub use timeline::{HelperStep, Step};
-pub use wake::{holding::Hold, nested::NestedCall, waiting::STATUS_SUFFIX};
+pub use wake::{holding::Hold, waiting::STATUS_SUFFIX};

@@ -15,6 +15,7 @@ use crate::{
     count::{
         activity::LocalCall,
         counters::{Call, Demand},
+        last_error::describe_failure,
     },
     gateway::Gateway,
     headers::TASK,
@@ -37,7 +38,7 @@ impl RunCall {
             return self.call.set_status(StatusCode::OK);
         };
         let (status, counts) = (StatusCode::INTERNAL_SERVER_ERROR, self.call.counts());
-        let error = Gateway::describe_failure(status, &headers, body.as_bytes());
+        let error = describe_failure(status, &headers, body.as_bytes());
         counts.last_error.record(error, counts.succeeded());
         self.call.set_status(status);
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use api::{FunctionName, Message, ToMessage, message};
 use bytes::Bytes;
 use cluster::{access::visibility::is_private_function, queue::QueuedCall};
-use gateway::Gateway;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
 use outbound::{open, open_at, origin};
 use tokio::time::{sleep, timeout};
@@ -124,7 +123,7 @@ pub(super) fn visible(
     head: Parts,
     body: Bytes,
 ) -> (HeaderMap, Bytes) {
-    let hidden = Gateway::hidden_error(function, head.status, &head.headers);
+    let hidden = gateway::hidden_error(function, head.status, &head.headers);
     match hidden.filter(|_| is_private_function(&queue.bramble.state(), function)) {
         Some(text) => {
             let content_type = (header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));

@@ -9,7 +9,7 @@ use std::{future::pending, time::Duration};
 use api::{Message, leader::sync::CallError, message};
 use bytes::Bytes;
 use cluster::queue::{AttemptResponse, CallbackSlot, Settled, Verdict};
-use gateway::{Admitted, Gateway};
+use gateway::Admitted;
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::BodyExt;
 use outbound::retry_after;
@@ -204,7 +204,7 @@ async fn make_call(queue: &Queue, number: u64) -> TaskResult {
         retry_after: retry_after(response.headers()),
     };
     let (parts, body) = response.into_parts();
-    let describe = |start: &[u8]| Box::new(Gateway::describe_failure(parts.status, &parts.headers, start));
+    let describe = |start: &[u8]| Box::new(gateway::describe_failure(parts.status, &parts.headers, start));
     let interrupted = || {
         internal_error(
             queue,

@@ -20,9 +20,9 @@ use crate::{
         confine, prepare, private_errors,
         protection::{self, Admitted, Origin, Recognise},
     },
-    body::{Body, request_body::Source},
+    body::{Body, capture, request_body::Source},
     caller::{Caller, FromFunction, FromOutside, OverHttps},
-    count::{counters::Call, last_error},
+    count::counters::Call,
     delay::{DELAY, Delay},
     gateway::{Gateway, Inner},
     headers, path,
@@ -35,7 +35,7 @@ use crate::{
     send::tunnel,
     table::{Entry, ReplicaLocation, Table, Target},
     timeline::{Step, Trace},
-    wake::{nested::NestedCall, waiting::RouteChanges},
+    wake::{nested, waiting::RouteChanges},
 };
 
 /// How long a call waits for new replicas after every existing replica has refused it. This allows 4.5 s for the leader
@@ -205,7 +205,7 @@ impl Inner {
         };
         let known = table.find(called.function).cloned();
         let nested = match origin {
-            Origin::Client(caller, _) => NestedCall::recognise(&table, caller.ip, caller.function.as_ref()),
+            Origin::Client(caller, _) => nested::recognise(&table, caller.ip, caller.function.as_ref()),
             Origin::Queue(_) => None,
         };
         drop(table);
@@ -234,7 +234,7 @@ impl Inner {
         let mut call = Call::start(entry.counts.clone());
         let max_calls = self.config.max_calls;
         let mut response = if call.concurrent_calls() > max_calls {
-            if nested.is_some_and(|nested| nested.caller.load.work.delays.was_recursive(Duration::ZERO)) {
+            if nested.is_some_and(|nested| nested.load.work.delays.was_recursive(Duration::ZERO)) {
                 responses::too_many_recursive_calls(entry.function.name(), max_calls)
             } else {
                 responses::too_many_calls(entry.function.name(), max_calls)
@@ -256,7 +256,7 @@ impl Inner {
                 responses::connection_closed(called.map_or("", |called| called.function))
             });
         }
-        last_error::capture(&mut response, call.counts());
+        capture::capture(&mut response, call.counts());
         response.body.attach_call(call);
         response
     }
@@ -384,7 +384,7 @@ impl Inner {
     /// Credits a wait to the calling function, and steers later calls away from a replica that was blocked.
     fn record_delay(&self, delay: &Delay, call: &Call, entry: &Entry, blocked: Option<&Target>) {
         if let Some(nested) = &call.nested {
-            nested.caller.load.work.delays.record(call.started.into(), delay);
+            nested.load.work.delays.record(call.started.into(), delay);
         }
         if let Some(target) = blocked
             && delay.obstacle != Obstacle::Starts

@@ -13,7 +13,7 @@ use transport::read_body;
 
 use crate::{
     caller::Caller,
-    gateway::{Gateway, Inner},
+    gateway::Inner,
     headers::{FUNCTION_ERROR, FUNCTION_ERROR_I18N, I18N, NODE},
     path,
     responses::{self, BoxedResponse},
@@ -58,11 +58,9 @@ pub(crate) fn replacement(function: &FunctionName) -> Message {
     )
 }
 
-impl Gateway {
-    /// If this response reveals an error of the private `function`, returns the text that non-owners must see instead.
-    pub fn hidden_error(function: &FunctionName, status: StatusCode, headers: &HeaderMap) -> Option<Message> {
-        reveals_error(status, &headers.into()).then(|| replacement(function))
-    }
+/// If this response reveals an error of the private `function`, returns the text that non-owners must see instead.
+pub fn hidden_error(function: &FunctionName, status: StatusCode, headers: &HeaderMap) -> Option<Message> {
+    reveals_error(status, &headers.into()).then(|| replacement(function))
 }
 
 impl Inner {

@@ -1,5 +1,6 @@
 //! The body type of the gateway's responses.
 
+pub(crate) mod capture;
 pub(crate) mod drained_body;
 pub(crate) mod pool;
 pub(crate) mod request_body;

@@ -16,7 +16,10 @@ use std::{
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use http1::client::{Connection, Error, HeadLimit, RequestHead, Trust};
+use http1::{
+    Response,
+    client::{Connection, Error, HeadLimit, RequestHead, Trust},
+};
 use parking_lot::Mutex;
 use tokio::{
     runtime::{self, Handle},
@@ -24,7 +27,7 @@ use tokio::{
 };
 use transport::{BoxError, Stream};
 
-use crate::{body::request_body::RequestBody, responses::BoxedResponse};
+use crate::body::request_body::RequestBody;
 
 /// The number of idle connections that are retained for the full idle timeout. Each costs about 5 kB on this node and
 /// 12 kB in a replica.
@@ -147,7 +150,7 @@ impl Pool {
         mut link: Box<Link>,
         head: &RequestHead<'_>,
         body: RequestBody,
-    ) -> Result<BoxedResponse, Error> {
+    ) -> Result<Box<Response<super::Body>>, Error> {
         let response = link.connection.exchange(head, body).await?;
         let body = PooledBody {
             link: Some(link),

@@ -1,4 +1,5 @@
-//! Tracks the work on each local replica, so that the agent can decide which replicas stay loaded.
+//! Tracks the calls at each replica, so that the gateway can choose among replicas, and the agent can decide which stay
+//! loaded.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use api::ReplicaId;
+use api::{FunctionName, ReplicaId};
 use http::StatusCode;
 use parking_lot::Mutex;
 use tokio::{
@@ -21,8 +22,11 @@ use tokio::{
 };
 
 use crate::{
-    count::{counters::ReplicaLoad, limiter::Turn},
-    delay::Delays,
+    count::{
+        delays::Delays,
+        gate::Gate,
+        limiter::{Limiter, Turn},
+    },
     gateway::{Gateway, Inner},
     wake::abandoned,
 };
@@ -180,6 +184,103 @@ impl Work {
         if self.calling.fetch_sub(1, SeqCst) == 1 {
             self.delays.stop_calling();
         }
+    }
+}
+
+/// The load of one replica.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaLoad {
+    /// The number of calls in flight from this gateway.
+    pub(super) own_in_flight: AtomicU32,
+    /// The calls from all gateways. A remote replica has none.
+    pub(crate) work: Work,
+    /// The replica's function, once the replica has appeared in a route.
+    pub(crate) function: OnceLock<FunctionName>,
+    /// Holds calls while the replica sleeps. Always open for remote replicas.
+    pub(crate) gate: Gate,
+    /// Notified when the replica's local address, gate or obstacle changes.
+    pub(crate) changed: Arc<Notify>,
+    /// The time until which the replica is avoided, in milliseconds since the gateway started.
+    avoid_until_ms: AtomicU64,
+    /// The time until which a remote replica is expected to respond promptly, on the same clock.
+    prompt_until_ms: AtomicU64,
+    /// The maximum number of concurrent calls; 0 means no limit.
+    limit: AtomicU32,
+    /// The queue in which calls on this node wait while the replica is at its concurrency limit.
+    pub(crate) limiter: Arc<Limiter>,
+}
+
+/// How long to avoid a replica after it was busy or refused a connection. This gives the leader time to react.
+const AVOID_MS: u64 = 5_000;
+
+/// The longest time for a response that counts as prompt.
+const PROMPT_MS: u64 = 100;
+
+/// How long a prompt response suggests that the replica is still loaded, even on a crowded node.
+const STAYS_PROMPT_MS: u64 = 2_000;
+
+impl ReplicaLoad {
+    pub(crate) fn new(signals: &Arc<Signals>) -> Arc<Self> {
+        Arc::new(Self {
+            work: Work::new(signals.clone()),
+            ..Self::default()
+        })
+    }
+
+    /// Sets the maximum number of concurrent calls.
+    pub(crate) fn set_limit(&self, limit: u32) {
+        self.limit.store(limit, Relaxed);
+        self.limiter.resize(limit as usize);
+    }
+
+    /// The maximum number of concurrent calls, if there is a limit.
+    pub(crate) fn limit(&self) -> Option<u32> {
+        match self.limit.load(Relaxed) {
+            0 => None,
+            limit => Some(limit),
+        }
+    }
+
+    /// Returns whether this gateway's calls alone have reached the replica's limit.
+    pub(crate) fn is_full(&self) -> bool {
+        self.limit().is_some_and(|limit| self.own_in_flight() >= limit)
+    }
+
+    /// Records that the replica refused a connection or was busy at `now_ms`.
+    pub(crate) fn avoid(&self, now_ms: u64) {
+        self.avoid_until_ms.store(now_ms + AVOID_MS, Relaxed);
+    }
+
+    /// Returns whether the replica was recently busy or refused a connection.
+    pub(crate) fn is_avoided(&self, now_ms: u64) -> bool {
+        self.avoid_until_ms.load(Relaxed) > now_ms
+    }
+
+    /// Records that a call that was forwarded at `sent_ms` got its response at `now_ms`.
+    pub(crate) fn record_response(&self, sent_ms: u64, now_ms: u64) {
+        if now_ms <= sent_ms + PROMPT_MS {
+            self.prompt_until_ms.store(now_ms + STAYS_PROMPT_MS, Relaxed);
+        }
+    }
+
+    /// Returns whether the replica has recently responded promptly.
+    pub(crate) fn is_prompt(&self, now_ms: u64) -> bool {
+        self.prompt_until_ms.load(Relaxed) > now_ms
+    }
+
+    /// Returns the calls in flight that this gateway knows about.
+    pub(crate) fn known_in_flight(&self) -> u32 {
+        self.own_in_flight.load(Relaxed).max(self.local_in_flight())
+    }
+
+    /// Returns the number of calls in flight from this gateway.
+    pub(crate) fn own_in_flight(&self) -> u32 {
+        self.own_in_flight.load(Relaxed)
+    }
+
+    /// Returns the number of calls in flight from any gateway, if the replica is local.
+    pub(crate) fn local_in_flight(&self) -> u32 {
+        self.work.in_flight()
     }
 }
 

@@ -2,6 +2,9 @@
 
 pub(crate) mod activity;
 pub(crate) mod counters;
+pub(crate) mod delays;
+pub(crate) mod gate;
 pub(crate) mod last_error;
 pub(crate) mod limiter;
 pub(crate) mod metrics;
+pub(crate) mod nested_call;

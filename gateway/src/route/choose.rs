@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::{
         connections::{local::Local, remote::Remote},
-        count::counters::{Call, ReplicaLoad},
+        count::{activity::ReplicaLoad, counters::Call},
     };
 
     fn remote_target(replica: u64) -> Target {

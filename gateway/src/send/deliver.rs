@@ -117,8 +117,11 @@ impl Inner {
             return Err(AttemptError::Busy);
         }
         self.rewrite_response_headers(&mut response);
-        if response.status.is_server_error() {
-            delays.explain_failure(&mut response, earlier_ms, sent.elapsed());
+        if response.status.is_server_error()
+            && let Some(text) =
+                delays.explain_failure(response.status, &mut response.headers, earlier_ms, sent.elapsed())
+        {
+            response.body = text.into();
         }
         if outgoing.depth() > 0
             && let Some(delay) = delays.since(earlier_ms)

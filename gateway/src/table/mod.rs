@@ -25,8 +25,8 @@ use self::double_buffer::{DoubleBuffer, Patch};
 use crate::{
     connections::{local::Local, remote::Remote},
     count::{
-        activity::Signals,
-        counters::{FunctionCounts, ReplicaLoad},
+        activity::{ReplicaLoad, Signals},
+        counters::FunctionCounts,
         limiter::Limiter,
     },
 };

@@ -13,7 +13,7 @@ use tokio::{
 
 use crate::{
     connections::local::LocalError,
-    count::{activity::LocalCall, counters::ReplicaLoad},
+    count::activity::{LocalCall, ReplicaLoad},
     gateway::Inner,
     policy::{AbandonedCall, is_still_running},
 };

@@ -17,11 +17,12 @@ use tokio::time::{Instant, sleep};
 use crate::{
     attempts::Attempts,
     connections::local::Local,
-    delay::{Blame, Delay},
+    delay::Delay,
     gateway::{Gateway, Inner},
     policy::{Move, WaitingCall, load_limit, next_move},
     responses::{self, BoxedResponse},
     table::Target,
+    wake::blame::Blame,
 };
 
 /// The reason why a call has stopped waiting for a replica.
@@ -152,7 +153,7 @@ impl Inner {
             delay.waited = call.waited;
             delay.obstacle = blame.update(call.obstacle, call.waited);
             if let Some(nested) = &attempts.nested {
-                nested.caller.load.work.delays.record(arrived, &delay);
+                nested.load.work.delays.record(arrived, &delay);
             }
 
             // The agent withdraws an address before it releases its hold, so the gate is read first.

@@ -2,6 +2,7 @@
 
 pub(crate) mod abandoned;
 pub(crate) mod backlog;
+pub(crate) mod blame;
 pub(crate) mod holding;
 pub(crate) mod loading;
 pub(crate) mod nested;

@@ -11,11 +11,12 @@ use http1::Name;
 use tokio::time::Instant;
 
 use crate::{
+    count::nested_call::NestedCall,
     gateway::{Gateway, Inner},
     headers,
     policy::{call_depth, load_limit},
     request::Outgoing,
-    table::{Entry, Table, Target},
+    table::{Entry, Table},
 };
 
 /// The time that a watchdog adds to the deadline that it passes to nested calls.
@@ -24,54 +25,34 @@ const WATCHDOG_MARGIN: Duration = Duration::from_secs(1);
 /// The length of a chain of `bramble.call`s. Any client can send it, so it may only lower a depth.
 const CLAIMED_DEPTH: Name = Name::new("x-bramble-depth");
 
-/// A guard for a nested call or a job. Its caller counts as calling until the guard is dropped.
-#[derive(Debug)]
-pub struct NestedCall {
-    pub(crate) caller: Target,
-    pub(crate) depth: u8,
-}
-
-impl NestedCall {
-    pub(crate) fn recognise(
-        table: &Table,
-        client: IpAddr,
-        function: Option<&FunctionName>,
-    ) -> Option<Arc<Self>> {
-        let caller = table.replica_at(client).or_else(|| {
-            let function = function?;
-            table.local_replicas().find(|target| {
-                target.load.function.get() == Some(function) && target.load.local_in_flight() > 0
-            })
-        })?;
-        let depth = call_depth(Some(&caller.load.work.activity()));
-        (depth > 0).then(|| {
-            caller.load.work.start_calling();
-            Arc::new(Self {
-                caller: caller.clone(),
-                depth,
-            })
-        })
-    }
-}
-
-impl Drop for NestedCall {
-    fn drop(&mut self) {
-        self.caller.load.work.stop_calling();
-    }
+/// Returns a guard if `client`, or else `function`, is a busy local replica.
+pub(crate) fn recognise(
+    table: &Table,
+    client: IpAddr,
+    function: Option<&FunctionName>,
+) -> Option<Arc<NestedCall>> {
+    let caller = table.replica_at(client).or_else(|| {
+        let function = function?;
+        table
+            .local_replicas()
+            .find(|target| target.load.function.get() == Some(function) && target.load.local_in_flight() > 0)
+    })?;
+    let depth = call_depth(Some(&caller.load.work.activity()));
+    (depth > 0).then(|| NestedCall::start(caller.replica, caller.load.clone(), depth))
 }
 
 impl Gateway {
     /// Returns a guard if `client` is a busy local replica. Replicas that are plain processes share an address, so they
     /// are recognised only if the node has identified their `function`.
     pub fn nested_call(&self, client: IpAddr, function: Option<&FunctionName>) -> Option<Arc<NestedCall>> {
-        NestedCall::recognise(&self.0.table.load(), client, function)
+        recognise(&self.0.table.load(), client, function)
     }
 }
 
 impl Inner {
     /// Marks a call to `callee` as nested, and limits its waiting to the time that its caller has left.
     pub(crate) async fn nest(&self, nested: Arc<NestedCall>, callee: &Entry, outgoing: &mut Outgoing) {
-        let load = &nested.caller.load;
+        let load = &nested.load;
         let is_itself = load.function.get() == Some(&callee.function);
         // Otherwise, overlapping calls that each call their own function once would look like one ever longer chain.
         let depth = match headers::number::<u8>(&outgoing.headers, CLAIMED_DEPTH) {
@@ -83,7 +64,7 @@ impl Inner {
             callee.targets.is_empty() || callee.targets.iter().any(|target| target.loaded().is_none());
         let left = match headers::time_left(&outgoing.headers) {
             Some(left) => left.checked_sub(WATCHDOG_MARGIN),
-            None if may_wait => self.time_left(&nested.caller).await,
+            None if may_wait => self.time_left(&nested).await,
             None => None,
         };
         let attempts = outgoing.attempts.get_or_insert_default();
@@ -95,17 +76,20 @@ impl Inner {
         attempts.nested = Some(nested);
     }
 
-    /// Returns the time left for the newest call of `caller`, since a plain request does not say which call made it.
-    async fn time_left(&self, caller: &Target) -> Option<Duration> {
-        let function = caller.load.function.get()?;
-        if caller.load.work.runs.load(Relaxed) > 0 || self.job_callers.contains(function) {
+    /// Returns the time left for the caller's newest call, since a plain request does not say which call made it.
+    async fn time_left(&self, nested: &NestedCall) -> Option<Duration> {
+        let function = nested.load.function.get()?;
+        if nested.load.work.runs.load(Relaxed) > 0 || self.job_callers.contains(function) {
             return None;
         }
         let configured = self.table.load().routes.functions.get(function)?.limit_s;
         let limit = match configured {
             Some(seconds) => Duration::from_secs(seconds.into()),
-            None => caller.loaded()?.time_limit().await?,
+            None => {
+                let local = self.table.load().local_replica(nested.caller)?.loaded()?.clone();
+                local.time_limit().await?
+            }
         };
-        limit.checked_sub(caller.load.work.last_sent.elapsed()?)
+        limit.checked_sub(nested.load.work.last_sent.elapsed()?)
     }
 }

@@ -14,17 +14,16 @@ use api::{
 use bytes::Bytes;
 use http::{Request, Response};
 use tokio::{
-    sync::{Mutex, watch},
+    sync::watch,
     time::{Instant, sleep, timeout, timeout_at},
 };
 use transport::Peer;
 
 use crate::{
-    count::counters::Call,
+    count::{counters::Call, nested_call::NestedCall},
     gateway::Inner,
     responses::{self, BoxedResponse},
     table::Entry,
-    wake::nested::NestedCall,
 };
 
 /// Follows a function's name, to ask the leader for its status even if the problem may soon pass. A leader of release
@@ -43,11 +42,6 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum length of the explanation of why a function cannot run.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
-
-/// The cached reason why a function cannot run, if any, and when it was fetched. Only one waiting call queries the
-/// leader at a time.
-#[derive(Debug, Default)]
-pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 
 /// Notifies a waiting call when the routes change.
 pub(crate) struct RouteChanges {
@@ -157,7 +151,7 @@ impl Inner {
             });
         }
         let delay = self.delay(function, Obstacle::Starts, started.elapsed());
-        nested.caller.load.work.delays.record(started, &delay);
+        nested.load.work.delays.record(started, &delay);
         Ok(())
     }
 
@@ -181,7 +175,7 @@ impl Inner {
         loop {
             let since = Instant::now();
             sleep(pause).await;
-            let mut cached = entry.counts.problem.0.lock().await;
+            let mut cached = entry.counts.problem.lock().await;
             if cached.as_ref().is_none_or(|(fetched_at, _)| *fetched_at <= since) {
                 let fetched_at = Instant::now();
                 let path = format!("{PROBLEM_PREFIX}{}", entry.function);
