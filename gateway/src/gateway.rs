@@ -32,7 +32,7 @@ use crate::{
     headers::NODE,
     jobs::{JobCallers, JobLimit},
     route::arrival::LatestRevision,
-    table::{Table, TableBuilder},
+    table::{Table, TableBuilder, Timeouts},
     timeline::OpenTraces,
     wake::backlog::Backlogs,
 };
@@ -112,8 +112,12 @@ impl Gateway {
     /// # Panics
     /// If the configured name or version is not a valid header value.
     pub fn new(config: GatewayConfig, client: Client) -> Self {
-        let builder = TableBuilder::default();
-        let signals = builder.signals.clone();
+        let signals = Arc::<Signals>::default();
+        let defaults = Timeouts {
+            wait: config.wait_limit,
+            invoke: config.invoke_limit,
+        };
+        let builder = TableBuilder::new(signals.clone(), defaults);
         let inner = Arc::new(Inner {
             node_name: ArcSwap::from_pointee(header(config.name.clone())),
             served_by: header(format!("bramble/{}", config.version)),

@@ -220,7 +220,7 @@ impl Gateway {
             }
         };
         let mut exchange = std::pin::pin!(exchange);
-        let limit = entry.invoke_limit(inner.config.invoke_limit);
+        let limit = entry.invoke_limit();
         let response = loop {
             match timeout(limit, exchange.as_mut()).await {
                 Ok(response) => break response?,

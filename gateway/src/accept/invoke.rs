@@ -261,12 +261,6 @@ impl Inner {
         response
     }
 
-    /// Returns how long a call may wait while the function is at its concurrency limit. This is the same timeout as for
-    /// waiting for a replica, regardless of the function's own time limit.
-    fn turn_timeout(&self, entry: &Entry, min_timeout: Duration) -> Duration {
-        entry.wait_limit(self.config.wait_limit).max(min_timeout)
-    }
-
     /// Sends the call to replicas until one accepts it or [`Retry`] gives up. `rest_at` is the offset in the request
     /// target just after the function's name.
     async fn send_with_retries(
@@ -298,7 +292,7 @@ impl Inner {
             };
             call.stop_waiting();
             call.assign_to(&target.load);
-            let limit = entry.invoke_limit(self.config.invoke_limit).max(min_timeout);
+            let limit = entry.invoke_limit().max(min_timeout);
             let outcome = {
                 let is_uploading = outgoing.source.progress();
                 let response = pin!(async {
@@ -332,7 +326,7 @@ impl Inner {
                     _ => responses::timed_out(entry.function.name(), limit),
                 };
             };
-            if let Some(failure) = self.classify_failure(&outcome, &entry, min_timeout) {
+            if let Some(failure) = classify_failure(&outcome, &entry, min_timeout) {
                 let attempt = Attempt {
                     replica: target.replica,
                     replicas: entry.targets.len(),
@@ -364,7 +358,7 @@ impl Inner {
                     outgoing.source.settle();
                     response
                 }
-                Err(AttemptError::Busy) => responses::all_busy(name, self.turn_timeout(&entry, min_timeout)),
+                Err(AttemptError::Busy) => responses::all_busy(name, turn_timeout(&entry, min_timeout)),
                 Err(AttemptError::Broken) => responses::connection_closed(name),
                 Err(AttemptError::Refused | AttemptError::Moved) => responses::unreachable(name),
             };
@@ -375,10 +369,9 @@ impl Inner {
     /// only once a call has started it.
     #[cold]
     fn has_longer_limit(&self, entry: &Entry, elapsed: Duration) -> bool {
-        let limit = |entry: &Entry| entry.invoke_limit(self.config.invoke_limit);
         let table = self.table.load();
         let current = table.find(&entry.function.to_string());
-        current.is_some_and(|current| limit(current) > limit(entry).max(elapsed))
+        current.is_some_and(|current| current.invoke_limit() > entry.invoke_limit().max(elapsed))
     }
 
     /// Credits a wait to the calling function, and steers later calls away from a replica that was blocked.
@@ -391,29 +384,6 @@ impl Inner {
             && delay.function == entry.function.name()
         {
             target.load.avoid(self.now_ms());
-        }
-    }
-
-    /// Classifies the outcome of an attempt. Returns `None` if the replica handled the call.
-    fn classify_failure(
-        &self,
-        outcome: &Result<BoxedResponse, AttemptError>,
-        entry: &Entry,
-        min_timeout: Duration,
-    ) -> Option<Failure> {
-        match outcome {
-            // A call that has given up waiting for a load has already tried the other replicas.
-            Ok(response) if response.headers.contains(DELAY) && response.headers.contains(headers::I18N) => {
-                None
-            }
-            Err(AttemptError::Moved) => Some(Failure::Moved),
-            Ok(response) => responses::is_busy(response).then_some(Failure::Throttled),
-            Err(AttemptError::Refused) => Some(Failure::Refused),
-            Err(AttemptError::Broken) => Some(Failure::Broken),
-            Err(AttemptError::Busy) => Some(Failure::Busy {
-                now: Instant::now(),
-                limit: self.turn_timeout(entry, min_timeout),
-            }),
         }
     }
 
@@ -437,7 +407,7 @@ impl Inner {
             Wait::Turn => {
                 outgoing.enter(Step::Queue);
                 call.stop_waiting();
-                let limit = self.turn_timeout(entry, min_timeout);
+                let limit = turn_timeout(entry, min_timeout);
                 tokio::select! {
                     has_turn = call.wait_for_turn(limit) => if !has_turn {
                         return Err(responses::all_busy(entry.function.name(), limit));
@@ -449,7 +419,7 @@ impl Inner {
                 let limit = if was_refused {
                     REFUSED_TIMEOUT
                 } else {
-                    entry.wait_limit(self.config.wait_limit)
+                    entry.wait_limit()
                 };
                 *changes = Some(Box::new(RouteChanges::subscribe(&self.changed, limit)));
             }
@@ -480,6 +450,32 @@ impl Inner {
             return Err(protection::refuse(&entry.function, &Denial::RulesChanged));
         }
         Ok(current)
+    }
+}
+
+/// Returns how long a call may wait while the function is at its concurrency limit. This is the same timeout as for
+/// waiting for a replica, regardless of the function's own time limit.
+fn turn_timeout(entry: &Entry, min_timeout: Duration) -> Duration {
+    entry.wait_limit().max(min_timeout)
+}
+
+/// Classifies the outcome of an attempt. Returns `None` if the replica handled the call.
+fn classify_failure(
+    outcome: &Result<BoxedResponse, AttemptError>,
+    entry: &Entry,
+    min_timeout: Duration,
+) -> Option<Failure> {
+    match outcome {
+        // A call that has given up waiting for a load has already tried the other replicas.
+        Ok(response) if response.headers.contains(DELAY) && response.headers.contains(headers::I18N) => None,
+        Err(AttemptError::Moved) => Some(Failure::Moved),
+        Ok(response) => responses::is_busy(response).then_some(Failure::Throttled),
+        Err(AttemptError::Refused) => Some(Failure::Refused),
+        Err(AttemptError::Broken) => Some(Failure::Broken),
+        Err(AttemptError::Busy) => Some(Failure::Busy {
+            now: Instant::now(),
+            limit: turn_timeout(entry, min_timeout),
+        }),
     }
 }
 

@@ -31,6 +31,13 @@ use crate::{
     },
 };
 
+/// How long a call waits for a replica, and then for the start of that replica's response.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Timeouts {
+    pub(crate) wait: Duration,
+    pub(crate) invoke: Duration,
+}
+
 /// One function and its ready replicas.
 #[derive(Debug)]
 pub(crate) struct Entry {
@@ -43,9 +50,8 @@ pub(crate) struct Entry {
     pub(crate) is_public: bool,
     /// The access rules, if the function is protected.
     pub(crate) policy: Option<Arc<Policy>>,
-    /// The bramble-wide timeout setting. It applies separately to waiting for a replica and to waiting for that
-    /// replica's response.
-    timeout: Option<Duration>,
+    /// The bramble-wide timeout setting, or else the gateway's defaults.
+    timeouts: Timeouts,
     /// The minimum response timeout, derived from the function's own time limit.
     own_limit: Duration,
     /// Whether the route lists no replica.
@@ -56,26 +62,26 @@ pub(crate) struct Entry {
 const WATCHDOG_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 impl Entry {
-    /// Returns how long a call waits for a replica, or `fallback` if the bramble has no setting. If the only replica
-    /// has left the route during a long call, the wait lasts as long as that call may.
-    pub(crate) fn wait_limit(&self, fallback: Duration) -> Duration {
+    /// Returns how long a call waits for a replica. If the only replica has left the route during a long call, the wait
+    /// lasts as long as that call may.
+    pub(crate) fn wait_limit(&self) -> Duration {
         if self.is_empty {
-            self.invoke_limit(fallback)
+            self.invoke_limit()
         } else {
-            self.timeout.unwrap_or(fallback)
+            self.timeouts.wait
         }
     }
 
-    /// Returns the time limit for the start of a response, using `fallback` if the bramble has no setting.
-    pub(crate) fn invoke_limit(&self, fallback: Duration) -> Duration {
-        self.timeout.unwrap_or(fallback).max(self.own_limit)
+    /// Returns the time limit for the start of a response.
+    pub(crate) fn invoke_limit(&self) -> Duration {
+        self.timeouts.invoke.max(self.own_limit)
     }
 
     /// Returns the function's own time limit, or the gateway's if it has none.
-    pub(crate) fn handler_limit(&self, fallback: Duration) -> Duration {
+    pub(crate) fn handler_limit(&self) -> Duration {
         self.own_limit
             .checked_sub(WATCHDOG_GRACE_PERIOD)
-            .unwrap_or(self.invoke_limit(fallback))
+            .unwrap_or(self.invoke_limit())
     }
 }
 
@@ -170,7 +176,9 @@ impl Table {
 /// Builds route tables, and holds the state that carries over from one table to the next.
 #[derive(Debug, Default)]
 pub(crate) struct TableBuilder {
-    pub(crate) signals: Arc<Signals>,
+    signals: Arc<Signals>,
+    /// The timeouts that apply if the bramble has no setting.
+    defaults: Timeouts,
     routes: DoubleBuffer<Routes>,
     local: HashMap<ReplicaId, Option<Arc<Local>>>,
     /// The nodes that have replicas.
@@ -188,6 +196,14 @@ pub(crate) struct TableBuilder {
 }
 
 impl TableBuilder {
+    pub(crate) fn new(signals: Arc<Signals>, defaults: Timeouts) -> Self {
+        Self {
+            signals,
+            defaults,
+            ..Self::default()
+        }
+    }
+
     /// Replaces the routes. Returns `false` if they are older than the current ones.
     pub(crate) fn set_routes(&mut self, routes: Routes) -> bool {
         let newer = routes.revision >= self.routes.current().revision;
@@ -364,12 +380,16 @@ impl TableBuilder {
             // The function was recreated under the same name.
             *counts = Arc::default();
         }
+        let setting = table.routes.gateway.upstream_timeout();
         let own_limit = route.limit_s.map(|limit| Duration::from_secs(limit.into()));
         Arc::new(Entry {
             function: function.clone(),
             is_public: route.public,
             policy: route.policy.clone(),
-            timeout: table.routes.gateway.upstream_timeout(),
+            timeouts: setting.map_or(self.defaults, |limit| Timeouts {
+                wait: limit,
+                invoke: limit,
+            }),
             own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + WATCHDOG_GRACE_PERIOD),
             is_empty: route.ready.is_empty(),
             counts: counts.clone(),

@@ -75,14 +75,18 @@ fn function_timeout_can_only_extend_the_global_timeout() {
         for route in routes.functions.values_mut() {
             route.limit_s = own;
         }
-        let mut builder = TableBuilder::default();
+        let minute = Duration::from_secs(60);
+        let mut builder = TableBuilder::new(
+            Arc::default(),
+            Timeouts {
+                wait: minute,
+                invoke: minute,
+            },
+        );
         builder.set_routes(routes);
-        let (table, fallback) = (builder.table(LOCAL_NODE), Duration::from_secs(60));
+        let table = builder.table(LOCAL_NODE);
         let entry = table.find("env").unwrap();
-        (
-            entry.wait_limit(fallback).as_secs(),
-            entry.invoke_limit(fallback).as_secs(),
-        )
+        (entry.wait_limit().as_secs(), entry.invoke_limit().as_secs())
     };
     assert_eq!(
         limit_with(&[], None, Some(600)),

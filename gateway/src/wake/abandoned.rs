@@ -76,10 +76,9 @@ impl Inner {
             .function
             .get()
             .and_then(|function| table.find(&function.to_string()));
-        let fallback = self.config.invoke_limit;
-        let time_limit = entry.map_or(fallback, |entry| match reported {
-            Some(_) => entry.invoke_limit(fallback),
-            None => entry.handler_limit(fallback),
+        let time_limit = entry.map_or(self.config.invoke_limit, |entry| match reported {
+            Some(_) => entry.invoke_limit(),
+            None => entry.handler_limit(),
         });
         Some(AbandonedCall {
             elapsed: since?.elapsed(),

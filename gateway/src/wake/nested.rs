@@ -69,8 +69,7 @@ impl Inner {
         };
         let attempts = outgoing.attempts.get_or_insert_default();
         if left.is_some() {
-            attempts.deadline =
-                Some(Instant::now() + load_limit(callee.wait_limit(self.config.wait_limit), left));
+            attempts.deadline = Some(Instant::now() + load_limit(callee.wait_limit(), left));
         }
         attempts.depth = depth;
         attempts.nested = Some(nested);

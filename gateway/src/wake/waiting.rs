@@ -88,7 +88,7 @@ impl Inner {
         deadline: Instant,
         entry: &Entry,
     ) -> Result<(), BoxedResponse> {
-        let (function, limit) = (&entry.function, entry.wait_limit(self.config.wait_limit));
+        let (function, limit) = (&entry.function, entry.wait_limit());
         let waiter = self
             .starting
             .join(function, limit)
