@@ -1,5 +1,6 @@
 //! Describes the client that makes a call.
 
+use http::Extensions;
 use std::net::{IpAddr, SocketAddr};
 
 /// A request extension that marks a request received over HTTPS.
@@ -38,6 +39,15 @@ impl Caller {
             is_https,
             is_outside: false,
             function: None,
+        }
+    }
+
+    /// Describes the client at `address`, from the extensions that the node has added to its request.
+    pub(crate) fn of_request(address: SocketAddr, extensions: &Extensions) -> Self {
+        Self {
+            is_outside: extensions.get::<FromOutside>().is_some(),
+            function: extensions.get::<FromFunction>().map(|from| from.0.clone()),
+            ..Self::new(address, extensions.get::<OverHttps>().is_some())
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{str::FromStr, time::Duration};
 
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use http1::{
     Headers, Name,
     name::{CONNECTION, UPGRADE},
@@ -91,6 +91,11 @@ pub(crate) fn upgrade_protocol(headers: &Headers) -> Option<Vec<u8>> {
 pub(crate) fn set_upgrade(headers: &mut Headers, protocol: &[u8]) {
     headers.insert(CONNECTION, "upgrade");
     headers.insert(UPGRADE, protocol);
+}
+
+/// Converts a node's name or the program's version to a header value.
+pub(crate) fn printable(text: &str) -> HeaderValue {
+    HeaderValue::from_str(text).expect("names and versions are printable")
 }
 
 /// Returns the value of a header that holds a number.

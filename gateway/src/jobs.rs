@@ -1,26 +1,19 @@
-//! Sends each job item to the worker replica that the job's coordinator chose. Also extends the timeouts of calls that
-//! are waiting for a job.
+//! Sends each job item to the worker replica that the job's coordinator chose.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
-};
+use std::sync::Arc;
 
-use api::{FunctionName, ReplicaId, jobs::MAX_ITEM_BYTES, message};
+use api::{ReplicaId, jobs::MAX_ITEM_BYTES, message};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, uri::PathAndQuery};
 use http_body_util::LengthLimitError;
-use http1::{Headers, name::CONTENT_TYPE};
+use http1::name::CONTENT_TYPE;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use transport::read_body;
 
 use crate::{
     accept::{
+        prepare::Stamps,
         private_errors::{replacement, reveals_error},
         protection,
     },
@@ -28,42 +21,13 @@ use crate::{
     caller::Caller,
     count::{counters::Call, nested_call::NestedCall},
     delay::Delay,
-    gateway::Gateway,
-    headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
+    headers::{self, I18N, JOB, TASK, TIME_LEFT, VERSION},
+    job_times::JobTimes,
     request::{AttemptError, Outgoing},
     responses,
-    table::ReplicaLocation,
+    send::Sender,
+    table::shared::SharedTable,
 };
-
-/// How long a call's timeout stays suspended after its job ends. This allows time for a change of leader, and for the
-/// function's handler to finish.
-const JOB_GRACE_PERIOD: Duration = Duration::from_secs(15);
-
-/// The functions that recently had a job running.
-#[derive(Debug, Default)]
-pub(crate) struct JobCallers(Mutex<BTreeMap<FunctionName, Instant>>);
-
-impl JobCallers {
-    pub(crate) fn contains(&self, function: &FunctionName) -> bool {
-        let seen = self.0.lock();
-        seen.get(function)
-            .is_some_and(|at| at.elapsed() < JOB_GRACE_PERIOD)
-    }
-}
-
-/// The time limit for jobs in seconds, or 0 for the default.
-#[derive(Debug, Default)]
-pub(crate) struct JobLimit(AtomicU32);
-
-impl JobLimit {
-    /// Sets the header with the job time limit on a request, replacing any value from the client.
-    pub(crate) fn set_header(&self, headers: &mut Headers) {
-        headers.remove(&[JOB_LIMIT]);
-        if let seconds @ 1.. = self.0.load(Ordering::Relaxed) {
-            headers.append(JOB_LIMIT, itoa::Buffer::new().format(seconds));
-        }
-    }
-}
 
 /// The settings that all calls of one job share.
 #[derive(Debug)]
@@ -114,32 +78,39 @@ pub enum NoResponse {
     Lost,
 }
 
-impl Gateway {
-    /// Records which functions are waiting for jobs. This gateway does not time out calls to those functions.
-    pub fn record_job_callers(&self, functions: BTreeSet<FunctionName>) {
-        let mut seen = self.0.job_callers.0.lock();
-        seen.retain(|_, at| at.elapsed() < JOB_GRACE_PERIOD);
-        seen.extend(functions.into_iter().map(|function| (function, Instant::now())));
-    }
+/// Sends job items to replicas.
+#[derive(Debug)]
+pub(crate) struct Workers {
+    table: Arc<SharedTable>,
+    stamps: Stamps,
+    job_times: Arc<JobTimes>,
+    sender: Arc<Sender>,
+}
 
-    /// Sets how long a call may wait for jobs in total. `None` selects the default.
-    pub fn set_job_limit(&self, seconds: Option<u32>) {
-        self.0.job_limit.0.store(seconds.unwrap_or(0), Ordering::Relaxed);
+impl Workers {
+    pub(crate) fn new(
+        table: Arc<SharedTable>,
+        stamps: Stamps,
+        job_times: Arc<JobTimes>,
+        sender: Arc<Sender>,
+    ) -> Self {
+        Self {
+            table,
+            stamps,
+            job_times,
+            sender,
+        }
     }
 
     /// Calls `replica` with one item, and reads the whole response.
-    ///
-    /// # Errors
-    /// [`NoResponse`] if the item should go to another worker.
-    pub async fn invoke_worker(
+    pub(crate) async fn invoke(
         &self,
         job: &JobCalls,
         replica: ReplicaId,
         content_type: &str,
         body: Bytes,
     ) -> Result<ItemResponse, NoResponse> {
-        let inner = &self.0;
-        let entry = inner.table.load().find(&job.function).cloned();
+        let entry = self.table.find(&job.function);
         let entry = entry.ok_or(NoResponse::Refused)?;
         let target = entry.targets.iter().find(|target| target.replica == replica);
         let target = target.ok_or(NoResponse::Refused)?;
@@ -159,11 +130,11 @@ impl Gateway {
         if let Some(nested) = &job.nested {
             outgoing.attempts.get_or_insert_default().depth = nested.depth;
         }
-        inner.prepare(&mut outgoing.headers, &job.caller, false);
+        self.stamps.prepare(&mut outgoing.headers, &job.caller, false);
         if let Some(policy) = &entry.policy {
             match policy.check_admitted(job.admitted.as_deref()) {
                 Ok(caller) => protection::set_caller(policy, &mut outgoing.headers, caller),
-                Err(denial) => return read(protection::refuse(&entry.function, &denial), "").await,
+                Err(denial) => return read(responses::denied(&entry.function, &denial), "").await,
             }
         }
         outgoing.headers.append(CONTENT_TYPE, content_type);
@@ -180,23 +151,12 @@ impl Gateway {
             let left = deadline - Instant::now();
             outgoing.headers.append(TIME_LEFT, left.as_millis().to_string());
         }
-        inner.job_limit.set_header(&mut outgoing.headers);
+        self.job_times.set_header(&mut outgoing.headers);
 
         let mut call = Call::start(entry.counts.clone());
         call.assign_to(&target.load);
         let exchange = async {
-            let mut sent = match &target.location {
-                ReplicaLocation::Local(_) => {
-                    inner
-                        .deliver(target, Some(&entry.function), 0, &mut outgoing)
-                        .await
-                }
-                ReplicaLocation::Remote(remote) => {
-                    inner
-                        .forward_to_node(remote, target, &entry, 0, &mut outgoing)
-                        .await
-                }
-            };
+            let mut sent = self.sender.send(target, &entry, 0, &mut outgoing).await;
             if let Ok(response) = &mut sent {
                 *job.blocked.lock() = if responses::is_busy(response) {
                     Delay::take(&mut response.headers)
@@ -225,7 +185,7 @@ impl Gateway {
             match timeout(limit, exchange.as_mut()).await {
                 Ok(response) => break response?,
                 // The item may have started a job of its own.
-                Err(_) if job.task.is_none() && inner.job_callers.contains(&entry.function) => {}
+                Err(_) if job.task.is_none() && self.job_times.has_job(&entry.function) => {}
                 Err(_) => break read(responses::timed_out(entry.function.name(), limit), "").await?,
             }
         };

@@ -25,11 +25,14 @@ mod accept;
 mod attempts;
 mod body;
 mod caller;
+mod config;
 mod connections;
+mod controllers;
 mod count;
 mod delay;
 mod gateway;
 mod headers;
+mod job_times;
 mod jobs;
 mod path;
 pub mod policy;
@@ -39,6 +42,7 @@ mod route;
 mod runs;
 mod send;
 mod table;
+mod this_node;
 mod timeline;
 mod wake;
 
@@ -46,7 +50,7 @@ pub use accept::{
     confine::confine_data,
     ordinary::{Admission, IDLE_TIMEOUT},
     private_errors::hidden_error,
-    protection::{Admitted, Recognise, denial_response},
+    protection::{Admitted, Recognise},
     threads::Threads,
 };
 pub use body::{
@@ -55,15 +59,18 @@ pub use body::{
     request_body::{RequestBody, Source as RequestSource},
 };
 pub use caller::{Caller, FromFunction, FromOutside, OverHttps};
+pub use config::GatewayConfig;
 pub use count::{
     activity::Activity, counters::Demand, last_error::describe_failure, nested_call::NestedCall,
 };
 pub use delay::Delay;
-pub use gateway::{Gateway, GatewayConfig};
+pub use gateway::Gateway;
 pub use headers::{is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
 pub use path::HOP_PREFIX;
-pub use responses::{CRON_CONNECTOR_NOTICE, line_response, message_response, refuse_bad_host, text_response};
+pub use responses::{
+    CRON_CONNECTOR_NOTICE, denial_response, line_response, message_response, refuse_bad_host, text_response,
+};
 pub use runs::RunCall;
 pub use timeline::{HelperStep, Step};
 pub use wake::{holding::Hold, waiting::STATUS_SUFFIX};

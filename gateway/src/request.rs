@@ -1,7 +1,12 @@
 //! Stores a request while it is in flight, so that it can be rebuilt for each delivery attempt.
 
 use http::{HeaderValue, Method, Request, Uri, Version, header::HOST, request::Parts, uri::PathAndQuery};
-use http1::{Headers, client::RequestHead, name::ESCAPES, server};
+use http1::{
+    Headers,
+    client::RequestHead,
+    name::{self, ESCAPES},
+    server,
+};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
@@ -97,6 +102,16 @@ impl Outgoing {
             trace: None,
             attempts: None,
         }
+    }
+
+    /// Converts a client's request. HTTP/2 has no `Host` header, so the authority takes its place.
+    pub(crate) fn from_client(request: Request<Incoming>) -> Self {
+        let authority = request.uri().authority().cloned();
+        let mut outgoing = Self::from(request);
+        if let Some(authority) = authority.filter(|_| !outgoing.headers.contains(name::HOST)) {
+            outgoing.headers.append(name::HOST, authority.as_str());
+        }
+        outgoing
     }
 
     pub(crate) fn depth(&self) -> u8 {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, MessageId, message};
+use api::{FunctionName, Message, MessageId, message, protection::Denial};
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header::HOST};
 use http1::{
@@ -23,9 +23,20 @@ pub(crate) type BoxedResponse = Box<http1::Response<Body>>;
 
 const ALLOW: Name = Name::new("allow");
 const RETRY_AFTER: Name = Name::new("retry-after");
+const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
 
 /// The value of the [`INTERNAL`] header when a watchdog responds with status 429.
 const LIMITER: &[u8] = b"faas-middleware";
+
+/// The reason for refusing a forwarded call when this node has no reachable replica of the function.
+pub(crate) const REPLICA_GONE: &str = "replica-gone";
+
+/// The reason for refusing a forwarded call when the replica is at its concurrency limit.
+pub(crate) const REPLICA_BUSY: &str = "replica-busy";
+
+/// The reason for refusing a forwarded call when the function is protected but the sending gateway has not checked the
+/// caller.
+pub(crate) const CALLER_UNCHECKED: &str = "caller-unchecked";
 
 /// The message for OpenFaaS's cron connector, whose calls are not forwarded.
 pub const CRON_CONNECTOR_NOTICE: &str =
@@ -149,6 +160,24 @@ pub fn refuse_bad_host<B>(request: &Request<B>) -> Option<Response<Body>> {
     let hosts = request.headers().get_all(HOST).iter().map(HeaderValue::as_bytes);
     let problem = check_host(request.version(), hosts).err()?;
     Some((*bad_host(problem)).into())
+}
+
+/// Returns the response that refuses a call of `function`.
+pub fn denial_response(function: &FunctionName, denial: &Denial) -> Response<Body> {
+    (*denied(function, denial)).into()
+}
+
+pub(crate) fn denied(function: &FunctionName, denial: &Denial) -> BoxedResponse {
+    let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
+    let mut response = platform_error(status, &denial.explain(function));
+    if status == StatusCode::UNAUTHORIZED {
+        // Never offer Basic authentication, because a browser would remember the password and send it for any page that
+        // asks.
+        response
+            .headers
+            .append(WWW_AUTHENTICATE, "Bearer realm=\"bramble\"");
+    }
+    response
 }
 
 /// Returns 405 for a method that functions do not support.

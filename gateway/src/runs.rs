@@ -12,13 +12,10 @@ use crate::{
     attempts::Attempts,
     body::Body,
     connections::local::LocalError,
-    count::{
-        activity::LocalCall,
-        counters::{Call, Demand},
-        last_error::describe_failure,
-    },
-    gateway::Gateway,
+    count::{activity::LocalCall, counters::Call, last_error::describe_failure},
     headers::TASK,
+    table::shared::SharedTable,
+    wake::loading::LoadWaits,
 };
 
 /// The HTTP upgrade protocol that a watchdog switches to for a console run.
@@ -50,58 +47,48 @@ impl Drop for RunCall {
     }
 }
 
-impl Gateway {
-    /// Requests a replica of `function` from the leader, as a waiting call does, until the returned guard is dropped.
-    pub fn demand(&self, function: &FunctionName) -> Option<Demand> {
-        let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
-        let demand = Demand::new(counts);
-        self.0.wake.notify_one();
-        Some(demand)
-    }
-
-    /// Wakes the local `replica` and opens the connection for a run. Returns `None` if the replica is not ready, has
-    /// been replaced, or does not have this `version` of the source code yet.
-    pub async fn open_run(
-        &self,
-        function: &FunctionName,
-        replica: ReplicaId,
-        version: u64,
-        wake_timeout: Duration,
-    ) -> Option<(TokioIo<Upgraded>, RunCall)> {
-        let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
-        let target = self.0.table.load().local_replica(replica)?.clone();
-        let mut local_call = LocalCall::start(target.load.clone(), 0);
-        let mut attempts = Attempts::default();
-        let (stream, local) = loop {
-            let local = timeout(
-                wake_timeout,
-                self.0.wait_for_load(&target, function, &mut attempts, false),
-            )
-            .await
-            .ok()?
-            .ok()?;
-            match local.connect().await {
-                Err(LocalError::Retired) => {}
-                connected => break (connected.ok()?, local),
-            }
-        };
-        let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
-        tokio::spawn(connection.with_upgrades());
-        // Clients cannot forge this request, because they cannot send the task header. The health path is used so that
-        // an older watchdog responds without running any code.
-        let request = Request::get("/_/health")
-            .header(header::HOST, &local.host)
-            .header(header::CONNECTION, "upgrade")
-            .header(header::UPGRADE, PROTOCOL)
-            .header(TASK.as_str(), version)
-            .body(Body::empty());
-        let response = sender.send_request(request.ok()?).await.ok()?;
-        let upgraded = hyper::upgrade::on(response).await.ok()?;
-        // The watchdog stops a run when its connection closes.
-        local_call.finish();
-        target.load.work.runs.fetch_add(1, Relaxed);
-        let mut call = Call::start(counts);
-        call.assign_to(&target.load);
-        Some((TokioIo::new(upgraded), RunCall { call, local_call }))
-    }
+/// Wakes the local `replica` and opens the connection for a run.
+pub(crate) async fn open(
+    table: &SharedTable,
+    loads: &LoadWaits,
+    function: &FunctionName,
+    replica: ReplicaId,
+    version: u64,
+    wake_timeout: Duration,
+) -> Option<(TokioIo<Upgraded>, RunCall)> {
+    let counts = table.load().find(&function.to_string())?.counts.clone();
+    let target = table.load().local_replica(replica)?.clone();
+    let mut local_call = LocalCall::start(target.load.clone(), 0);
+    let mut attempts = Attempts::default();
+    let (stream, local) = loop {
+        let local = timeout(
+            wake_timeout,
+            loads.wait_for_load(&target, function, &mut attempts, false),
+        )
+        .await
+        .ok()?
+        .ok()?;
+        match local.connect().await {
+            Err(LocalError::Retired) => {}
+            connected => break (connected.ok()?, local),
+        }
+    };
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
+    tokio::spawn(connection.with_upgrades());
+    // Clients cannot forge this request, because they cannot send the task header. The health path is used so that
+    // an older watchdog responds without running any code.
+    let request = Request::get("/_/health")
+        .header(header::HOST, &local.host)
+        .header(header::CONNECTION, "upgrade")
+        .header(header::UPGRADE, PROTOCOL)
+        .header(TASK.as_str(), version)
+        .body(Body::empty());
+    let response = sender.send_request(request.ok()?).await.ok()?;
+    let upgraded = hyper::upgrade::on(response).await.ok()?;
+    // The watchdog stops a run when its connection closes.
+    local_call.finish();
+    target.load.work.runs.fetch_add(1, Relaxed);
+    let mut call = Call::start(counts);
+    call.assign_to(&target.load);
+    Some((TokioIo::new(upgraded), RunCall { call, local_call }))
 }

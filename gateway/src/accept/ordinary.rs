@@ -16,10 +16,9 @@ use tokio_util::task::AbortOnDropHandle;
 use transport::{SerialHost, SerialPeer, Stream};
 
 use crate::{
-    accept::{protection::Recognise, threads::Threads},
+    accept::{hop::Hops, invoke::Entrance, protection::Recognise, threads::Threads},
     body::Body,
     caller::Caller,
-    gateway::{Gateway, Inner},
     path::{HOP_PREFIX, PUBLIC_PREFIX},
     request::Outgoing,
     responses,
@@ -29,7 +28,7 @@ use crate::{
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client connection, rewound to the start of a request that hyper must serve.
-type Unserved = Escaping<Box<dyn Stream>>;
+pub(crate) type Unserved = Escaping<Box<dyn Stream>>;
 
 /// A listener's policy for one client connection.
 pub trait Admission: Sync {
@@ -53,43 +52,35 @@ pub trait Admission: Sync {
     fn wait_for_shutdown(&self) -> BoxFuture<'_, Duration>;
 }
 
-impl Gateway {
-    /// Serves `caller`'s calls on the fast path. Returns the connection if a request arrives that the fast path cannot
-    /// handle.
-    ///
-    /// The future is boxed so that it is compiled in this crate, which is optimised for speed.
-    pub fn serve<'a>(
-        &'a self,
-        stream: Box<dyn Stream>,
-        caller: &'a Caller,
-        admission: &'a dyn Admission,
-    ) -> BoxFuture<'a, Option<Unserved>> {
-        Box::pin(async move {
-            let recognise = || admission.function();
-            let service = ClientService {
-                gateway: &self.0,
-                caller,
-                admission,
-                recognise: &recognise,
-            };
-            server::serve(stream, service, Some(IDLE_TIMEOUT), admission.wait_for_shutdown()).await
-        })
-    }
-
-    /// Returns the handler for calls that other nodes forward over serial connections. The calls run on `threads`.
-    pub fn serial_host(&self, threads: Threads) -> SerialHost {
-        let gateway = self.0.clone();
-        Arc::new(move |stream, peer| {
-            let task = AbortOnDropHandle::new(threads.spawn(serve_hops(gateway.clone(), stream, peer)));
-            Box::pin(async { _ = task.await })
-        })
-    }
+/// Serves `caller`'s calls, until a request arrives that the fast path cannot handle.
+pub(crate) async fn serve_client(
+    entrance: &Entrance,
+    stream: Box<dyn Stream>,
+    caller: &Caller,
+    admission: &dyn Admission,
+) -> Option<Unserved> {
+    let recognise = || admission.function();
+    let service = ClientService {
+        entrance,
+        caller,
+        admission,
+        recognise: &recognise,
+    };
+    server::serve(stream, service, Some(IDLE_TIMEOUT), admission.wait_for_shutdown()).await
 }
 
-async fn serve_hops(gateway: Arc<Inner>, mut stream: Box<dyn Stream>, peer: SerialPeer) {
+/// Returns the handler for serial connections from other nodes, which serves them on `threads`.
+pub(crate) fn serial_host(hops: Arc<Hops>, threads: Threads) -> SerialHost {
+    Arc::new(move |stream, peer| {
+        let task = AbortOnDropHandle::new(threads.spawn(serve_hops(hops.clone(), stream, peer)));
+        Box::pin(async { _ = task.await })
+    })
+}
+
+async fn serve_hops(hops: Arc<Hops>, mut stream: Box<dyn Stream>, peer: SerialPeer) {
     stream.move_to_current_runtime();
     let service = NodeService {
-        gateway: &gateway,
+        hops: &hops,
         peer: &peer,
     };
     if let Some(mut unserved) = server::serve(stream, service, Some(IDLE_TIMEOUT), peer.shutdown()).await {
@@ -99,7 +90,7 @@ async fn serve_hops(gateway: Arc<Inner>, mut stream: Box<dyn Stream>, peer: Seri
 }
 
 struct ClientService<'a> {
-    gateway: &'a Inner,
+    entrance: &'a Entrance,
     caller: &'a Caller,
     admission: &'a dyn Admission,
     recognise: Recognise<'a>,
@@ -123,7 +114,7 @@ impl Service for ClientService<'_> {
             return ready(*responses::bad_host(problem)).left_future();
         }
         let response = self
-            .gateway
+            .entrance
             .invoke(Outgoing::from(request), self.caller, self.recognise);
         response.map(|response| *response).right_future()
     }
@@ -134,7 +125,7 @@ impl Service for ClientService<'_> {
 }
 
 struct NodeService<'a> {
-    gateway: &'a Inner,
+    hops: &'a Hops,
     peer: &'a SerialPeer,
 }
 
@@ -144,13 +135,12 @@ impl Service for NodeService<'_> {
     fn accepts_path(&self, path: &str) -> bool {
         // Check the routes rather than the controller's state, which Raft sometimes locks. Peers that are missing from
         // the routes fall back to HTTP/2 and are checked there.
-        let is_member = self.gateway.table.load().routes.nodes.contains_key(&self.peer.id);
-        is_member && path.starts_with(HOP_PREFIX)
+        self.hops.is_member(self.peer.id) && path.starts_with(HOP_PREFIX)
     }
 
     fn respond(&self, request: Request) -> impl Future<Output = Response<Body>> {
-        self.gateway
-            .invoke_hop(self.peer.id, Outgoing::from(request))
+        self.hops
+            .invoke(self.peer.id, Outgoing::from(request))
             .map(|response| *response)
     }
 

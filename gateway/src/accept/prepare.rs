@@ -1,6 +1,6 @@
 //! Turns a client's headers into those that the function receives, and adds the gateway's own to the response.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use http::HeaderValue;
 use http1::{
@@ -13,13 +13,47 @@ use crate::{
     caller::Caller,
     headers::{
         CALL_ID, FORWARDED, FORWARDED_FOR, FORWARDED_HOST, FORWARDED_PROTO, JOB, SERVED_BY, START_TIME, TASK,
-        TIMELINE,
+        TIMELINE, printable,
     },
 };
 
+/// The values with which this program names itself in requests and responses.
+#[derive(Debug)]
+pub(crate) struct Stamps {
+    user_agent: HeaderValue,
+    served_by: HeaderValue,
+}
+
+impl Stamps {
+    pub(crate) fn new(version: &str) -> Self {
+        Self {
+            user_agent: printable(&format!("bramble-gateway/{version}")),
+            served_by: printable(&format!("bramble/{version}")),
+        }
+    }
+
+    /// Calls [`prepare`] with the current time and a random call id.
+    pub(crate) fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let (now, call_id) = (now.unwrap_or_default(), fastrand::u128(..));
+        prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
+    }
+
+    /// Adds the standard response headers. `request` must have been through [`prepare`].
+    pub(crate) fn add_response_headers(&self, request: &Headers, response: &mut Headers) {
+        response.remove(&[CALL_ID, START_TIME, SERVED_BY]);
+        response.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
+        response.append(
+            START_TIME,
+            request.get_all(START_TIME).next_back().unwrap_or_default(),
+        );
+        response.append(SERVED_BY, &self.served_by);
+    }
+}
+
 /// Converts a client's request headers into the headers that the function receives. `now` is the Unix time, and
 /// `call_id` is used if the call has no id. Forwarding headers are trusted only if `is_proxy` is set.
-pub(crate) fn prepare(
+fn prepare(
     headers: &mut Headers,
     caller: &Caller,
     is_proxy: bool,
@@ -56,18 +90,6 @@ pub(crate) fn prepare(
     headers.append(START_TIME, itoa::Buffer::new().format(nanoseconds));
 }
 
-/// Adds the standard response headers. `request` must have been through [`prepare`], and `served_by` identifies this
-/// program.
-pub(crate) fn add_response_headers(request: &Headers, response: &mut Headers, served_by: &HeaderValue) {
-    response.remove(&[CALL_ID, START_TIME, SERVED_BY]);
-    response.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
-    response.append(
-        START_TIME,
-        request.get_all(START_TIME).next_back().unwrap_or_default(),
-    );
-    response.append(SERVED_BY, served_by);
-}
-
 /// Copies the request's content type to a response that has none, as OpenFaaS does.
 pub(crate) fn set_default_content_type(request: &Headers, response: &mut Headers) {
     if !response.contains(CONTENT_TYPE) {
@@ -99,7 +121,7 @@ mod tests {
             5,
             &agent,
         );
-        add_response_headers(&request, &mut response, &agent);
+        Stamps::new("1").add_response_headers(&request, &mut response);
         *map = request.into();
         response.into()
     }

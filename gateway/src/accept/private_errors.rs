@@ -3,7 +3,7 @@
 //! A function in the same namespace is an owner. The portal proves ownership with an error key, which it gets from the
 //! management API. Checking a key requires a request to a controller, so it happens only after a call has failed.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use api::{FunctionName, Message, leader::sync::ERROR_KEY_PREFIX, message};
 use http::{HeaderMap, StatusCode};
@@ -13,11 +13,11 @@ use transport::read_body;
 
 use crate::{
     caller::Caller,
-    gateway::Inner,
+    controllers::{Controllers, RESPONSE_TIMEOUT},
     headers::{FUNCTION_ERROR, FUNCTION_ERROR_I18N, I18N, NODE},
     path,
     responses::{self, BoxedResponse},
-    wake::waiting::RESPONSE_TIMEOUT,
+    table::shared::SharedTable,
 };
 
 /// The request header with an error key. Functions never receive it.
@@ -63,7 +63,18 @@ pub fn hidden_error(function: &FunctionName, status: StatusCode, headers: &Heade
     reveals_error(status, &headers.into()).then(|| replacement(function))
 }
 
-impl Inner {
+/// Decides who may see the errors of private functions.
+#[derive(Debug)]
+pub(crate) struct PrivateErrors {
+    table: Arc<SharedTable>,
+    controllers: Controllers,
+}
+
+impl PrivateErrors {
+    pub(crate) fn new(table: Arc<SharedTable>, controllers: Controllers) -> Self {
+        Self { table, controllers }
+    }
+
     /// Replaces a failed response with a generic error, if the path `target` names a private function that `caller`
     /// does not own.
     pub(crate) async fn hide_error(
@@ -102,7 +113,7 @@ impl Inner {
             return false;
         };
         let path = format!("{ERROR_KEY_PREFIX}{function}/{key}");
-        let response = timeout(RESPONSE_TIMEOUT, self.query_node(leader, &path, 0)).await;
+        let response = timeout(RESPONSE_TIMEOUT, self.controllers.query_node(leader, &path, 0)).await;
         matches!(response, Ok(Some(_)))
     }
 }

@@ -17,25 +17,27 @@ use api::{
         is_credential, token_in,
     },
 };
-use http::{Request, Response, StatusCode};
+use http::{Request, StatusCode};
 use http1::{Headers, Name};
-use tokio::time::{Instant, sleep, timeout};
-use transport::{Peer, read_value};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, timeout},
+};
+use transport::{Client, Peer, read_value};
 
 use crate::{
-    body::Body,
     caller::Caller,
-    gateway::Inner,
+    controllers::leader_first,
     headers::{FORWARDED_FOR, FORWARDED_HOST},
     responses::{self, BoxedResponse},
-    table::Entry,
+    route::arrival::Arrivals,
+    table::{Entry, shared::SharedTable},
 };
 
 const AUTHORIZATION: Name = Name::new("authorization");
 const CALLBACK: Name = Name::new(CALLBACK_HEADER);
 const CALLER: Name = Name::new(CALLER_HEADER);
 const CALL_KEY: Name = Name::new(CALL_KEY_HEADER);
-const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
 
 /// The headers that clients cannot pass to a function. The list includes spellings with `_`, because CGI and WSGI do
 /// not distinguish `_` from `-`.
@@ -48,7 +50,7 @@ pub(crate) const RESERVED: [Name; 5] = [
 ];
 
 /// The maximum number of credential lookups (passwords and call keys) that a gateway runs at once.
-pub(crate) const MAX_LOOKUPS: usize = 8;
+const MAX_LOOKUPS: usize = 8;
 
 /// How long a credential lookup waits to start, and then how long it waits for each controller. Verifying a password
 /// takes half a second on a Pi.
@@ -81,24 +83,6 @@ pub(crate) enum Origin<'a> {
     Client(&'a Caller, Recognise<'a>),
     /// The call queue. Holds the name of the caller that was authorised when the call was queued.
     Queue(Option<&'a str>),
-}
-
-/// Returns the response that refuses a call of `function`.
-pub fn denial_response(function: &FunctionName, denial: &Denial) -> Response<Body> {
-    (*refuse(function, denial)).into()
-}
-
-pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> BoxedResponse {
-    let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
-    let mut response = responses::platform_error(status, &denial.explain(function));
-    if status == StatusCode::UNAUTHORIZED {
-        // Never offer Basic authentication, because a browser would remember the password and send it for any page that
-        // asks.
-        response
-            .headers
-            .append(WWW_AUTHENTICATE, "Bearer realm=\"bramble\"");
-    }
-    response
 }
 
 /// Returns the `Authorization` header if it is meant for the gateway. A function that restricts callers only by network
@@ -156,7 +140,26 @@ async fn calling_function(headers: &Headers, recognise: Recognise<'_>) -> Option
     }
 }
 
-impl Inner {
+/// Decides who may call protected functions.
+#[derive(Debug)]
+pub(crate) struct Protection {
+    table: Arc<SharedTable>,
+    arrivals: Arc<Arrivals>,
+    client: Client,
+    /// Limits the number of concurrent credential checks that are sent to controllers.
+    lookups: Semaphore,
+}
+
+impl Protection {
+    pub(crate) fn new(table: Arc<SharedTable>, arrivals: Arc<Arrivals>, client: Client) -> Self {
+        Self {
+            table,
+            arrivals,
+            client,
+            lookups: Semaphore::new(MAX_LOOKUPS),
+        }
+    }
+
     /// Admits a call with a valid token, without waiting or allocating. Any other call needs [`Self::admit`].
     pub(crate) fn admits_token(&self, entry: &Entry, origin: Origin<'_>, headers: &mut Headers) -> bool {
         matches!(origin, Origin::Client(caller, _) if headers.contains(AUTHORIZATION) && self.check(entry, caller, None, headers).is_ok())
@@ -175,7 +178,7 @@ impl Inner {
         let Some(policy) = &entry.policy else {
             return Ok(entry);
         };
-        let deny = |denial| refuse(&entry.function, &denial);
+        let deny = |denial| responses::denied(&entry.function, &denial);
         let (caller, recognise) = match origin {
             Origin::Client(caller, recognise) => (caller, recognise),
             Origin::Queue(admitted) => {
@@ -191,8 +194,12 @@ impl Inner {
             Ok(()) => Ok(entry),
             Err(denial @ (Denial::InvalidCredentials | Denial::NotGranted(_))) => {
                 let name = entry.function.to_string();
-                _ = timeout(CATCH_UP_TIMEOUT, self.wait_for_function(&name, |_| false)).await;
-                let current = self.table.load().find(&name).cloned();
+                _ = timeout(
+                    CATCH_UP_TIMEOUT,
+                    self.arrivals.wait_for_function(&name, |_| false),
+                )
+                .await;
+                let current = self.table.find(&name);
                 let current = current.ok_or_else(|| deny(denial))?;
                 self.check(&current, caller, identity.as_ref(), headers)
                     .map_err(deny)?;
@@ -275,8 +282,7 @@ impl Inner {
         let _turn = timeout(LOOKUP_TIMEOUT, self.lookups.acquire())
             .await
             .map_err(|_| Denial::NoController)?;
-        let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
-        let controllers: Vec<NodeId> = routes.leader.iter().chain(others).copied().collect();
+        let controllers: Vec<NodeId> = leader_first(&routes).collect();
         for id in controllers {
             if let Some(&address) = routes.nodes.get(&id)
                 && let Ok(Some(result)) = timeout(

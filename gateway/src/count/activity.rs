@@ -3,8 +3,9 @@
 
 use std::{
     collections::BTreeMap,
+    fmt::Debug,
     sync::{
-        Arc, OnceLock, Weak,
+        Arc, OnceLock,
         atomic::{
             AtomicBool, AtomicU32, AtomicU64,
             Ordering::{Relaxed, SeqCst},
@@ -13,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, ReplicaId};
+use api::FunctionName;
 use http::StatusCode;
 use parking_lot::Mutex;
 use tokio::{
@@ -21,14 +22,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{
-    count::{
-        delays::Delays,
-        gate::Gate,
-        limiter::{Limiter, Turn},
-    },
-    gateway::{Gateway, Inner},
-    wake::abandoned,
+use crate::count::{
+    delays::Delays,
+    gate::Gate,
+    limiter::{Limiter, Turn},
 };
 
 /// The work on one local replica.
@@ -57,43 +54,45 @@ impl Activity {
     }
 }
 
-impl Gateway {
-    /// Returns the activity of the local replicas.
-    pub fn activity(&self) -> BTreeMap<ReplicaId, Activity> {
-        let table = self.0.table.load();
-        table
-            .local_replicas()
-            .map(|target| (target.replica, target.load.work.activity()))
-            .collect()
-    }
-
-    /// Sets whether [`Self::needs_start`] also returns when a replica becomes idle or starts calling.
-    pub fn watch_activity(&self, is_watching: bool) {
-        let signals = &self.0.signals;
-        // The activity may have changed since the agent read it.
-        if !signals.is_watching.swap(is_watching, SeqCst) && is_watching {
-            signals.agent.notify_one();
-        }
-    }
-
-    /// Waits until a call meets a local replica that is unloaded or held, or leaves it without having run.
-    pub async fn needs_start(&self) {
-        self.0.signals.agent.notified().await;
-    }
+/// Decides when the handlers of abandoned calls have ended.
+pub(crate) trait HandlerWatch: Debug + Send + Sync {
+    /// Holds `call` for as long as its handler may still be running.
+    fn keep_busy(&self, call: LocalCall);
 }
 
 /// The link from a replica's calls to the rest of the node.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
-    pub(crate) agent: Notify,
+    agent: Notify,
     is_watching: AtomicBool,
-    pub(crate) gateway: OnceLock<Weak<Inner>>,
+    handlers: OnceLock<Box<dyn HandlerWatch>>,
 }
 
 impl Signals {
+    /// Passes all abandoned calls to `watch`.
+    pub(crate) fn watch_handlers(&self, watch: impl HandlerWatch + 'static) {
+        _ = self.handlers.set(Box::new(watch));
+    }
+
+    /// Sets whether the agent is also notified when a replica becomes idle or starts calling.
+    pub(crate) fn watch_activity(&self, is_watching: bool) {
+        // The activity may have changed since the agent read it.
+        if !self.is_watching.swap(is_watching, SeqCst) && is_watching {
+            self.notify_agent();
+        }
+    }
+
+    pub(crate) fn notify_agent(&self) {
+        self.agent.notify_one();
+    }
+
+    pub(crate) async fn agent_notified(&self) {
+        self.agent.notified().await;
+    }
+
     fn activity_changed(&self) {
         if self.is_watching.load(SeqCst) {
-            self.agent.notify_one();
+            self.notify_agent();
         }
     }
 }
@@ -133,7 +132,7 @@ impl Moment {
 /// The counters behind an [`Activity`]. An outer call takes none of the locks.
 #[derive(Debug, Default)]
 pub(crate) struct Work {
-    pub(crate) signals: Arc<Signals>,
+    signals: Arc<Signals>,
     started: AtomicU64,
     in_flight: AtomicU32,
     unanswered: AtomicU32,
@@ -380,7 +379,9 @@ impl Drop for LocalCall {
         match stage {
             Stage::Waiting => {}
             Stage::Sent | Stage::Responding => {
-                abandoned::keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished))
+                if let Some(handlers) = work.signals.handlers.get() {
+                    handlers.keep_busy(Self::enter(self.load.clone(), self.depth, Stage::Finished));
+                }
             }
             Stage::Finished => work.last_finished.set(Instant::now()),
         }
@@ -392,7 +393,7 @@ impl Drop for LocalCall {
         }
         let is_last = work.in_flight.fetch_sub(1, SeqCst) == 1;
         if stage == Stage::Waiting && (is_last || self.depth > 0) {
-            work.signals.agent.notify_one();
+            work.signals.notify_agent();
         } else if is_last {
             work.signals.activity_changed();
         }

@@ -25,10 +25,9 @@ use tokio::{
 };
 
 use crate::{
-    gateway::Inner,
+    controllers::{Controllers, RESPONSE_TIMEOUT, leader_first},
     responses::{self, BoxedResponse},
-    table::Entry,
-    wake::waiting::RESPONSE_TIMEOUT,
+    table::{Entry, shared::SharedTable},
 };
 
 /// How long a call waits for the leader to report the latest route revision. This allows for an election or an
@@ -51,17 +50,28 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The size limit for the leader's response to a revision query.
 const MAX_REVISION_BYTES: usize = 1024;
 
-/// The latest route revision fetched from the leader. Each query costs the leader a round of heartbeats, so a node
-/// sends one query at a time. All calls that arrived before a query was sent share its result.
-#[derive(Debug, Default)]
-pub(crate) struct LatestRevision {
+/// Waits for routes that may be on their way. Each query for the latest revision costs the leader a round of heartbeats,
+/// so a node sends one at a time. All calls that arrived before a query was sent share its result.
+#[derive(Debug)]
+pub(crate) struct Arrivals {
+    table: Arc<SharedTable>,
+    controllers: Controllers,
     /// How many revision queries have been sent to the leader.
     requests: AtomicU64,
     /// The sequence number of the last successful query, and the revision that it returned.
     last: Mutex<Option<(u64, Generation)>>,
 }
 
-impl Inner {
+impl Arrivals {
+    pub(crate) fn new(table: Arc<SharedTable>, controllers: Controllers) -> Self {
+        Self {
+            table,
+            controllers,
+            requests: AtomicU64::new(0),
+            last: Mutex::default(),
+        }
+    }
+
     /// Waits for the routes to contain a function called `name` that satisfies `predicate`. Returns `None` if there is
     /// no such function.
     ///
@@ -73,7 +83,7 @@ impl Inner {
         predicate: fn(&Entry) -> bool,
     ) -> Result<Option<Arc<Entry>>, BoxedResponse> {
         let started = Instant::now();
-        let mut changes = self.changed.subscribe();
+        let mut changes = self.table.changes();
         let mut query = pin!(self.latest_revision());
         let mut latest = None;
         loop {
@@ -106,16 +116,15 @@ impl Inner {
     /// Returns the leader's route revision, as of some time after this method was called. Waits while there is no
     /// leader.
     async fn latest_revision(&self) -> Generation {
-        let LatestRevision { requests, last } = &self.latest_revision;
-        let earlier = requests.load(SeqCst);
-        let mut last = last.lock().await;
+        let earlier = self.requests.load(SeqCst);
+        let mut last = self.last.lock().await;
         loop {
             if let Some((request, revision)) = *last
                 && request > earlier
             {
                 return revision;
             }
-            let request = requests.fetch_add(1, SeqCst) + 1;
+            let request = self.requests.fetch_add(1, SeqCst) + 1;
             let routes = self.table.load().routes.clone();
             match self.query_controllers(&routes).await {
                 Some(revision) => *last = Some((request, revision)),
@@ -128,15 +137,14 @@ impl Inner {
     /// `routes` may name a former leader.
     async fn query_controllers(&self, routes: &Routes) -> Option<Generation> {
         let mut queries = FuturesUnordered::new();
-        let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
-        for &id in routes.leader.iter().chain(others) {
+        for id in leader_first(routes) {
             queries.push(async move {
                 if Some(id) != routes.leader {
                     sleep(RETRY_DELAY).await;
                 }
                 let response = timeout(
                     RESPONSE_TIMEOUT,
-                    self.query_node(id, ROUTES_PATH, MAX_REVISION_BYTES),
+                    self.controllers.query_node(id, ROUTES_PATH, MAX_REVISION_BYTES),
                 )
                 .await;
                 decode::<LatestRoutes>(response.ok()??.body()).ok()

@@ -3,3 +3,4 @@
 pub(crate) mod arrival;
 pub(crate) mod choose;
 pub(crate) mod retry;
+pub(crate) mod router;

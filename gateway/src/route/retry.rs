@@ -5,7 +5,7 @@
 //!   └────► Wait ─────► routes_loaded
 //! ```
 //!
-//! [`Retry`] only makes decisions. `invoke` chooses the replicas, sends the request and does the waiting.
+//! [`Retry`] only makes decisions. `router` chooses the replicas, sends the request and does the waiting.
 
 use std::time::Duration;
 

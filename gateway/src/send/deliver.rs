@@ -7,7 +7,7 @@ use http::StatusCode;
 use http1::client::take_transfer_encoding;
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tracing::debug;
 
 use crate::{
@@ -16,14 +16,14 @@ use crate::{
     connections::local::{HEAD_LIMIT, Local, LocalError},
     count::activity::LocalCall,
     delay::DELAY,
-    gateway::Inner,
-    headers::{self, I18N, JOB, REFUSED, TIMELINE},
+    headers::{self, I18N, REFUSED, TIMELINE},
     path,
     request::{AttemptError, Outgoing},
     responses::{self, BoxedResponse},
     table::Target,
+    this_node::ThisNode,
     timeline::Step,
-    wake::loading::NotLoaded,
+    wake::loading::{LoadWaits, NotLoaded},
 };
 
 /// How long a call waits for a replica that is at its concurrency limit, before trying another replica. A gateway can
@@ -36,7 +36,18 @@ const LONG_QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 /// The delay before retrying when a watchdog reports that its function is still processing an abandoned call.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
-impl Inner {
+/// Sends requests to local replicas.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    node: Arc<ThisNode>,
+    loads: Arc<LoadWaits>,
+}
+
+impl Delivery {
+    pub(crate) fn new(node: Arc<ThisNode>, loads: Arc<LoadWaits>) -> Self {
+        Self { node, loads }
+    }
+
     /// Sends the request to the local replica `target`, once that is loaded. The response carries this node's name.
     ///
     /// The function's path starts at `rest_at` in the request target. `function` is `None` for a hop, whose target
@@ -57,7 +68,7 @@ impl Inner {
             let local = match known.take() {
                 Some(local) if !target.load.gate.is_closed() => local,
                 _ => {
-                    loaded = match Box::pin(self.wake(target, function, outgoing)).await {
+                    loaded = match Box::pin(self.loads.wake(target, function, outgoing)).await {
                         Ok(local) => local,
                         Err(NotLoaded::Gone) => return Err(AttemptError::Refused),
                         Err(NotLoaded::Moved) => return Err(AttemptError::Moved),
@@ -106,7 +117,7 @@ impl Inner {
             Ok(response) => response,
             Err(LocalError::Encoded) => {
                 let mut response = responses::unsupported_coding();
-                self.add_node_header(&mut response.headers);
+                self.node.add_header(&mut response.headers);
                 return Ok(response);
             }
             Err(LocalError::Refused { .. } | LocalError::Retired) => return Err(AttemptError::Refused),
@@ -133,38 +144,6 @@ impl Inner {
         Ok(response)
     }
 
-    /// Waits for `target` to load, and deducts the wait from the time that the call has left.
-    async fn wake(
-        &self,
-        target: &Target,
-        function: Option<&FunctionName>,
-        outgoing: &mut Outgoing,
-    ) -> Result<Arc<Local>, NotLoaded> {
-        outgoing.enter(Step::Wake);
-        let is_hop = function.is_none();
-        let function = function
-            .cloned()
-            .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
-        let function = function.ok_or(NotLoaded::Gone)?;
-        let started = Instant::now();
-        let attempts = outgoing.attempts.get_or_insert_default();
-        let result = self.queue_for_load(target, &function, attempts).await;
-        headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
-        match (result, &attempts.delay) {
-            // A job's coordinator chooses the next worker itself.
-            (Err(NotLoaded::Moved), Some(delay)) if outgoing.headers.contains(JOB) => {
-                Err(self.give_up(delay))
-            }
-            // The sending gateway no longer has a long body, so the call must continue from here.
-            (Err(NotLoaded::Gone), _)
-                if is_hop && !outgoing.source.is_short() && !outgoing.headers.contains(JOB) =>
-            {
-                Err(NotLoaded::Moved)
-            }
-            (result, _) => result,
-        }
-    }
-
     /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.
     fn rewrite_response_headers(&self, response: &mut BoxedResponse) {
         let is_tunnel = response.status == StatusCode::SWITCHING_PROTOCOLS;
@@ -175,7 +154,7 @@ impl Inner {
             headers::set_upgrade(headers, &protocol);
         }
         headers.remove(&[REFUSED, I18N, TIMELINE, DELAY]);
-        self.add_node_header(headers);
+        self.node.add_header(headers);
     }
 }
 

@@ -4,6 +4,7 @@
 //! call counts of functions and replicas carry over from one table to the next, as do unchanged entries.
 
 mod double_buffer;
+pub(crate) mod shared;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},

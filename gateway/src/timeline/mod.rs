@@ -14,7 +14,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use api::FunctionName;
 use http::{HeaderMap, StatusCode};
 use http1::{Headers, Name};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::{
@@ -23,9 +23,9 @@ use self::{
     span::{Timeline, own_metrics, safe_name},
 };
 use crate::{
-    gateway::{Gateway, Inner},
     headers::{NODE, TIMELINE, TRACEPARENT},
     responses::BoxedResponse,
+    this_node::ThisNode,
 };
 
 pub use span::Step;
@@ -36,18 +36,81 @@ const SERVER_TIMING: Name = Name::new("server-timing");
 /// The maximum number of calls per node whose nested steps are recorded at once. Each takes up to about 10 kB.
 const MAX_OPEN: usize = 512;
 
-/// The traced calls in progress on this node, keyed by the span id that was passed to the function.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct OpenTraces(Arc<Mutex<HashMap<SpanId, Arc<Recorder>>>>);
+/// Starts traces, and finds the one that a nested request belongs to.
+#[derive(Debug)]
+pub(crate) struct Traces {
+    node: Arc<ThisNode>,
+    /// The traced calls in progress on this node, keyed by the span id that was passed to the function.
+    open: Mutex<HashMap<SpanId, Arc<Recorder>>>,
+}
 
-impl OpenTraces {
-    fn lock(&self) -> MutexGuard<'_, HashMap<SpanId, Arc<Recorder>>> {
-        self.0.lock()
+impl Traces {
+    pub(crate) fn new(node: Arc<ThisNode>) -> Self {
+        Self {
+            node,
+            open: Mutex::default(),
+        }
+    }
+
+    /// Starts a trace if a client's prepared `request` asks for one.
+    #[cold]
+    pub(crate) fn for_call(self: &Arc<Self>, request: &mut Headers) -> Option<Box<Trace>> {
+        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
+        // Join repeated headers, because functions that read environment variables would see only the first.
+        let state = joined(request, TRACESTATE);
+        if !state.is_empty() {
+            request.insert(TRACESTATE, state);
+        }
+        // If the call is forwarded to another node, this header asks that node for its part of the timeline.
+        request.append(TIMELINE, "1");
+        let caller = self.begin_nested(parent, Step::Call);
+        Some(self.begin(request, parent, caller))
+    }
+
+    /// Starts a trace for a call that another gateway forwarded, if that gateway requested one.
+    #[cold]
+    pub(crate) fn for_hop(self: &Arc<Self>, request: &mut Headers) -> Option<Box<Trace>> {
+        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
+        Some(self.begin(request, parent, None))
+    }
+
+    fn begin(
+        self: &Arc<Self>,
+        request: &mut Headers,
+        parent: TraceParent,
+        caller: Option<Slot>,
+    ) -> Box<Trace> {
+        let child = parent.child(fastrand::u64(1..));
+        request.insert(TRACEPARENT, child.to_string());
+        let recorder = Arc::new(Recorder {
+            started: Instant::now(),
+            recording: Mutex::default(),
+        });
+        let mut open = self.open.lock();
+        if open.len() < MAX_OPEN {
+            open.insert(child.id, recorder.clone());
+        }
+        Box::new(Trace {
+            id: child.id,
+            node: safe_name(self.node.name().as_bytes()),
+            recorder,
+            caller,
+            traces: self.clone(),
+        })
+    }
+
+    /// Starts a step in the timeline of the call that sent `request`. Returns `None` if that call is not being traced.
+    pub(crate) fn helper_step(&self, request: &HeaderMap, step: Step) -> Option<HelperStep> {
+        let values = request.get_all(TRACEPARENT.as_str()).iter();
+        let parent = TraceParent::sampled(values.map(|value| value.as_bytes()))?;
+        let slot = self.begin_nested(parent, step)?;
+        let started = Instant::now();
+        Some(HelperStep { slot, started })
     }
 
     /// Starts a step within the call `parent`, if that call is running on this node and is below its step limit.
     fn begin_nested(&self, parent: TraceParent, step: Step) -> Option<Slot> {
-        let recorder = self.lock().get(&parent.id)?.clone();
+        let recorder = self.open.lock().get(&parent.id)?.clone();
         let index = recorder.record(|recording, now| recording.begin_nested(step, now))?;
         Some(Slot { recorder, index })
     }
@@ -89,52 +152,10 @@ pub(crate) struct Trace {
     node: Option<String>,
     recorder: Arc<Recorder>,
     caller: Option<Slot>,
-    open: OpenTraces,
+    traces: Arc<Traces>,
 }
 
 impl Trace {
-    /// Starts a trace if a client's prepared `request` asks for one.
-    #[cold]
-    pub(crate) fn for_call(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
-        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
-        // Join repeated headers, because functions that read environment variables would see only the first.
-        let state = joined(request, TRACESTATE);
-        if !state.is_empty() {
-            request.insert(TRACESTATE, state);
-        }
-        // If the call is forwarded to another node, this header asks that node for its part of the timeline.
-        request.append(TIMELINE, "1");
-        let caller = gateway.traces.begin_nested(parent, Step::Call);
-        Some(Self::begin(gateway, request, parent, caller))
-    }
-
-    /// Starts a trace for a call that another gateway forwarded, if that gateway requested one.
-    #[cold]
-    pub(crate) fn for_hop(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
-        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
-        Some(Self::begin(gateway, request, parent, None))
-    }
-
-    fn begin(gateway: &Inner, request: &mut Headers, parent: TraceParent, caller: Option<Slot>) -> Box<Self> {
-        let child = parent.child(fastrand::u64(1..));
-        request.insert(TRACEPARENT, child.to_string());
-        let recorder = Arc::new(Recorder {
-            started: Instant::now(),
-            recording: Mutex::default(),
-        });
-        let mut open = gateway.traces.lock();
-        if open.len() < MAX_OPEN {
-            open.insert(child.id, recorder.clone());
-        }
-        Box::new(Self {
-            id: child.id,
-            node: safe_name(gateway.node_name.load().as_bytes()),
-            recorder,
-            caller,
-            open: gateway.traces.clone(),
-        })
-    }
-
     /// Records which function is called. Unknown names are never recorded, because they are arbitrary client input.
     pub(crate) fn set_function(&self, function: &FunctionName) {
         let name = safe_name(function.to_string().as_bytes());
@@ -193,7 +214,7 @@ impl Trace {
 
 impl Drop for Trace {
     fn drop(&mut self) {
-        self.open.lock().remove(&self.id);
+        self.traces.open.lock().remove(&self.id);
         if let Some(Slot { recorder, index }) = &self.caller {
             let timeline = self.timeline();
             recorder.record(|recording, _| recording.end_nested(*index, timeline));
@@ -226,16 +247,5 @@ impl HelperStep {
 impl Drop for HelperStep {
     fn drop(&mut self) {
         self.slot.change(|span| span.duration = self.started.elapsed());
-    }
-}
-
-impl Gateway {
-    /// Starts a step in the timeline of the call that sent `request`. Returns `None` if that call is not being traced.
-    pub fn helper_step(&self, request: &HeaderMap, step: Step) -> Option<HelperStep> {
-        let values = request.get_all(TRACEPARENT.as_str()).iter();
-        let parent = TraceParent::sampled(values.map(|value| value.as_bytes()))?;
-        let slot = self.0.traces.begin_nested(parent, step)?;
-        let started = Instant::now();
-        Some(HelperStep { slot, started })
     }
 }

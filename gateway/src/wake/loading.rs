@@ -1,28 +1,37 @@
 //! Makes a call wait for a local replica that is unloaded or held. [`next_move`] decides for how long.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     future::pending,
     pin::pin,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use api::{
-    FunctionName, Message, NodeId, ReplicaId,
+    FunctionName, Message, ReplicaId,
     memory::{Obstacle, tuning::PATIENCE},
 };
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     attempts::Attempts,
     connections::local::Local,
+    count::activity::Signals,
     delay::Delay,
-    gateway::{Gateway, Inner},
+    headers::{self, JOB},
+    path,
     policy::{Move, WaitingCall, load_limit, next_move},
+    request::Outgoing,
     responses::{self, BoxedResponse},
-    table::Target,
-    wake::blame::Blame,
+    table::{Target, shared::SharedTable},
+    this_node::ThisNode,
+    timeline::Step,
+    wake::{backlog::Backlogs, blame::Blame},
 };
 
 /// The reason why a call has stopped waiting for a replica.
@@ -35,42 +44,50 @@ pub(crate) enum NotLoaded {
     Failed(BoxedResponse),
 }
 
-impl Gateway {
-    /// Sets the slow step that each starting local replica is at, such as creating its image.
-    pub fn set_progress(&self, progress: BTreeMap<ReplicaId, Message>) {
-        *self.0.progress.lock() = progress;
+/// The calls that wait for local replicas to load, and what the agent has said about those loads.
+#[derive(Debug)]
+pub(crate) struct LoadWaits {
+    table: Arc<SharedTable>,
+    node: Arc<ThisNode>,
+    signals: Arc<Signals>,
+    wait_limit: Duration,
+    /// The reason why each called local replica is not running yet.
+    obstacles: Mutex<BTreeMap<ReplicaId, Obstacle>>,
+    /// The slow step that each starting local replica is at, if any.
+    progress: Mutex<BTreeMap<ReplicaId, Message>>,
+    backlogs: Backlogs,
+    wakes: AtomicU64,
+}
+
+impl LoadWaits {
+    pub(crate) fn new(
+        table: Arc<SharedTable>,
+        node: Arc<ThisNode>,
+        signals: Arc<Signals>,
+        wait_limit: Duration,
+    ) -> Self {
+        Self {
+            table,
+            node,
+            signals,
+            wait_limit,
+            obstacles: Mutex::default(),
+            progress: Mutex::default(),
+            backlogs: Backlogs::default(),
+            wakes: AtomicU64::new(0),
+        }
     }
 
-    /// Uses the replicas on these nodes only as a last resort, for the next few seconds.
-    pub fn avoid_nodes(&self, nodes: &BTreeSet<NodeId>) {
-        if nodes.is_empty() {
-            return;
-        }
-        let table = self.0.table.load();
-        for (name, route) in &table.routes.functions {
-            let targets = table
-                .find(&name.to_string())
-                .into_iter()
-                .flat_map(|entry| &entry.targets);
-            let is_avoided = |target: &&Target| {
-                route
-                    .ready
-                    .get(&target.replica)
-                    .is_some_and(|node| nodes.contains(node))
-            };
-            targets
-                .filter(is_avoided)
-                .for_each(|target| target.load.avoid(self.0.now_ms()));
-        }
+    pub(crate) fn set_progress(&self, progress: BTreeMap<ReplicaId, Message>) {
+        *self.progress.lock() = progress;
     }
 
-    /// Sets the reason why each called local replica is not running yet.
-    pub fn set_obstacles(&self, obstacles: &BTreeMap<ReplicaId, Obstacle>) {
-        let mut known = self.0.obstacles.lock();
+    pub(crate) fn set_obstacles(&self, obstacles: &BTreeMap<ReplicaId, Obstacle>) {
+        let mut known = self.obstacles.lock();
         if *known == *obstacles {
             return;
         }
-        let table = self.0.table.load();
+        let table = self.table.load();
         for (replica, obstacle) in obstacles {
             if known.get(replica).copied().unwrap_or_default() != *obstacle
                 && let Some(target) = table.local_replica(*replica)
@@ -80,11 +97,46 @@ impl Gateway {
         }
         known.clone_from(obstacles);
     }
-}
 
-impl Inner {
+    /// Returns how many times a call has woken a local replica.
+    pub(crate) fn wakes(&self) -> u64 {
+        self.wakes.load(Relaxed)
+    }
+
+    /// Waits for `target` to load, and deducts the wait from the time that the call has left.
+    pub(crate) async fn wake(
+        &self,
+        target: &Target,
+        function: Option<&FunctionName>,
+        outgoing: &mut Outgoing,
+    ) -> Result<Arc<Local>, NotLoaded> {
+        outgoing.enter(Step::Wake);
+        let is_hop = function.is_none();
+        let function = function
+            .cloned()
+            .or_else(|| path::parse_hop(outgoing.target.as_str())?.1.function.parse().ok());
+        let function = function.ok_or(NotLoaded::Gone)?;
+        let started = Instant::now();
+        let attempts = outgoing.attempts.get_or_insert_default();
+        let result = self.queue_for_load(target, &function, attempts).await;
+        headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
+        match (result, &attempts.delay) {
+            // A job's coordinator chooses the next worker itself.
+            (Err(NotLoaded::Moved), Some(delay)) if outgoing.headers.contains(JOB) => {
+                Err(self.give_up(delay))
+            }
+            // The sending gateway no longer has a long body, so the call must continue from here.
+            (Err(NotLoaded::Gone), _)
+                if is_hop && !outgoing.source.is_short() && !outgoing.headers.contains(JOB) =>
+            {
+                Err(NotLoaded::Moved)
+            }
+            (result, _) => result,
+        }
+    }
+
     /// Like [`Self::wait_for_load`], but refuses an outer call early if too many functions are ahead of it.
-    pub(crate) async fn queue_for_load(
+    async fn queue_for_load(
         &self,
         target: &Target,
         function: &FunctionName,
@@ -99,7 +151,7 @@ impl Inner {
         let limit = self.load_deadline(attempts) - Instant::now();
         let waiter = if is_unloaded && attempts.depth == 0 {
             Some(
-                self.waking
+                self.backlogs
                     .join(function, limit)
                     .ok_or_else(|| self.backlog_refusal(function))?,
             )
@@ -135,7 +187,7 @@ impl Inner {
         let arrived = Instant::now();
         let limit = self.load_deadline(attempts) - arrived;
         let name = function.to_string();
-        let mut delay = self.delay(function, Obstacle::Starts, Duration::ZERO);
+        let mut delay = self.node.delay(function, Obstacle::Starts, Duration::ZERO);
         let mut blame = Blame::default();
         let mut has_waited = false;
         let mut was_unloaded = false;
@@ -175,7 +227,7 @@ impl Inner {
                 Move::Fail => break Err(self.give_up_on(target.replica, &delay)),
             }
             if !std::mem::replace(&mut has_waited, true) {
-                self.signals.agent.notify_one();
+                self.signals.notify_agent();
             }
             let route_changed = pin!(async {
                 match route_changed {
@@ -194,7 +246,7 @@ impl Inner {
                 _ = self.wakes.fetch_add(1, Relaxed)
             }
             Err(NotLoaded::Moved) => {
-                target.load.avoid(self.now_ms());
+                target.load.avoid(self.node.now_ms());
                 attempts.tried.push(target.replica);
             }
             _ => {}
@@ -245,18 +297,8 @@ impl Inner {
     fn load_deadline(&self, attempts: &mut Attempts) -> Instant {
         *attempts.deadline.get_or_insert_with(|| {
             let timeout = self.table.load().routes.gateway.upstream_timeout();
-            Instant::now() + load_limit(timeout.unwrap_or(self.config.wait_limit), None)
+            Instant::now() + load_limit(timeout.unwrap_or(self.wait_limit), None)
         })
-    }
-
-    /// Describes a wait on this node.
-    pub(crate) fn delay(&self, function: &FunctionName, obstacle: Obstacle, waited: Duration) -> Delay {
-        Delay {
-            obstacle,
-            waited,
-            function: function.name().to_owned(),
-            node: String::from_utf8_lossy(self.node_name.load().as_bytes()).into_owned(),
-        }
     }
 
     /// Refuses a call because of the backlog, and names the obstacle that holds up most of it.
@@ -266,14 +308,14 @@ impl Inner {
             |kind: &Obstacle| obstacles.values().filter(|other| *other == kind).count() > obstacles.len() / 2;
         self.failure(
             match [Obstacle::Engine, Obstacle::Memory].into_iter().find(is_common) {
-                Some(obstacle) => responses::not_loaded(&self.delay(function, obstacle, Duration::ZERO)),
+                Some(obstacle) => responses::not_loaded(&self.node.delay(function, obstacle, Duration::ZERO)),
                 None => responses::too_many_starts(function),
             },
         )
     }
 
     /// Fails a call with the reason for its `delay`.
-    pub(crate) fn give_up(&self, delay: &Delay) -> NotLoaded {
+    fn give_up(&self, delay: &Delay) -> NotLoaded {
         let mut response = responses::not_loaded(delay);
         delay.add_to(&mut response.headers);
         self.failure(response)
@@ -292,7 +334,7 @@ impl Inner {
 
     fn failure(&self, mut response: BoxedResponse) -> NotLoaded {
         responses::mark_busy(&mut response);
-        self.add_node_header(&mut response.headers);
+        self.node.add_header(&mut response.headers);
         NotLoaded::Failed(response)
     }
 }

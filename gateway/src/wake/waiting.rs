@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    Message, MessageId, NodeId,
+    Message,
     backoff::Backoff,
     leader::sync::PROBLEM_PREFIX,
     memory::{
@@ -11,19 +11,21 @@ use api::{
         tuning::{PATIENCE, SLOW_STEP},
     },
 };
-use bytes::Bytes;
-use http::{Request, Response};
 use tokio::{
-    sync::watch,
+    sync::Notify,
     time::{Instant, sleep, timeout, timeout_at},
 };
-use transport::Peer;
 
 use crate::{
-    count::{counters::Call, nested_call::NestedCall},
-    gateway::Inner,
+    controllers::{Controllers, RESPONSE_TIMEOUT},
+    count::{
+        counters::{Call, Demand},
+        nested_call::NestedCall,
+    },
     responses::{self, BoxedResponse},
-    table::Entry,
+    table::{Entry, shared::SharedTable},
+    this_node::ThisNode,
+    wake::backlog::Backlogs,
 };
 
 /// Follows a function's name, to ask the leader for its status even if the problem may soon pass. A leader of release
@@ -37,43 +39,46 @@ const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
 /// necessary, because the leader may respond before it has tried to place a replica.
 const QUERY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
 
-/// The time limit for the leader's response.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The maximum length of the explanation of why a function cannot run.
-const MAX_PROBLEM_BYTES: usize = 64 << 10;
-
-/// Notifies a waiting call when the routes change.
-pub(crate) struct RouteChanges {
-    changes: watch::Receiver<()>,
-    pub(crate) deadline: Instant,
+/// The calls that wait for the leader to place a replica.
+#[derive(Debug)]
+pub(crate) struct ReplicaWaits {
+    table: Arc<SharedTable>,
+    node: Arc<ThisNode>,
+    controllers: Controllers,
+    backlogs: Backlogs,
+    /// Notified when a function is first in demand.
+    demanded: Notify,
 }
 
-impl RouteChanges {
-    pub(crate) fn subscribe(changes: &watch::Sender<()>, limit: Duration) -> Self {
+impl ReplicaWaits {
+    pub(crate) fn new(table: Arc<SharedTable>, node: Arc<ThisNode>, controllers: Controllers) -> Self {
         Self {
-            changes: changes.subscribe(),
-            deadline: Instant::now() + limit,
+            table,
+            node,
+            controllers,
+            backlogs: Backlogs::default(),
+            demanded: Notify::new(),
         }
     }
 
-    /// Waits for the next change, for at most `pause`. Returns `false` once the deadline has passed.
-    pub(crate) async fn changed_or_elapsed(&mut self, pause: Duration) -> bool {
-        let wake_at = self.deadline.min(Instant::now() + pause);
-        match timeout_at(wake_at, self.changes.changed()).await {
-            Ok(change) => change.is_ok(),
-            Err(_) => Instant::now() < self.deadline,
-        }
+    /// Waits until a function needs a replica.
+    pub(crate) async fn demanded(&self) {
+        self.demanded.notified().await;
     }
-}
 
-impl Inner {
+    /// Requests a replica of a function from the leader, until the returned guard is dropped.
+    pub(crate) fn demand(&self, entry: &Entry) -> Demand {
+        let demand = Demand::new(entry.counts.clone());
+        self.demanded.notify_one();
+        demand
+    }
+
     /// Counts `call` as waiting, so that the leader starts the called function. Returns `false` if another call is
     /// already waiting.
     pub(crate) fn request_replica(&self, call: &mut Call) -> bool {
         let is_first = call.start_waiting();
         if is_first {
-            self.wake.notify_one();
+            self.demanded.notify_one();
         }
         is_first
     }
@@ -90,7 +95,7 @@ impl Inner {
     ) -> Result<(), BoxedResponse> {
         let (function, limit) = (&entry.function, entry.wait_limit());
         let waiter = self
-            .starting
+            .backlogs
             .join(function, limit)
             .ok_or_else(|| responses::too_many_starts(function))?;
         let problem = async {
@@ -150,7 +155,7 @@ impl Inner {
                 None => responses::no_replica(&function.to_string(), waited, None),
             });
         }
-        let delay = self.delay(function, Obstacle::Starts, started.elapsed());
+        let delay = self.node.delay(function, Obstacle::Starts, started.elapsed());
         nested.load.work.delays.record(started, &delay);
         Ok(())
     }
@@ -179,7 +184,7 @@ impl Inner {
             if cached.as_ref().is_none_or(|(fetched_at, _)| *fetched_at <= since) {
                 let fetched_at = Instant::now();
                 let path = format!("{PROBLEM_PREFIX}{}", entry.function);
-                let response = timeout(RESPONSE_TIMEOUT, self.query_leader(&path)).await;
+                let response = timeout(RESPONSE_TIMEOUT, self.controllers.query_leader(&path)).await;
                 *cached = Some((fetched_at, response.ok().flatten()));
             }
             if let Some((_, Some(problem))) = &*cached {
@@ -192,28 +197,8 @@ impl Inner {
     /// Asks the leader for the function's status, which says what its replicas are waiting for.
     async fn leader_status(&self, entry: &Entry) -> Option<Message> {
         let path = format!("{PROBLEM_PREFIX}{}{STATUS_SUFFIX}", entry.function);
-        timeout(PATIENCE / 2, self.query_leader(&path)).await.ok()?
-    }
-
-    /// Sends `GET path` to the leader, and returns the message in the response if the status is 200.
-    async fn query_leader(&self, path: &str) -> Option<Message> {
-        let leader = self.table.load().routes.leader?;
-        let response = self.query_node(leader, path, MAX_PROBLEM_BYTES).await?;
-        let id = response.headers().get(api::message::HEADER);
-        let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
-        Some(Message::from_parts(String::from_utf8_lossy(response.body()), id))
-    }
-
-    /// Sends `GET path` to a node, and returns the response if the status is 200.
-    pub(crate) async fn query_node(
-        &self,
-        id: NodeId,
-        path: &str,
-        max_bytes: usize,
-    ) -> Option<Response<Bytes>> {
-        let address = *self.table.load().routes.nodes.get(&id)?;
-        let peer = Peer { id, address };
-        let request = Request::get(path).body(transport::Body::from(Bytes::new()));
-        self.client.fetch(peer, request.ok()?, max_bytes).await
+        timeout(PATIENCE / 2, self.controllers.query_leader(&path))
+            .await
+            .ok()?
     }
 }
