@@ -1,21 +1,32 @@
 //! The data plane on every node: receives invocations and forwards them to replicas.
 //!
 //! ```text
-//!                  ┌──────────── Gateway of the node that was asked ─────────────┐
-//! client ─► invoke() ─► route table ─► the less busy of two ready replicas ──┬── here: the replica's own address
-//!                                                                            └── there: one mutual-TLS hop
-//!                                                                                  │
-//!                  ┌──────────── Gateway of that node ───────────┐                 │
-//!                  replica ◄── its own address ◄── invoke_hop() ◄──────────────────┘
+//! client ─► accept ─► route ─► send ─┬─► a replica on this node
+//!                       │        │   └─► one mutual-TLS hop ─► accept ─► send ─► a replica on that node
+//!                       └─ wake ─┘
 //! ```
 //!
-//! Calls involve neither Raft nor the leader. The route table is in memory, and the agent replaces it when the leader
-//! sends a new one. Bodies stream in both directions with back-pressure, and are never fully buffered, logged or
-//! written to disk.
+//! | Step | Folder | What happens | Start at |
+//! | --- | --- | --- | --- |
+//! | 1 | `accept` | The request is parsed, its function is found, and its caller is checked. | `Entrance`, or `Hops` for a call from another node |
+//! | 2 | `route` | The less busy of two ready replicas is chosen, and another if that one fails. | `Router` |
+//! | 3 | `wake` | The call waits if the function has no replica, or the chosen one is not loaded. A warm call skips this. | `ReplicaWaits`, `LoadWaits` |
+//! | 4 | `send` | The request goes to the replica, or to the gateway of its node. | `Sender` |
+//! | 5 | `body` | Both bodies stream with back-pressure. They are never fully buffered, logged or written to disk. | [`Body`] |
+//! | 6 | `count` | Dropping the response body ends the call, and records it. | `Call`, `LocalCall` |
 //!
-//! The `ordinary` module parses typical requests and hyper parses the rest; both then take the same path. `choose`
-//! selects a replica, and `retry` decides what happens after a failure. `policy` has the decisions about calls that
-//! are nested, abandoned or waiting for a load.
+//! Each of the first four steps is made of parts that own their state, and hold only the other parts that they use.
+//! [`Gateway`] connects them, and has every method that other crates call. Job items (`jobs`) and console runs (`runs`)
+//! already know their replica, so they skip `route`.
+//!
+//! The remaining modules are what the steps share:
+//!
+//! - `table` maps functions to replicas, and keeps the `connections` to them. It is in memory, and the agent replaces it
+//!   when the leader sends a new one. A warm call therefore involves neither Raft nor the `controllers`.
+//! - `request`, `caller`, `attempts`, `delay` and `timeline` describe a call in flight.
+//! - `path`, `headers` and `responses` define what is sent and received.
+//! - `config`, `this_node` and `job_times` hold the node's settings.
+//! - [`policy`] has the decisions about calls that are nested, abandoned or waiting for a load.
 //!
 //! The `node` crate owns the listeners, `cluster` decides which replicas exist, and `agent` starts them.
 

@@ -1,4 +1,4 @@
-//! The body type of the gateway's responses.
+//! The body type of the gateway's responses. `pool` is here because a body holds its connection, and returns it at the end.
 
 pub(crate) mod capture;
 pub(crate) mod drained_body;

@@ -1,4 +1,6 @@
 //! Counts the calls of each function and replica, with guards that last as long as the call.
+//!
+//! `limiter` and `gate` are the counts that can hold a call back, so the earlier steps take their guards before sending.
 
 pub(crate) mod activity;
 pub(crate) mod counters;
