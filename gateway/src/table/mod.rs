@@ -270,11 +270,7 @@ impl TableBuilder {
         for (replica, local) in &self.local {
             let target = Target {
                 replica: *replica,
-                load: self
-                    .loads
-                    .entry(*replica)
-                    .or_insert_with(|| ReplicaLoad::new(&self.signals))
-                    .clone(),
+                load: load_of(*replica, &mut self.loads, &self.signals),
                 location: ReplicaLocation::Local(local.clone()),
             };
             table.local.insert(*replica, target);
@@ -344,11 +340,7 @@ impl TableBuilder {
                 .or_insert_with(|| Arc::new(Remote::new(peer)));
             Some(Target {
                 replica: *replica,
-                load: self
-                    .loads
-                    .entry(*replica)
-                    .or_insert_with(|| ReplicaLoad::new(&self.signals))
-                    .clone(),
+                load: load_of(*replica, &mut self.loads, &self.signals),
                 location: ReplicaLocation::Remote(remote.clone()),
             })
         });
@@ -412,6 +404,16 @@ impl TableBuilder {
     pub(crate) fn load(&self, replica: ReplicaId) -> Option<&Arc<ReplicaLoad>> {
         self.loads.get(&replica)
     }
+}
+
+/// Returns the load of `replica`, and adds it to `loads` if the replica is new.
+fn load_of(
+    replica: ReplicaId,
+    loads: &mut HashMap<ReplicaId, Arc<ReplicaLoad>>,
+    signals: &Arc<Signals>,
+) -> Arc<ReplicaLoad> {
+    let load = loads.entry(replica).or_insert_with(|| ReplicaLoad::new(signals));
+    load.clone()
 }
 
 /// Sets the concurrency limits of the replicas and of their function, and returns whether there is a limit.
