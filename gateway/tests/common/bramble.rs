@@ -8,6 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
+    time::Duration,
 };
 
 use api::{
@@ -17,9 +18,11 @@ use api::{
 };
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use gateway::{Gateway, GatewayConfig, Threads};
 use http::{Request, Response, StatusCode};
-use hyper::{body::Incoming, service::service_fn};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, runtime::Handle};
 use tokio_util::sync::CancellationToken;
 use transport::{Authority, Client, Hosts, Identity, Network, PeerId};
@@ -251,4 +254,42 @@ impl Bramble {
 
 pub(crate) fn name(function: &str) -> FunctionName {
     function.parse().unwrap()
+}
+
+pub(crate) fn short_timeouts() -> GatewayConfig {
+    GatewayConfig {
+        invoke_limit: Duration::from_millis(300),
+        wait_limit: Duration::from_millis(300),
+        ..GatewayConfig::default()
+    }
+}
+
+/// Serves one connection with `respond` on the test's own runtime, and returns the address to connect to.
+pub(crate) async fn serve_once<F>(
+    respond: impl Fn(Request<Incoming>, SocketAddr) -> F + Send + 'static,
+) -> SocketAddr
+where
+    F: Future<Output = Response<gateway::Body>> + Send,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let (socket, client) = listener.accept().await.unwrap();
+        let service = service_fn(move |request| respond(request, client).map(Ok::<_, Infallible>));
+        http1::Builder::new()
+            .serve_connection(TokioIo::new(socket), service)
+            .await
+    });
+    address
+}
+
+/// Sends `request` to `node` as if another gateway had forwarded it.
+pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (StatusCode, String) {
+    let (gateway, peer) = (bramble.nodes[node].gateway.clone(), bramble.nodes[0].id);
+    let address = serve_once(move |request, _| {
+        let gateway = gateway.clone();
+        async move { gateway.invoke_hop(peer, request).await }
+    });
+    let response = fetch(address.await, request).await;
+    (response.status, response.text())
 }

@@ -90,3 +90,9 @@ impl http_body::Body for ChannelBody {
         next.map(|bytes| bytes.map(|bytes| Ok(http_body::Frame::data(bytes))))
     }
 }
+
+pub(crate) fn post(path: &str, body: &'static str) -> Request<Bytes> {
+    Request::post(path)
+        .body(Bytes::from_static(body.as_bytes()))
+        .unwrap()
+}

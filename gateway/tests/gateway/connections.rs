@@ -3,12 +3,12 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use bytes::Bytes;
-use http::{Method, Request};
+use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpStream, task::JoinSet};
 
-use crate::common::{Bramble, Replica};
+use crate::common::{Bramble, Replica, post};
 
 /// Runs `clients` concurrent clients, each making `calls` calls on its own connection.
 async fn burst(bramble: &Bramble, clients: usize, calls: usize, method: Method, path: &'static str) {
@@ -87,4 +87,34 @@ async fn stale_connections_do_not_prevent_pooling_new_ones() {
 
     let opened = replica.connections.load(Ordering::SeqCst) - before;
     assert!(opened <= 12, "{opened} connections for 8 calls at once");
+}
+
+#[tokio::test]
+async fn replica_connections_are_reused() {
+    let mut bramble = Bramble::start(2).await;
+    let replica = Replica::start("r1").await;
+    bramble.place("env", 1, 1, replica.address);
+    let watchdog = Replica::start("r2").await;
+    bramble.place("framed", 2, 1, watchdog.address);
+    for node in [0, 1, 0, 1, 0] {
+        assert_eq!(
+            bramble.fetch(node, post("/function/env/echo", "x")).await.text(),
+            "x"
+        );
+        assert_eq!(
+            bramble.get(node, "/function/env/redirect").await.status,
+            StatusCode::FOUND
+        );
+        // Bramble's watchdog sends the `x-bramble-framed` header. Without it, the gateway closes the connection after a
+        // 204 response.
+        let framed = bramble
+            .get(node, "/function/framed/status/204?h=x-bramble-framed:1")
+            .await;
+        assert_eq!(
+            (framed.status.as_u16(), framed.header("x-bramble-framed")),
+            (204, "")
+        );
+    }
+    assert_eq!(watchdog.connections.load(Ordering::SeqCst), 1);
+    assert_eq!(replica.connections.load(Ordering::SeqCst), 1);
 }

@@ -1,13 +1,13 @@
 //! Tests the counters under load, and with clients that disconnect.
 
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Instant};
 
 use api::ReplicaId;
 use bytes::Bytes;
-use http::Request;
+use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 
-use crate::common::{self, Bramble, Replica, send};
+use crate::common::{self, Bramble, Replica, name, post, send};
 
 fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).unwrap()
@@ -147,4 +147,47 @@ async fn stalled_client_applies_backpressure_to_the_function() {
         replica.until_stalled(32 << 20).await;
         drop(response);
     }
+}
+
+#[tokio::test]
+async fn calls_are_balanced_across_replicas() {
+    let mut bramble = Bramble::start(3).await;
+    let replicas = [
+        Replica::start("a").await,
+        Replica::start("b").await,
+        Replica::start("c").await,
+    ];
+    for (number, replica) in replicas.iter().enumerate() {
+        bramble.place("env", number as u64 + 1, number, replica.address);
+    }
+    let address = bramble.nodes[0].public;
+    let started = Instant::now();
+    let workers: Vec<_> = (0..12)
+        .map(|_| {
+            tokio::spawn(async move {
+                for _ in 0..10 {
+                    let response = common::fetch(address, post("/function/env/slow", "")).await;
+                    assert_eq!(response.status, StatusCode::OK);
+                }
+            })
+        })
+        .collect();
+    for worker in workers {
+        worker.await.unwrap();
+    }
+    for replica in &replicas {
+        assert!(
+            (20..=60).contains(&replica.calls()),
+            "{} of 120 in {:?}",
+            replica.calls(),
+            started.elapsed()
+        );
+    }
+    let counters = bramble.counters(0, "env").unwrap();
+    assert_eq!(
+        (counters.function, counters.finished),
+        (name("env"), [(200, 120)].into())
+    );
+    assert!(counters.replicas.is_empty());
+    assert_eq!(bramble.nodes[0].gateway.local_in_flight(ReplicaId(1)), 0);
 }

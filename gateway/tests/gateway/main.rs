@@ -19,3 +19,5 @@ mod protection;
 mod serial;
 mod timeline;
 mod unloading;
+mod uploads;
+mod waiting;

@@ -6,10 +6,7 @@ use api::protection::Policy;
 use bytes::Bytes;
 use http::Request;
 
-use crate::{
-    common::{Bramble, Replica, name},
-    failures::hop_to,
-};
+use crate::common::{Bramble, Replica, hop_to, name};
 
 #[tokio::test]
 async fn protected_function_refuses_unchecked_calls_from_other_nodes() {
