@@ -1,5 +1,5 @@
 //! Issues and checks error keys. An error key lets the owner of a private function see that function's errors
-//! (`gateway::private_errors`).
+//! (`gateway::accept::private_errors`).
 //!
 //! A key is made by encrypting an empty value with the namespace as context. It is checked by decrypting it, so nothing
 //! has to be stored.
