@@ -343,3 +343,33 @@ fn backup_from_version_0_9_is_restored_without_loss() {
     assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
     assert_contents_of_0_9_work(&demo);
 }
+
+/// Checks the accepted answer and its comment from version 0.10. They are in both the data folder and the backup.
+fn assert_contents_of_0_10_work(demo: &Demo) {
+    assert_contents_of_0_9_work(demo);
+    let progress = demo.client().get("/api/v1/lessons/wavy-bison/progress").json();
+    let review = json!({"accepted": {"outdated": false}, "comment": "Well explained."});
+    assert!(includes(&progress["iris"]["double"], &review, &[]), "{progress}");
+}
+
+#[test]
+fn data_from_version_0_10_opens_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("1895b5cb");
+    let demo = start(folder.path(), "docker");
+    assert_responses(&demo, &record, &EXTENDED_IN_0_8);
+    assert_contents_of_0_10_work(&demo);
+    assert_earlier_copy_is_intact(&demo);
+    // This function's update exits at once, so only its previous version can respond.
+    assert_eq!(call(&demo, "steady", ""), "works\n");
+}
+
+#[test]
+fn backup_from_version_0_10_is_restored_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("1895b5cb");
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    restore(&demo, &folder.path().join("1895b5cb.bramble"));
+    assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
+    assert_contents_of_0_10_work(&demo);
+}
