@@ -98,10 +98,6 @@ fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Optio
     (failure.is_none() && standby::should_copy(nodes, app, now)).then_some(AppChange::Copy)
 }
 
-pub(super) fn is_up(state: &State, id: NodeId) -> bool {
-    state.is_up(id)
-}
-
 /// Whether the node is up and is not about to restart.
 pub(super) fn is_available(state: &State, id: NodeId) -> bool {
     let is_updating = updates::order(state, id).is_some();

@@ -17,7 +17,6 @@ use crate::{
         App, AppAction, Apps, Location, Place, UnusedCopy,
         apply::{Effects, changed_meanwhile, refused},
         place::Nodes,
-        plan::is_up,
         update::Edition,
     },
     state::{apply::Change, outcome::Refusal},
@@ -72,7 +71,7 @@ pub(super) fn next(nodes: Nodes<'_>) -> Option<AppAction> {
     let apps = &nodes.state.apps;
     // A node may not have reported yet that its disk was unplugged.
     let has_moved = |copy: &Location| {
-        !is_up(nodes.state, copy.node)
+        !nodes.state.is_up(copy.node)
             || !nodes
                 .apps
                 .disks(copy.node)
@@ -80,7 +79,7 @@ pub(super) fn next(nodes: Nodes<'_>) -> Option<AppAction> {
                 .any(|disk| Some(&disk.id) == copy.disk.as_ref())
     };
     let is_news = |(node, found): &(NodeId, &FoundCopy)| match apps.news(*node, found) {
-        _ if !is_up(nodes.state, *node) => false,
+        _ if !nodes.state.is_up(*node) => false,
         Some(News::Unknown) => true,
         Some(News::Relocated(copy)) => apps.unused_copy(copy).is_some_and(has_moved),
         None => false,

@@ -12,7 +12,7 @@ use crate::{
         AppAction, Apps, Failure, Images, Location, Outline, Place, UnusedCopy,
         apply::{Effects, changed_meanwhile, refused},
         place::{Needs, Nodes},
-        plan::{RETRY_AFTER, drain, is_available, is_up},
+        plan::{RETRY_AFTER, drain, is_available},
         update::plan::check_available,
     },
     state::{State, apply::Change, outcome::Refusal, versions::Release},
@@ -169,7 +169,7 @@ fn progress(nodes: Nodes<'_>, rescue: &Rescue) -> Result<Option<bool>, Message> 
     }
     if let Some(lost) = [&rescue.to, &rescue.from]
         .iter()
-        .find(|copy| !is_up(nodes.state, copy.node))
+        .find(|copy| !nodes.state.is_up(copy.node))
     {
         let node = nodes.state.node_name(lost.node);
         return Err(message!("apps.transfer-node-lost", "{node} went offline", node));
@@ -201,7 +201,7 @@ impl Change<'_> {
                 return Ok(());
             }
             (RescueStep::Finish { to, is_complete }, Some(rescue))
-                if rescue.to.generation == to && is_up(self.state, rescue.to.node) =>
+                if rescue.to.generation == to && self.state.is_up(rescue.to.node) =>
             {
                 let mut moved = apps.rescue().ok_or_else(stale)?.1.clone();
                 let with_id = |copy: &Location, generation| Location {

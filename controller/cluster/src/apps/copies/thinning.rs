@@ -10,7 +10,7 @@ use api::{Generation, Timestamp, apps::sync::CopyPhase};
 
 use super::{Label, Origin};
 use crate::{
-    apps::{App, AppAction, AppChange, Location, UnusedCopy, place::Nodes, plan::is_up},
+    apps::{App, AppAction, AppChange, Location, UnusedCopy, place::Nodes},
     state::State,
     time::Moment,
 };
@@ -65,7 +65,7 @@ pub(in crate::apps) fn surplus<'a>(older: &[&'a UnusedCopy], newest_at: Timestam
 pub(in crate::apps) fn next(nodes: Nodes<'_>, name: &str, app: &App) -> Option<AppChange> {
     let is_present = |location: &Location| {
         let report = nodes.apps.copy(location);
-        is_up(nodes.state, location.node) && report.is_some_and(|report| report.phase == CopyPhase::Present)
+        nodes.state.is_up(location.node) && report.is_some_and(|report| report.phase == CopyPhase::Present)
     };
     let mut copies = nodes.state.apps.automatic_copies(name);
     let among = copies.iter().map(|copy| copy.location.generation).collect();
