@@ -47,6 +47,7 @@ mod leader;
 pub mod logs;
 pub mod machine;
 pub mod memory;
+mod polling;
 mod publish;
 pub mod replicas;
 pub mod runs;

@@ -18,15 +18,13 @@ use std::{
 
 use api::{Message, apps::sync::Disk, message};
 use hardware::UsbDisk;
-use tokio::time::{sleep, timeout};
+
+use crate::polling::wait_until;
 
 const FOLDER: &str = "run/bramble-disks";
 
 /// The temporary mount point of a USB stick during a backup or an update.
 const STICK_MOUNT_POINT: &str = "/run/bramble-stick/disk";
-
-/// The interval between checks of whether the system has handled a request.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time limits for formatting a disk, and for mounting it afterwards.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -158,15 +156,6 @@ impl Disks {
         let is_mounted = disk.mount_points.contains(&Path::new("/").join(&point));
         is_mounted.then(|| self.root.join(point))
     }
-}
-
-async fn wait_until(limit: Duration, condition: impl Fn() -> bool) -> bool {
-    let poll = async {
-        while !condition() {
-            sleep(POLL_INTERVAL).await;
-        }
-    };
-    timeout(limit, poll).await.is_ok()
 }
 
 #[cfg(test)]

@@ -15,13 +15,9 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::{Mutex, MutexGuard},
-    time::{sleep, timeout},
-};
+use tokio::sync::{Mutex, MutexGuard};
 
-/// The interval between checks of whether the system has handled a request.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+use crate::polling::wait_until;
 
 /// The time limit for a request. Even a slow stick is mounted or unmounted within seconds.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -72,7 +68,7 @@ impl Mounter {
     /// Mounts the stick `device`. Returns `None` if it cannot be mounted.
     pub(super) async fn mount(&self, device: &str) -> Option<MountedStick<'_>> {
         // The previous stick may still be unmounting.
-        if !wait_until(|| !self.has("lent") && !self.has("refused")).await {
+        if !wait_until(TIMEOUT, || !self.has("lent") && !self.has("refused")).await {
             return None;
         }
         let request_file = self.folder.join("asked").join(device);
@@ -81,18 +77,9 @@ impl Mounter {
             mounter: self,
             request_file,
         };
-        let is_handled = wait_until(|| self.has("lent") || self.has("refused")).await;
+        let is_handled = wait_until(TIMEOUT, || self.has("lent") || self.has("refused")).await;
         (is_handled && self.has("lent")).then_some(mount)
     }
-}
-
-async fn wait_until(condition: impl Fn() -> bool) -> bool {
-    let poll = async {
-        while !condition() {
-            sleep(POLL_INTERVAL).await;
-        }
-    };
-    timeout(TIMEOUT, poll).await.is_ok()
 }
 
 /// A stick that is mounted until this is dropped.
@@ -112,7 +99,7 @@ impl MountedStick<'_> {
     pub(super) async fn unmount(self) -> bool {
         let mounter = self.mounter;
         drop(self);
-        wait_until(|| !mounter.has("lent")).await
+        wait_until(TIMEOUT, || !mounter.has("lent")).await
     }
 }
 
