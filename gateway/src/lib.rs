@@ -58,7 +58,7 @@ mod timeline;
 mod wake;
 
 pub use accept::{
-    confine::confine_data,
+    confine::{SESSION_COOKIE, confine_data},
     ordinary::{Admission, IDLE_TIMEOUT},
     private_errors::hidden_error,
     protection::{Admitted, Recognise},

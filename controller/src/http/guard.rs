@@ -18,9 +18,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
 use super::ApiError;
 
-/// The name of the portal's session cookie. Gateways never pass it on to functions.
-pub const SESSION_COOKIE: &str = "bramble_session";
-
 /// The header with the key that a session is bound to.
 pub(crate) const SESSION_KEY: HeaderName = HeaderName::from_static("x-bramble-session-key");
 

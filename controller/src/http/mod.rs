@@ -24,8 +24,9 @@ use axum::{Router, middleware::map_response, response::Redirect};
 use http::StatusCode;
 
 pub(crate) use error::{ApiError, V1Error};
+pub use gateway::SESSION_COOKIE;
 pub(crate) use guard::{Allow, Authenticator, SESSION_KEY};
-pub use guard::{SESSION_COOKIE, SignedIn, add_session_key};
+pub use guard::{SignedIn, add_session_key};
 pub(crate) use node_port::{NodeRequest, NodeRoute, dispatch};
 pub(crate) use openapi::Tag;
 pub(crate) use request::{base_url, read_json, read_openfaas_json};

@@ -27,7 +27,7 @@ const SANDBOX: &str = "sandbox allow-downloads allow-forms allow-modals allow-or
 const RESERVED_PREFIX: &str = "bramble";
 
 /// The portal's session cookie, which is never passed to a function.
-const SESSION_COOKIE: &str = "bramble_session";
+pub const SESSION_COOKIE: &str = "bramble_session";
 
 /// Cookie name prefixes that browsers use to bind a cookie to its origin.
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
