@@ -403,7 +403,7 @@ impl SyncLoop {
         let limitations = report.engine_facts.limitations.into_iter();
         let vitals = NodeVitals {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
-            warnings: limitations.map(bounded::message).collect(),
+            limitations: limitations.map(bounded::message).collect(),
             ..self.vitals(report.engine_warnings)
         };
         let brief = self.synced_with == Some(to.id) && Instant::now() < self.brief_until;

@@ -29,7 +29,7 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
     let ready = world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert!(
-        ready.vitals.warnings.is_empty(),
+        ready.vitals.limitations.is_empty(),
         "unrestricted egress should not cause a warning"
     );
     world.leader.response.send_modify(|response| {
@@ -41,14 +41,14 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
         ordered.for_each(|desired| desired.egress = Some(Egress::INTERNET));
     });
     let has_warning = |request: &SyncRequest| {
-        let mut warnings = request.vitals.warnings.iter();
+        let mut warnings = request.vitals.limitations.iter();
         warnings.any(|warning| warning.contains("restrictions need Docker"))
     };
     let request = world
         .leader
         .wait_for_request("a warning is reported", has_warning)
         .await;
-    let id = request.vitals.warnings.first().unwrap().id().unwrap();
+    let id = request.vitals.limitations.first().unwrap().id().unwrap();
     assert_eq!(id.id, "engine.network-unrestricted");
 }
 
@@ -275,12 +275,17 @@ async fn engine_outage_is_reported_to_the_leader() {
         .leader
         .wait_for_request("replicas are not known", |r| r.replicas.is_none())
         .await;
-    let warnings: Vec<_> = request.vitals.warnings.iter().map(api::Message::as_str).collect();
+    let warnings: Vec<_> = request
+        .vitals
+        .limitations
+        .iter()
+        .map(api::Message::as_str)
+        .collect();
     assert_eq!(warnings, ["the fake engine is not responding: simulated outage"]);
     assert_eq!(request.memory.unwrap().engine, api::memory::EngineHealth::Down);
     world.engine.set_reachable(true);
     let request = world.leader.wait_for_phase(R1, Phase::Ready).await;
-    assert!(request.vitals.warnings.is_empty());
+    assert!(request.vitals.limitations.is_empty());
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 0);
 }
 

@@ -237,9 +237,9 @@ pub struct NodeVitals {
     pub disk_free_bytes: u64,
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
-    /// Problems with the replicas and software on this node, each with its fix.
+    /// What the engine and software of this node cannot do, each with its fix. These are sent as `warnings`.
     #[serde(flatten, with = "i18n::warnings")]
-    pub warnings: BTreeSet<Message>,
+    pub limitations: BTreeSet<Message>,
     /// Sensor readings.
     #[serde(default, skip_serializing_if = "Sensors::is_empty")]
     pub sensors: Sensors,

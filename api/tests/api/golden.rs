@@ -137,7 +137,7 @@ fn sync_requests_match_their_golden_files() {
             disk_total_bytes: 8_000_000_000,
             disk_free_bytes: 6_000_000_000,
             temperature_c: Some(51.5),
-            warnings: BTreeSet::from(["The power supply is too weak.".into()]),
+            limitations: BTreeSet::from(["The power supply is too weak.".into()]),
             sensors: Sensors {
                 frequency_mhz: Some(1400),
                 under_voltage: Some(true),

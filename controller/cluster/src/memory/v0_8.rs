@@ -29,7 +29,10 @@ impl Reports {
         if let Some(report) = self.memory(node) {
             return report.engine;
         }
-        let mut warnings = self.vitals(node).into_iter().flat_map(|vitals| &vitals.warnings);
+        let mut warnings = self
+            .vitals(node)
+            .into_iter()
+            .flat_map(|vitals| &vitals.limitations);
         if warnings.any(|warning| ENGINE_WARNINGS.iter().any(|start| warning.starts_with(start))) {
             EngineHealth::Down
         } else {

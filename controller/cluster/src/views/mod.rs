@@ -558,7 +558,7 @@ fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::node
 fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
     let software = vitals
         .into_iter()
-        .flat_map(|vitals| vitals.warnings.iter().cloned());
+        .flat_map(|vitals| vitals.limitations.iter().cloned());
     problems.iter().map(ToMessage::message).chain(software).collect()
 }
 

@@ -122,7 +122,7 @@ impl Leader {
         let mut request = report(&self.world.state, number);
         request.memory = v0_8::has_cache(&self.world.state, pi(number)).then(|| self.node(number).clone());
         if number == 1 {
-            request.vitals.warnings = self.warnings.iter().map(|text| text.as_str().into()).collect();
+            request.vitals.limitations = self.warnings.iter().map(|text| text.as_str().into()).collect();
             request
                 .counters
                 .extend(self.called.iter().map(|function| counters(function, 0, 1)));

@@ -143,7 +143,7 @@ fn docker_of_an_older_node_is_judged_by_its_warnings() {
         let mut fixture = Fixture::new(bramble().nodes(1));
         fixture.receive_report(1, |report| {
             report.memory = None;
-            report.vitals.warnings = [Message::from(warning)].into();
+            report.vitals.limitations = [Message::from(warning)].into();
         });
         assert_eq!(fixture.after(20), expected);
     }

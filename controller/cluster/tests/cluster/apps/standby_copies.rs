@@ -13,7 +13,7 @@ use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 fn report_vitals(leader: &mut Leader, free_mib: u64, warning: Option<&str>) {
     let mut request = fixtures::report(facts(3));
     (request.vitals.disk_total_bytes, request.vitals.disk_free_bytes) = (8 << 30, free_mib << 20);
-    request.vitals.warnings = warning.into_iter().map(Into::into).collect();
+    request.vitals.limitations = warning.into_iter().map(Into::into).collect();
     leader.receive_report(pi(3), &request).unwrap();
 }
 
