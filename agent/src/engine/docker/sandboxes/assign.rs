@@ -14,7 +14,9 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use super::{Claim, Inventory, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key};
+use super::{
+    Checkout, Inventory, Occupant, Sandbox, Sandboxes, Vacant, folder, preparation_failed, random_key,
+};
 use crate::engine::{
     EngineError,
     docker::{
@@ -37,13 +39,13 @@ impl Inventory {
 }
 
 impl Sandboxes {
-    /// Claims the best vacant sandbox whose watchdog is still waiting.
+    /// Checks out the best vacant sandbox whose watchdog is still waiting.
     pub(super) fn take(
         &self,
         kind: &SandboxKind,
         namespace: &str,
         replica: ReplicaId,
-    ) -> Option<(Claim<'_>, Vacant)> {
+    ) -> Option<(Checkout<'_>, Vacant)> {
         let mut inventory = self.lock();
         let is_waiting = |index: &usize| {
             let folder = self.home.join(&inventory.vacant[*index].sandbox.key);
@@ -57,7 +59,7 @@ impl Sandboxes {
             tenancy.parent = Memory::ZERO;
         }
         Some((
-            self.claim(&mut inventory, &vacant.sandbox.key, Some(tenancy)),
+            self.check_out(&mut inventory, &vacant.sandbox.key, Some(tenancy)),
             vacant,
         ))
     }
@@ -75,13 +77,13 @@ impl DockerEngine {
             return Ok(false);
         };
         self.confirm_rules(&kind.egress).await?;
-        let Some((claim, vacant)) = self
-            .sandboxes
-            .take(&kind, desired.spec.name.namespace(), labels.replica)
+        let Some((checkout, vacant)) =
+            self.sandboxes
+                .take(&kind, desired.spec.name.namespace(), labels.replica)
         else {
             return Ok(false);
         };
-        let assigned = self.assign(connection, claim, vacant, labels, desired).await;
+        let assigned = self.assign(connection, checkout, vacant, labels, desired).await;
         if let Err(error) = &assigned {
             warn!(error = %error.message(), replica = %labels.replica, "failed to assign a sandbox");
         }
@@ -99,10 +101,13 @@ impl DockerEngine {
         let Some(kind) = sandbox_kind(desired).filter(|_| desired.spec.idle_limit(None).is_some()) else {
             return Ok(false);
         };
-        let (claim, sandbox) = self.create_sandbox(connection, &kind).await?;
+        let (checkout, sandbox) = self.create_sandbox(connection, &kind).await?;
         let tenancy = Some(sandbox.tenancy(labels.replica));
-        self.sandboxes.lock().claimed.insert(sandbox.key.clone(), tenancy);
-        self.assign(connection, claim, Vacant::new(sandbox, None), labels, desired)
+        self.sandboxes
+            .lock()
+            .checked_out
+            .insert(sandbox.key.clone(), tenancy);
+        self.assign(connection, checkout, Vacant::new(sandbox, None), labels, desired)
             .await?;
         Ok(true)
     }
@@ -112,7 +117,7 @@ impl DockerEngine {
     async fn assign(
         &self,
         connection: &Connection,
-        claim: Claim<'_>,
+        checkout: Checkout<'_>,
         vacant: Vacant,
         labels: &Labels,
         desired: &DesiredReplica,
@@ -164,7 +169,7 @@ impl DockerEngine {
             ..Occupant::default()
         };
         // The function starts even if this task is cancelled from here on, so the replica must be listed.
-        claim.settle(|inventory| _ = inventory.assigned.insert(key.clone(), occupant));
+        checkout.settle(|inventory| _ = inventory.assigned.insert(key.clone(), occupant));
         let assigned = spawn_blocking(move || {
             let _starts_when_closed = pipe;
             folder::assign(&home, &key, &assignment)
@@ -177,7 +182,7 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Makes the parent interpreter of a claimed sandbox have `imports`.
+    /// Makes the parent interpreter of a checked-out sandbox have `imports`.
     pub(super) async fn set_imports(
         &self,
         connection: &Connection,

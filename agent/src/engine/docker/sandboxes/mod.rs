@@ -4,7 +4,7 @@
 //! pool ──► vacant ──assign──► occupied ──recycle──► vacant ──► …
 //! ```
 //!
-//! This module keeps the inventory. A task holds a [`Claim`] on a sandbox during each of these transitions. If the task
+//! This module keeps the inventory. A task holds a [`Checkout`] on a sandbox during each of these transitions. If the task
 //! fails or is cancelled, the sandbox drops out of the inventory for good, and `sweep` removes its container.
 
 mod assign;
@@ -62,8 +62,8 @@ struct Inventory {
     vacant: Vec<Vacant>,
     /// The replica in each assigned sandbox, by sandbox key.
     assigned: HashMap<String, Occupant>,
-    /// The sandboxes that have a [`Claim`], by key, with the replica that is entering or leaving, if any.
-    claimed: HashMap<String, Option<Tenancy>>,
+    /// The sandboxes that have a [`Checkout`], by key, with the replica that is entering or leaving, if any.
+    checked_out: HashMap<String, Option<Tenancy>>,
     backoff: Failures,
     /// The kind of the latest refill, and a token that is cancelled when it ends. The first start that needs it takes it.
     refill: Option<(SandboxKind, CancellationToken)>,
@@ -110,21 +110,21 @@ impl Sandbox {
 }
 
 /// The exclusive right to change a sandbox. Dropping it discards the sandbox, unless it has been settled.
-struct Claim<'a> {
+struct Checkout<'a> {
     sandboxes: &'a Sandboxes,
     key: String,
     is_settled: bool,
 }
 
-impl Claim<'_> {
-    /// Ends the claim, and calls `enter` to put the sandbox back into the inventory at the same moment.
+impl Checkout<'_> {
+    /// Ends the checkout, and calls `enter` to put the sandbox back into the inventory at the same moment.
     fn settle(mut self, enter: impl FnOnce(&mut Inventory)) {
         self.is_settled = true;
         let mut inventory = self.sandboxes.lock();
-        inventory.claimed.remove(&self.key);
+        inventory.checked_out.remove(&self.key);
         inventory.changed_at = Some(Instant::now());
         enter(&mut inventory);
-        // A sweep skips claimed sandboxes, so it may have missed an exit.
+        // A sweep skips sandboxes that are checked out, so it may have missed an exit.
         if !inventory.listed.contains(&(self.key.clone(), true)) {
             self.sandboxes.sweep_now.notify_one();
         }
@@ -138,10 +138,10 @@ impl Claim<'_> {
     }
 }
 
-impl Drop for Claim<'_> {
+impl Drop for Checkout<'_> {
     fn drop(&mut self) {
         if !self.is_settled {
-            self.sandboxes.lock().claimed.remove(&self.key);
+            self.sandboxes.lock().checked_out.remove(&self.key);
             self.sandboxes.discard(&self.key);
         }
     }
@@ -255,7 +255,7 @@ impl Inventory {
     }
 
     fn contains(&self, key: &str) -> bool {
-        self.claimed.contains_key(key) || self.settled().any(|other| other == key)
+        self.checked_out.contains_key(key) || self.settled().any(|other| other == key)
     }
 }
 
@@ -309,10 +309,10 @@ impl Sandboxes {
         self.inventory.lock()
     }
 
-    fn claim(&self, inventory: &mut Inventory, key: &str, tenancy: Option<Tenancy>) -> Claim<'_> {
+    fn check_out(&self, inventory: &mut Inventory, key: &str, tenancy: Option<Tenancy>) -> Checkout<'_> {
         folder::unmark_vacant(&self.home.join(key));
-        inventory.claimed.insert(key.to_owned(), tenancy);
-        Claim {
+        inventory.checked_out.insert(key.to_owned(), tenancy);
+        Checkout {
             sandboxes: self,
             key: key.to_owned(),
             is_settled: false,
@@ -353,7 +353,7 @@ impl Sandboxes {
             ..SandboxStock::default()
         };
         let assigned = inventory.assigned.values().filter_map(Occupant::tenancy);
-        for tenancy in assigned.chain(inventory.claimed.values().flatten().copied()) {
+        for tenancy in assigned.chain(inventory.checked_out.values().flatten().copied()) {
             // A replica that has restarted may briefly be listed in its old sandbox too.
             *stock.occupied.entry(tenancy.replica).or_default() |= tenancy.is_recyclable;
             let parent = stock.parents.entry(tenancy.replica).or_default();
@@ -444,7 +444,7 @@ impl Sandboxes {
     /// Whether a sandbox without a replica may be on the network for `egress`.
     pub(super) fn needs_network(&self, egress: &Egress) -> bool {
         let inventory = self.lock();
-        !inventory.claimed.is_empty()
+        !inventory.checked_out.is_empty()
             || inventory
                 .vacant
                 .iter()

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
 
-use super::{Claim, Sandbox, Sandboxes, folder, key, preparation_failed, random_key};
+use super::{Checkout, Sandbox, Sandboxes, folder, key, preparation_failed, random_key};
 use crate::engine::{
     EngineError, PACKAGES,
     docker::{Connection, DockerEngine, create, labels, network},
@@ -78,15 +78,15 @@ impl Sandboxes {
         }
     }
 
-    /// Claims an unused sandbox whose imports differ from the pool's.
-    fn take_unprepared(&self, pool: &Pool) -> Option<(Claim<'_>, Sandbox)> {
+    /// Checks out an unused sandbox whose imports differ from the pool's.
+    fn take_unprepared(&self, pool: &Pool) -> Option<(Checkout<'_>, Sandbox)> {
         let mut inventory = self.lock();
         let imports = |index: &usize| inventory.vacant[*index].sandbox.parent.imports;
         let index = inventory
             .suitable(&pool.kind, None)
             .find(|index| imports(index) != pool.imports)?;
         let sandbox = inventory.vacant.remove(index).sandbox;
-        Some((self.claim(&mut inventory, &sandbox.key, None), sandbox))
+        Some((self.check_out(&mut inventory, &sandbox.key, None), sandbox))
     }
 }
 
@@ -117,10 +117,10 @@ impl DockerEngine {
     }
 
     async fn refill(&self, connection: &Connection, pool: &Pool) -> Result<(), EngineError> {
-        if let Some((claim, mut sandbox)) = self.sandboxes.take_unprepared(pool) {
+        if let Some((checkout, mut sandbox)) = self.sandboxes.take_unprepared(pool) {
             let _announced = self.sandboxes.announce_refill(&pool.kind);
             self.set_imports(connection, &mut sandbox, pool.imports).await?;
-            claim.vacate(sandbox, None);
+            checkout.vacate(sandbox, None);
             return Ok(());
         }
         self.images
@@ -134,8 +134,8 @@ impl DockerEngine {
             .is_some_and(|now| now.kind == pool.kind)
         {
             let _announced = self.sandboxes.announce_refill(&pool.kind);
-            let (claim, sandbox) = self.create_sandbox(connection, &pool.kind).await?;
-            claim.vacate(sandbox, None);
+            let (checkout, sandbox) = self.create_sandbox(connection, &pool.kind).await?;
+            checkout.vacate(sandbox, None);
         }
         Ok(())
     }
@@ -145,19 +145,19 @@ impl DockerEngine {
         &self,
         connection: &Connection,
         kind: &SandboxKind,
-    ) -> Result<(Claim<'_>, Sandbox), EngineError> {
-        let claim = self
+    ) -> Result<(Checkout<'_>, Sandbox), EngineError> {
+        let checkout = self
             .sandboxes
-            .claim(&mut self.sandboxes.lock(), &random_key(), None);
-        let body = self.prepare_sandbox(connection, kind, &claim.key).await?;
-        let name = format!("bramble-sandbox-{}-{}", claim.key, self.config.node.tail());
+            .check_out(&mut self.sandboxes.lock(), &random_key(), None);
+        let body = self.prepare_sandbox(connection, kind, &checkout.key).await?;
+        let name = format!("bramble-sandbox-{}-{}", checkout.key, self.config.node.tail());
         self.launch(connection, &name, body, None).await?;
         let containers = self.recent_containers(&connection.docker).await?;
-        let own = containers.iter().find(|found| key(found) == Some(&claim.key));
+        let own = containers.iter().find(|found| key(found) == Some(&checkout.key));
         let exited = || preparation_failed(io::Error::other("its watchdog has exited"));
         let sandbox = own.and_then(|own| self.sandbox_in(own)).ok_or_else(exited)?;
         self.wait_for_pipe(&sandbox, folder::VACANT).await?;
-        Ok((claim, sandbox))
+        Ok((checkout, sandbox))
     }
 
     /// Creates the network and the folder of a sandbox, and returns the configuration of its container.

@@ -12,7 +12,7 @@ use tokio::{
 };
 use tracing::info;
 
-use super::{Claim, Occupant, Sandbox, Sandboxes, folder};
+use super::{Checkout, Occupant, Sandbox, Sandboxes, folder};
 use crate::engine::{
     EngineError,
     docker::{Connection, DockerEngine, labels, priority},
@@ -39,7 +39,7 @@ impl Sandboxes {
 
     /// Unassigns the sandbox of a `replica` that can no longer receive calls. Returns the replica's function, the
     /// sandbox, and a guard that protects the sandbox from removal.
-    fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Claim<'_>)> {
+    fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Checkout<'_>)> {
         let mut inventory = self.lock();
         inventory.policy.as_ref()?.retired.get(&replica)?;
         let occupant = inventory
@@ -49,8 +49,8 @@ impl Sandboxes {
         let function = occupant.labels.get(labels::FUNCTION)?.parse().ok()?;
         let sandbox = occupant.recyclable()?.clone();
         inventory.assigned.remove(&sandbox.key)?.vacated.cancel();
-        let claim = self.claim(&mut inventory, &sandbox.key, Some(sandbox.tenancy(replica)));
-        Some((function, sandbox, claim))
+        let checkout = self.check_out(&mut inventory, &sandbox.key, Some(sandbox.tenancy(replica)));
+        Some((function, sandbox, checkout))
     }
 }
 
@@ -62,7 +62,7 @@ impl DockerEngine {
         connection: &Connection,
         replica: ReplicaId,
     ) -> Result<bool, EngineError> {
-        let Some((function, mut sandbox, claim)) = self.sandboxes.release(replica) else {
+        let Some((function, mut sandbox, checkout)) = self.sandboxes.release(replica) else {
             return Ok(false);
         };
         self.callers
@@ -73,7 +73,7 @@ impl DockerEngine {
             self.remove(&connection.docker, &sandbox.container).await?;
             return Ok(true);
         }
-        claim.vacate(sandbox, Some(function.namespace().to_owned()));
+        checkout.vacate(sandbox, Some(function.namespace().to_owned()));
         Ok(true)
     }
 

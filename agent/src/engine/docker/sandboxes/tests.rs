@@ -41,8 +41,8 @@ fn with_vacant(vacant: &[(&str, Option<&str>)]) -> (Sandboxes, TempDir, Vec<Owne
         let folder = home.path().join(key);
         folder::create(&folder).unwrap();
         pipes.push(rustix::fs::open(folder.join(folder::VACANT), OFlags::NONBLOCK, Mode::empty()).unwrap());
-        let claim = sandboxes.claim(&mut sandboxes.lock(), key, None);
-        claim.vacate(sandbox(key), namespace.map(str::to_owned));
+        let checkout = sandboxes.check_out(&mut sandboxes.lock(), key, None);
+        checkout.vacate(sandbox(key), namespace.map(str::to_owned));
     }
     (sandboxes, home, pipes)
 }
