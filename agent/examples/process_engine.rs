@@ -1,6 +1,6 @@
 //! A helper for the process engine's tests. It runs two built-in functions until a test kills it.
 //!
-//! `process_engine sandbox …` acts as the engine's sandbox program, like `bramble sandbox` on a node. `process_engine
+//! `process_engine sandbox …` acts as the program that confines replicas, like `bramble sandbox` on a node. `process_engine
 //! BUILTIN_DIR RUN_DIR` prints a line with each replica's process id and address, and then waits.
 
 #![expect(
@@ -13,7 +13,7 @@ use std::{env, error::Error, ffi::OsString, net::Ipv4Addr, sync::Arc};
 use agent::{
     engine::{
         Engine, Progress, State,
-        process::{ProcessConfig, ProcessEngine, sandbox},
+        process::{ProcessConfig, ProcessEngine, confine},
     },
     replicas::plan::Step,
 };
@@ -26,7 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = env::args_os().skip(1);
     let first = arguments.next().unwrap_or_default();
     if first == "sandbox" {
-        return Err(sandbox::exec(arguments).into());
+        return Err(confine::exec(arguments).into());
     }
     let run_dir = arguments
         .next()
@@ -46,7 +46,7 @@ async fn run(builtin_dir: OsString, run_dir: OsString) -> Result<(), Box<dyn Err
         mock_pins: false,
         gateway: Ipv4Addr::LOCALHOST.into(),
         run_dir: run_dir.into(),
-        sandbox: vec![env::current_exe()?.into(), "sandbox".into()],
+        confine_command: vec![env::current_exe()?.into(), "sandbox".into()],
     });
     engine.open().await?;
     let progress: Progress = Arc::new(|_| {});

@@ -18,7 +18,7 @@ use crate::{
         Engine,
         cpu_group::CpuGroup,
         docker::{DockerConfig, DockerEngine, DockerImageBuilder, DockerImageStore},
-        process::{ProcessConfig, ProcessEngine, sandbox},
+        process::{ProcessConfig, ProcessEngine, confine},
     },
     files::{
         RunFileSaver,
@@ -384,7 +384,7 @@ impl Agent {
                     Box::pin(self.run_shared(engine.clone(), stop.clone())),
                 );
             }
-            EngineConfig::Process { sandbox } => {
+            EngineConfig::Process { confine_command } => {
                 let engine = ProcessEngine::new(ProcessConfig {
                     gateway: loopback_of(config.node),
                     builtin_dir: config.builtin_dir.clone(),
@@ -393,7 +393,7 @@ impl Agent {
                     packages_dir: packages::home(&config.state_dir),
                     mock_pins: config.virtual_board.is_some(),
                     run_dir: config.state_dir.join("run"),
-                    sandbox: sandbox::with_cpu_group(&CpuGroup::of(config.node), sandbox),
+                    confine_command: confine::with_cpu_group(&CpuGroup::of(config.node), confine_command),
                 });
                 let engine = engine.with_tails(self.sync_outputs.tails.clone());
                 self.run_with(engine, stop).await;

@@ -60,8 +60,8 @@ pub enum EngineConfig {
     },
     /// Replicas run as child processes.
     Process {
-        /// The command prefix that runs [`crate::engine::process::sandbox::exec`], normally `bramble sandbox`.
-        sandbox: Vec<OsString>,
+        /// The command prefix that runs [`crate::engine::process::confine::exec`], normally `bramble sandbox`.
+        confine_command: Vec<OsString>,
     },
     /// Replicas are simulated in memory, for tests that run whole brambles.
     Fake(SharedFakeEngine),

@@ -38,7 +38,7 @@ fn main() -> ExitCode {
         return agent::apps::file_tool::main();
     }
     if first == node::SANDBOX {
-        print_error(&agent::engine::process::sandbox::exec(arguments).into());
+        print_error(&agent::engine::process::confine::exec(arguments).into());
         return ExitCode::FAILURE;
     }
     let outcome = match parse() {

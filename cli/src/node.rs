@@ -155,7 +155,7 @@ fn config(
             address: settings.docker.clone(),
         },
         EngineKind::Process => EngineConfig::Process {
-            sandbox: vec![executable.into(), SANDBOX.into()],
+            confine_command: vec![executable.into(), SANDBOX.into()],
         },
         EngineKind::Fake => bail!("the fake engine is for simulations; use docker or process"),
     };

@@ -117,9 +117,9 @@ mod tests {
             ..config.clone()
         };
         assert!(simulated.facts().devices.is_empty());
-        let sandbox = Vec::new();
+        let confine_command = Vec::new();
         let processes = AgentConfig {
-            engine: EngineConfig::Process { sandbox },
+            engine: EngineConfig::Process { confine_command },
             ..config
         };
         assert!(processes.facts().devices.is_empty());

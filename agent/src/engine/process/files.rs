@@ -14,7 +14,7 @@ use std::{
 
 use api::ReplicaId;
 
-use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, path_in_root};
+use super::confine::{DEVICES, SECRETS, SOURCE, STREAMS, path_in_root};
 use crate::{
     engine::{GATEWAY_NAMES, PACKAGES},
     folders::remove_folder,

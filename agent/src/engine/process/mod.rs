@@ -9,9 +9,9 @@
 //! that has no watchdog.
 
 mod child;
+pub mod confine;
 mod files;
 mod output;
-pub mod sandbox;
 mod usage;
 
 use std::{
@@ -47,9 +47,9 @@ use crate::{
     logs::{Origin, Tails},
 };
 use child::{ChildProcess, Spawner};
+use confine::Settings;
 use files::Files;
 use output::Output;
-use sandbox::Settings;
 
 /// The user id of replicas if the node runs as root. OpenFaaS images use the same id.
 const USER: u32 = 12_000;
@@ -71,8 +71,8 @@ pub struct ProcessConfig {
     pub mock_pins: bool,
     /// A directory that only this engine uses. The engine deletes any existing contents.
     pub run_dir: PathBuf,
-    /// The command prefix that runs [`sandbox::exec`], normally `bramble sandbox`.
-    pub sandbox: Vec<OsString>,
+    /// The command prefix that runs [`confine::exec`], normally `bramble sandbox`.
+    pub confine_command: Vec<OsString>,
 }
 
 /// Runs replicas as child processes.
@@ -142,10 +142,10 @@ impl ProcessEngine {
         })
     }
 
-    fn sandbox(&self, settings: &Settings) -> Command {
-        let mut command = Command::new(&self.config.sandbox[0]);
+    fn confined(&self, settings: &Settings) -> Command {
+        let mut command = Command::new(&self.config.confine_command[0]);
         command
-            .args(&self.config.sandbox[1..])
+            .args(&self.config.confine_command[1..])
             .args(settings.arguments())
             .env_clear();
         command
@@ -162,7 +162,7 @@ impl ProcessEngine {
             ..Settings::default()
         };
         let output = self
-            .sandbox(&settings)
+            .confined(&settings)
             .output()
             .map_err(|error| error.to_string())?;
         if output.status.success() {
@@ -255,7 +255,7 @@ impl ProcessEngine {
             "engine.generate-token",
             "failed to generate a token for the replica"
         )))?;
-        let mut command = self.sandbox(&settings);
+        let mut command = self.confined(&settings);
         if let Some(kit) = kit {
             let root = if open.isolates {
                 "/".into()
@@ -347,7 +347,7 @@ impl ProcessEngine {
         Ok(())
     }
 
-    /// Returns the command with the program's full path, because the sandbox does not search `PATH`.
+    /// Returns the command with the program's full path, because `confine` does not search `PATH`.
     fn program(&self, args: &[String], isolates: bool) -> Vec<OsString> {
         let directory = if isolates {
             PathBuf::from("/usr/bin")

@@ -63,7 +63,7 @@ impl World {
         Self::with(vec![example().into(), "sandbox".into()]).await
     }
 
-    async fn with(sandbox: Vec<OsString>) -> Self {
+    async fn with(confine_command: Vec<OsString>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let sources = directory.path().join("sources");
         source_code::write(&sources, "test.openfaas-fn");
@@ -75,7 +75,7 @@ impl World {
             mock_pins: true,
             gateway: Ipv4Addr::new(127, 88, 0, 7).into(),
             run_dir: directory.path().join("run"),
-            sandbox,
+            confine_command,
         });
         let engine_facts = engine
             .open()

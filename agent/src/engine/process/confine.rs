@@ -45,7 +45,7 @@ pub(super) const SOURCE: &str = "home/app/function";
 /// The maximum number of processes for all replicas on a machine, if they run as a dedicated user.
 const MAX_PROCESSES: u64 = 4096;
 
-/// The settings of the sandbox.
+/// How a process is confined.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
     /// The directory of the control group to join.
@@ -64,9 +64,9 @@ pub(super) struct Settings {
     pub(super) source: Option<PathBuf>,
     /// Host files and directories that the process can read at the same paths.
     pub(super) shared: Vec<PathBuf>,
-    /// Host directories to mount read-only, each with its path inside the sandbox.
+    /// Host directories to mount read-only, each with the path at which the process sees it.
     pub(super) mounts: Vec<(PathBuf, PathBuf)>,
-    /// The host name inside the sandbox.
+    /// The host name that the process sees.
     pub(super) hostname: Option<String>,
     /// The user id to run as.
     pub(super) user: Option<u32>,
@@ -77,7 +77,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Converts the settings to arguments for the sandbox program.
+    /// Converts the settings to arguments for [`exec`].
     pub(super) fn arguments(&self) -> Vec<OsString> {
         let text = |value: &dyn ToString| OsString::from(value.to_string());
         let options = [
@@ -154,7 +154,7 @@ impl Settings {
     }
 }
 
-/// Adds arguments to the sandbox `command` that put every replica in `group`. Adds nothing if the group has no CPU cap.
+/// Adds arguments to `command` that put every replica in `group`. Adds nothing if the group has no CPU cap.
 pub(crate) fn with_cpu_group(group: &CpuGroup, command: &[OsString]) -> Vec<OsString> {
     let option = group.cap().map(|_| ["--cgroup".into(), group.folder().into()]);
     command
