@@ -46,7 +46,7 @@ pub(super) fn write(kernel: Kernel, busybox: &Path, modules: &Path, out: &Path) 
     }
     archive.add("init", 0o100_755, include_bytes!("init.sh"));
     archive.add("bin/busybox", 0o100_755, &read(busybox)?);
-    let light = include_bytes!("../../../image-builder/appliance/files/usr/lib/bramble/stage-light");
+    let light = include_bytes!("../../appliance/files/usr/lib/bramble/stage-light");
     archive.add("stage-light", 0o100_644, light);
     for (name, stage, failure) in [
         ("2", Stage::Linux, None),
