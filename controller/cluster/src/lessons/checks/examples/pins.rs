@@ -110,14 +110,14 @@ fn describe(pin: u8, time: f64, level: f64, is_wanted: bool) -> Message {
     } else if level < LEVEL_SLACK {
         message!(
             "checks.pin-off",
-            "GPIO {pin} should go off at {seconds} s",
+            "GPIO {pin} should turn off at {seconds} s",
             pin,
             seconds
         )
     } else if level > 1.0 - LEVEL_SLACK {
         message!(
             "checks.pin-on",
-            "GPIO {pin} should go on at {seconds} s",
+            "GPIO {pin} should turn on at {seconds} s",
             pin,
             seconds
         )

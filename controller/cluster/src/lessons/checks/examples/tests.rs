@@ -302,7 +302,7 @@ fn pins_must_change_at_the_same_times_after_the_first_change() {
         (
             json!([[0, 1], [1, 0], [1, 1], [3, 0]]),
             None,
-            "GPIO 17 should go off at 1 s.",
+            "GPIO 17 should turn off at 1 s.",
         ),
         (
             json!([[0, 1], [0.5, 0]]),
@@ -314,8 +314,12 @@ fn pins_must_change_at_the_same_times_after_the_first_change() {
             Some(9.0),
             "GPIO 17 should not change at 4 s.",
         ),
-        (json!([[0, 1], [0, 0]]), Some(0.0), "GPIO 17 should go on at 0 s."),
-        (json!([]), None, "GPIO 17 should go on at 0 s."),
+        (
+            json!([[0, 1], [0, 0]]),
+            Some(0.0),
+            "GPIO 17 should turn on at 0 s.",
+        ),
+        (json!([]), None, "GPIO 17 should turn on at 0 s."),
     ] {
         let error = judge(&model, &[pins(changes, until)]).error;
         assert_eq!(
