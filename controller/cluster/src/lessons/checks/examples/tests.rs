@@ -213,6 +213,18 @@ fn a_loop_must_not_run_once_too_often() {
 }
 
 #[test]
+fn a_line_may_repeat_as_often_as_in_the_model_answer() {
+    let model = model("Count, and print odd twice.", "'odd'", &[("", "2 odd\nodd\nodd")]);
+    assert_verdicts(
+        &model,
+        &[
+            ("2 odd\nodd\nodd", ""),
+            ("2 odd\nodd\nodd\nodd", "should not print `odd`"),
+        ],
+    );
+}
+
+#[test]
 fn the_teacher_can_change_the_results_and_is_warned_about_words_that_pupils_must_guess() {
     let changed = |require: &str, ignore: &str| {
         let mut example = sample("2", vec![run(">Total 4 of 8")]);

@@ -240,6 +240,13 @@ pub(super) fn difference(
     {
         spare.extend(line.tokens.iter().map(|token| &token.key));
     }
+    // Nor is one of its own lines, unless the program prints that more often. The line's results may have been found earlier.
+    let mut excess = BTreeMap::<_, isize>::new();
+    for (all, step) in [(lines, 1), (expected.lines.as_slice(), -1)] {
+        for line in all {
+            *excess.entry(&line.text).or_default() += step;
+        }
+    }
     let longest_list = expected.lines.iter().map(list_length).max().unwrap_or(0);
     let is_wrong = |(line, count): &(&Line, usize)| {
         let contradicts = line
@@ -247,6 +254,7 @@ pub(super) fn difference(
             .iter()
             .any(|token| expected.forbidden.contains(&token.key));
         let is_surplus = *count == 0
+            && excess[&line.text] > 0
             && shapes.contains(&shape(line))
             && !line.tokens.iter().all(|token| spare.contains(&token.key));
         let is_long_list = *count >= LIST_LENGTH && list_length(line) > longest_list.max(*count);
