@@ -22,9 +22,13 @@ const random = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes
  * @returns {(variables: Variable[]) => void}
  */
 export function variableFields(values, changed, questions) {
+  /** @type {Variable[]} */
+  let shown = [];
+
   /** @param {Record<string, string>} more */
   function assign(more) {
     Object.assign(values, more);
+    showAll(shown);
     changed();
   }
 
@@ -72,9 +76,12 @@ export function variableFields(values, changed, questions) {
   const fieldsIn = (/** @type {string} */ id) => list(byId(id), (/** @type {Variable} */ variable) => variable.name, field);
   const show = fieldsIn("variable-list");
   const showOthers = questions && fieldsIn("other-variables");
-  return (variables) => {
+  /** @param {Variable[]} variables */
+  function showAll(variables) {
+    shown = variables;
     byId("variables").hidden = !variables.length;
     show(questions ? Object.keys(questions).flatMap((name) => variables.filter((variable) => variable.name === name)) : variables);
     showOthers?.(variables.filter(({ name }) => !questions?.[name]));
-  };
+  }
+  return showAll;
 }

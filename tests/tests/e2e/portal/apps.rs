@@ -437,7 +437,12 @@ mod long {
         for hidden in ["Compose", "Changed", "Ada", "MQTT_PASSWORD"] {
             assert!(!shown.as_str().unwrap().contains(hidden), "{shown}");
         }
-        browser.click("#variable-MQTT_PASSWORD + button");
+        // The browser does not submit a form with an empty required field, so the password must not wait for the next check.
+        let generate = "(field => (field.nextElementSibling.click(), field.validity.valid))";
+        let is_valid = browser.value(&format!(
+            "{generate}(document.querySelector('#variable-MQTT_PASSWORD'))"
+        ));
+        assert_eq!(is_valid, true);
         browser.click("#namespaces .class > label");
         // Do not publish on port 1883, because another test may be using it.
         browser.click("#more summary");
