@@ -115,7 +115,11 @@ export function dataPanel(fn) {
   /** @returns {Promise<void>} */
   async function refresh() {
     stop();
-    if (part("title").closest("[hidden]")) return;
+    // The whole page is hidden while its function is not listed, and nothing calls `start` when it reappears.
+    if (part("title").closest("[hidden]")) {
+      refreshIn(REFRESH_MS);
+      return;
+    }
     const request = latest;
     try {
       const summary = await client.summary(search.value, offset, PAGE_SIZE);

@@ -28,9 +28,8 @@ fn key_value_data_can_be_edited_on_the_function_page() {
     let visit = Visit { origin, ..visit };
     visit.open("/ui/");
     visit.sign_in();
-    let source = json!({"runtime": "python", "files": {"handler.py": COUNTER}});
-    visit.demo.deploy(json!({"service": "counter", "source": source}));
 
+    the_tab_loads_when_the_function_appears(&visit);
     an_edited_counter_still_counts(&visit);
     a_concurrent_change_is_not_overwritten(&visit);
     any_key_can_be_added_and_deleted(&visit);
@@ -72,10 +71,21 @@ fn call(visit: &Visit) -> String {
     visit.demo.client().get("/function/counter").text()
 }
 
+/// Right after a deployment, the first list that a page receives may still lack the function.
+fn the_tab_loads_when_the_function_appears(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/functions/openfaas-fn/counter");
+    wait_for_text(browser, "#gone", "counter");
+    browser.watch_network();
+    browser.value("location.hash = 'data'");
+    browser.settle();
+    let source = json!({"runtime": "python", "files": {"handler.py": COUNTER}});
+    visit.demo.deploy(json!({"service": "counter", "source": source}));
+    wait_for_text(browser, "#data-empty", "has not stored anything");
+}
+
 fn an_edited_counter_still_counts(visit: &Visit) {
     let browser = &visit.browser;
-    visit.open("/ui/functions/openfaas-fn/counter#data");
-    wait_for_text(browser, "#data-empty", "has not stored anything");
     assert_eq!(call(visit), "[1, None]");
     wait_for_text(browser, "#data-usage", "1 key · 71 B of 1.0 MiB used");
 
