@@ -158,7 +158,8 @@ fn rows_are_rescued_from_a_read_only_card() {
     browser.select("Apps");
     browser.select("Use this copy");
     browser.select("Use this copy");
-    browser.read("Running on");
+    // The list of apps already says that the other app is running.
+    browser.wait_for_visible_text("#status", "Running");
     assert_eq!(bramble.exec("files", "cat /data/note"), "hello");
 }
 
