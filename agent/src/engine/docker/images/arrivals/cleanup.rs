@@ -23,7 +23,7 @@ use tracing::warn;
 use super::{Tags, all_images};
 use crate::engine::docker::{
     apps::tool,
-    client::{docker_message, ignore_statuses, is_unreachable},
+    client::{docker_message, ignore_statuses, is_unreachable, status},
     images::{blocking, image_disk::ImageDisk, snapshots},
     labels::{APP_NODE, NODE},
 };
@@ -95,8 +95,10 @@ pub(in super::super) async fn is_intact(docker: &Docker, id: &str) -> Result<boo
         return Ok(true);
     };
     let text = docker_message(&error).unwrap_or_default();
-    // An image that is being removed lacks files too.
-    if SIGNS_OF_DAMAGE.iter().any(|sign| text.contains(sign)) && docker.inspect_image(id).await.is_ok() {
+    // An image that is being removed lacks files too. Damage to its layers' records makes this request fail in another way.
+    let inspected = docker.inspect_image(id).await.err();
+    let exists = inspected.is_none_or(|error| status(&error).is_some_and(|status| status != 404));
+    if exists && SIGNS_OF_DAMAGE.iter().any(|sign| text.contains(sign)) {
         warn!(id, %error, "an image is damaged");
         Ok(false)
     } else {
