@@ -80,10 +80,13 @@ mod long {
         update(&demo, &function(json!({"VERSION": "new", "jwt_auth": "true"})));
         let sentences = demo.wait("the reason", || {
             let sentences = demo.function("env")["sentences"].to_string();
-            sentences.contains("A replica is failing on").then_some(sentences)
+            // The node has no room for both versions, so the update is given up instead of being retried.
+            sentences
+                .contains("because the update failed")
+                .then_some(sentences)
         });
         assert!(
-            sentences.contains("1 of 1 replica is ready.") && sentences.contains("older version"),
+            sentences.contains("1 of 1 replica is ready.") && sentences.contains("jwt_auth"),
             "{sentences}"
         );
         let response = demo.client().get("/function/env").text();
