@@ -420,6 +420,8 @@ fn check_history(style: Style, events: Vec<Event>) {
     let mut functions = BTreeMap::<FunctionName, Vec<&str>>::new();
     let mut topics = BTreeMap::new();
     let mut expected_runs = BTreeSet::new();
+    // The runs of functions that have switched subscriptions between two copies of the message.
+    let mut rerouted = Vec::new();
     let matches = |filters: &[&str], topic| filters.iter().any(|filter| topic::matches(filter, topic));
     let is_plain = |filters: &[&str]| !filters.iter().any(|filter| topic::is_shared(filter));
     for event in events {
@@ -435,6 +437,10 @@ fn check_history(style: Style, events: Vec<Event>) {
                 expected_runs.retain(|(name, number)| *name != function || (carries_over && wants(number)));
                 link.runs
                     .retain(|(name, number)| *name != function || wants(number));
+                if !carries_over && let Some((_, number, ..)) = link.backlog.front() {
+                    let run = (function, *number);
+                    rerouted.extend(link.runs.contains(&run).then_some(run));
+                }
             }
             Event::Remove(function) => {
                 link.remove(function);
@@ -466,6 +472,9 @@ fn check_history(style: Style, events: Vec<Event>) {
                 // queued messages.
                 link.save();
                 link.change_leader();
+                // Only the old leader knew who had received the first copy, so these may run again.
+                link.runs.retain(|run| !rerouted.contains(run));
+                rerouted.clear();
             }
         }
         let distinct: BTreeSet<_> = link.runs.iter().collect();
@@ -497,6 +506,20 @@ fn check_history(style: Style, events: Vec<Event>) {
     link.change_leader();
     link.settle();
     assert_eq!(link.filters(), [""; 0], "no subscription is left behind");
+}
+
+#[test]
+fn new_leader_loses_no_message_of_which_the_old_one_had_one_copy() {
+    let events = vec![
+        Event::Deploy("three", vec!["$share/g/a/x"]),
+        Event::Deploy("one", vec!["a/x"]),
+        Event::Settle,
+        Event::Publish("a/x", false),
+        Event::Deliver,
+        Event::Deploy("three", vec!["a/x"]),
+        Event::ChangeLeader,
+    ];
+    check_history(MQTT_5, events);
 }
 
 proptest! {
