@@ -4,11 +4,13 @@ use std::{
     fs::{self, File},
     path::PathBuf,
     process::{Child, Command, Stdio},
+    time::Duration,
 };
 
 pub use fixtures::programs::builtin_dir;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use wait::Wait;
 
 use crate::demo::wait_for;
 
@@ -144,9 +146,11 @@ impl DockerEngine {
         fs::write(self.folder.join("config.json"), config).expect("the test folder is writable");
     }
 
-    /// Waits until dockerd responds.
+    /// Waits until dockerd responds, and panics with its log if it does not.
     pub fn wait(&self) {
-        wait_for("dockerd to respond", || self.docker(&["version"]).ok());
+        let log = || fs::read_to_string(self.folder.join("dockerd.log")).unwrap_or_default();
+        let wait = Wait::up_to(wait::LIMIT).every(Duration::from_millis(30));
+        wait.until_or_explain("dockerd to respond", || self.docker(&["version"]), log);
     }
 }
 
