@@ -4,16 +4,14 @@ use std::collections::HashMap;
 
 use api::Memory;
 use bollard::{
-    Docker,
     errors::Error,
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::InspectContainerOptions,
 };
-use futures_util::StreamExt;
 use parking_lot::Mutex;
 
-use super::{containers::label, labels, logs};
-use crate::engine::{ExitInfo, LogSelection, last_output};
+use super::{Connection, containers::label, labels};
+use crate::engine::ExitInfo;
 
 /// The exit code of a program that was killed with SIGKILL.
 pub(super) const KILLED: i64 = 137;
@@ -35,12 +33,17 @@ impl ExitCache {
     }
 
     /// Returns how the container exited.
-    pub(super) async fn get(&self, docker: &Docker, container: &ContainerSummary) -> Result<ExitInfo, Error> {
+    pub(super) async fn get(
+        &self,
+        connection: &Connection,
+        container: &ContainerSummary,
+    ) -> Result<ExitInfo, Error> {
         let id = container.id.as_deref().unwrap_or_default();
         if let Some(cached) = self.0.lock().get(id) {
             return Ok(cached.clone());
         }
-        let details = docker
+        let details = connection
+            .docker
             .inspect_container(id, None::<InspectContainerOptions>)
             .await?;
         let state = details.state.unwrap_or_default();
@@ -52,7 +55,7 @@ impl ExitCache {
         let tag = label(container, labels::TAG).map(String::as_str);
         // In a recycled sandbox, Docker's flag may stem from an earlier function.
         let is_flag_relevant = tag.is_none() || state.exit_code == Some(KILLED);
-        let last_output = read_last_output(docker, id, tag).await;
+        let last_output = connection.logs.last_output(id, tag).await;
         let exit = ExitInfo {
             code: state
                 .exit_code
@@ -74,19 +77,6 @@ impl ExitCache {
 /// notifies it before the container exits.
 fn function_was_killed(last_output: &str) -> bool {
     last_output.ends_with("Forked function has terminated: signal: killed")
-}
-
-/// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
-pub(super) async fn read_last_output(docker: &Docker, id: &str, tag: Option<&str>) -> String {
-    let wanted = LogSelection {
-        tail: Some(5),
-        ..LogSelection::default()
-    };
-    let lines: Vec<_> = logs::of(docker, id, tag, wanted)
-        .map(|line| line.text)
-        .collect()
-        .await;
-    last_output::of(lines.join("\n").as_bytes())
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ use bollard::{
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
-use tokio::sync::{Mutex as AsyncMutex, Notify};
+use tokio::sync::{Mutex as AsyncMutex, Notify, OnceCell};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -106,6 +106,7 @@ pub(crate) use images::build::DockerImageBuilder;
 pub use images::{damage::skip_first_check, image_store::DockerImageStore};
 use listing::Listing;
 use log_shares::LogShares;
+use logs::{FoundStopped, LogReader};
 use network::{ClosedInterfaces, Networks};
 use output::Feeds;
 pub use probe::{Flaw, NoDocker, Probed, probe};
@@ -171,6 +172,7 @@ pub struct DockerEngine {
     callers: Callers,
     log_shares: LogShares,
     output: Feeds,
+    found_stopped: OnceCell<FoundStopped>,
     networks: AsyncMutex<Networks>,
     closed_interfaces: ClosedInterfaces,
     host_firewall: AsyncMutex<HostFirewall>,
@@ -182,6 +184,7 @@ pub struct DockerEngine {
 #[derive(Clone, Debug)]
 struct Connection {
     docker: Docker,
+    logs: LogReader,
     capabilities: Arc<Capabilities>,
     platform: Arc<str>,
     /// The platforms that this node supports, best first.
@@ -234,6 +237,7 @@ impl DockerEngine {
             cgroups,
             log_shares: LogShares::default(),
             output: Feeds::default(),
+            found_stopped: OnceCell::new(),
             changed,
             images_changed: Arc::default(),
         }
@@ -319,6 +323,8 @@ impl Engine for DockerEngine {
             limitations.extend(gap.as_ref().map(FirewallGap::warning));
             self.networks.lock().await.tolerate(gap);
         }
+        let found_stopped = self.found_stopped.get_or_try_init(|| logs::find_stopped(&docker));
+        let logs = LogReader::new(&docker, found_stopped.await.map_err(failed)?.clone());
         self.config.image_store.arrivals.recover(&docker).await;
         self.remove_foreign_containers(&docker).await?;
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;
@@ -339,6 +345,7 @@ impl Engine for DockerEngine {
         self.start_queue.reset();
         *self.connection.lock() = Some(Connection {
             docker,
+            logs,
             capabilities: Arc::new(capabilities),
             platform: platform.to_string().into(),
             platforms: node_platforms(std::slice::from_ref(&platform)).into(),
@@ -373,7 +380,7 @@ impl Engine for DockerEngine {
         self.sandboxes.observe(&containers);
         self.log_shares.watch(&connection.docker, &containers);
         self.output
-            .watch(&connection.docker, &containers, &self.config.bramble);
+            .watch(&connection.logs, &containers, &self.config.bramble);
         for container in containers {
             // The previous agent may have abandoned an exited container beside the replica's current one.
             if let Some((replica, seen)) = self.observe_replica(&connection, &container).await?
@@ -491,7 +498,7 @@ impl Engine for DockerEngine {
         let containers = self.containers(&connection.docker, Some(replica)).await?;
         let read = |container| {
             let tag = containers::label(container, labels::TAG).map(String::as_str);
-            let lines = logs::of(&connection.docker, container.id.as_ref()?, tag, selection);
+            let lines = connection.logs.read(container.id.as_ref()?, tag, selection);
             let vacated = self.sandboxes.vacated(container)?;
             Some(lines.take_until(vacated.cancelled_owned()).boxed())
         };

@@ -24,10 +24,12 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     connect, create,
-    ending::{KILLED, read_last_output},
+    ending::KILLED,
     host_firewall::is_listening,
     images::{BuiltinImages, arrivals::Arrivals, card::python_binds, inspect},
-    labels, network,
+    labels,
+    logs::{FoundStopped, LogReader},
+    network,
     rules::GATEWAY_PORT,
 };
 use crate::{
@@ -177,12 +179,17 @@ impl Tester {
         }
     }
 
+    async fn last_output(&self) -> String {
+        let logs = LogReader::new(&self.docker, FoundStopped::default());
+        logs.last_output(&self.name, None).await
+    }
+
     async fn time_calls(&self, builtin_dir: &Path) -> Result<CallTimes, RedactedText> {
         let ensured = self.ensure_image(builtin_dir).await;
         ensured.map_err(|error| RedactedText::new(&error.message()))?;
         let script = ["-c", include_str!("time_calls.py")];
         let result = self.run("python3", &script, VACANT_MEMORY_LIMIT).await;
-        let output = read_last_output(&self.docker, &self.name, None).await;
+        let output = self.last_output().await;
         let mut numbers = output.rsplit(' ').map(str::parse);
         match (result, numbers.next(), numbers.next()) {
             (Ok(0), Some(Ok(warm_call_us)), Some(Ok(cold_start_us))) => Ok(CallTimes {
@@ -207,7 +214,7 @@ impl Tester {
             let command = ["echo", url.as_str(), "|", "/usr/bin/functions", "run", "curl"];
             self.exit_code(&command).await.ok()?;
             // Only a failure to connect counts, because the port for apps does not speak HTTP.
-            let output = read_last_output(&self.docker, &self.name, None).await;
+            let output = self.last_output().await;
             if output.contains(&format!("{gateway} port {port}")) {
                 return Some(false);
             }

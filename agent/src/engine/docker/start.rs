@@ -42,6 +42,7 @@ impl DockerEngine {
     ) -> Result<(), EngineError> {
         let replica = labels.replica;
         for container in self.containers_of(&connection.docker, replica).await? {
+            let id = container.id.as_deref().unwrap_or_default();
             let seen = self.observe_replica(connection, &container).await?;
             let is_running = match seen.filter(|(_, seen)| seen.matches(desired)) {
                 Some((_, seen)) => match seen.state {
@@ -52,6 +53,8 @@ impl DockerEngine {
                     {
                         false
                     }
+                    // Docker could not read any lines that follow the damage.
+                    State::Unloaded if connection.logs.may_be_torn(id) => false,
                     // A container that is outdated or cannot be restarted is recreated.
                     State::Unloaded => {
                         let is_outdated = self.prepare_replacement(connection, &container, desired).await;
@@ -69,8 +72,7 @@ impl DockerEngine {
                 return Ok(());
             }
             if !self.sandboxes.abandon(&container) {
-                self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
-                    .await?;
+                self.remove(&connection.docker, id).await?;
             }
         }
         if self.start_in_sandbox(connection, &labels, desired).await? {

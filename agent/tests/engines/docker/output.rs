@@ -1,7 +1,9 @@
 //! Tests that the output of containers reaches their function's tail.
 
+use std::{fs::OpenOptions, io::Write};
+
 use agent::{
-    engine::{Engine, State, Step, docker::DockerEngine},
+    engine::{Engine, LogSelection, State, Step, docker::DockerEngine},
     logs::{Logs, Tails},
 };
 use api::{FunctionName, Timestamp, functions::logs::LogsRequest};
@@ -79,4 +81,50 @@ fn end_of_an_unread_flood_is_kept_after_a_marked_gap() {
             "{kept:?}"
         );
     });
+}
+
+/// Ends the container's log with zeros, as a power cut does if the file's size reached the card and its data did not.
+async fn tear_log(world: &World) {
+    let root = world.docker.info().await.unwrap().docker_root_dir.unwrap();
+    let id = world.inspect(R1).await.id.unwrap();
+    let path = format!("{root}/containers/{id}/local-logs/container.log");
+    let mut log = OpenOptions::new().append(true).open(path).unwrap();
+    log.write_all(&[0; 12]).unwrap();
+}
+
+async fn last_lines(world: &World, count: u32) -> Vec<String> {
+    let selection = LogSelection {
+        tail: Some(count),
+        ..LogSelection::default()
+    };
+    let lines = world.engine.logs(R1, selection).await.unwrap();
+    lines.map(|line| line.text).collect().await
+}
+
+#[test]
+fn log_torn_by_a_power_cut_neither_crashes_docker_nor_hides_later_lines() {
+    for is_asleep in [false, true] {
+        with_docker(async |world| {
+            print(world, "1\n2\n").await;
+            if is_asleep {
+                world.run(Step::Unload { replica: R1 }).await;
+                world.wait_for_state(R1, &State::Unloaded).await;
+            } else {
+                let id = world.list().await[&R1].run.clone();
+                world.docker.kill_container(&id, None).await.unwrap();
+                world.wait_for_exit(R1).await;
+            }
+            let before = last_lines(world, 2).await;
+            assert_eq!(before.len(), 2);
+            keep_logs(world).await;
+            assert_eq!(last_lines(world, 2).await, before);
+
+            tear_log(world).await;
+            let logs = keep_logs(world).await;
+            assert!(last_lines(world, 2).await.len() <= 2);
+            print(world, "3\n").await;
+            world.run(stop(R1)).await;
+            assert_eq!(numbers(&logs).await.last(), Some(&Some(3)));
+        });
+    }
 }

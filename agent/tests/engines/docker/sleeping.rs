@@ -135,9 +135,6 @@ fn replica_stopped_while_idle_restarts_in_the_same_container() {
         world.run(unload()).await;
         world.wait_for_state(R1, &State::Unloaded).await;
         world.run(unload()).await;
-        // A restarted agent recognises that the replica was stopped while idle, and did not crash.
-        world.restart_agent().await;
-        assert_eq!(world.state(R1).await, State::Unloaded);
 
         let started = Instant::now();
         world.run(env()).await;
@@ -158,6 +155,9 @@ fn replica_stopped_while_idle_restarts_in_the_same_container() {
         );
 
         world.run(unload()).await;
+        // A restarted agent recognises that the replica was stopped while idle, and did not crash.
+        world.restart_agent().await;
+        assert_eq!(world.state(R1).await, State::Unloaded);
         world.run(stop(R1)).await;
         assert!(world.list().await.is_empty());
     });

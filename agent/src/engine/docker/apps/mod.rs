@@ -34,11 +34,10 @@ use bollard::{
 use futures_util::{StreamExt as _, stream::BoxStream};
 
 use super::{
-    DockerEngine,
+    Connection, DockerEngine,
     client::{ignore_statuses, start_failed, status},
-    ending::read_last_output,
     images::{self, pinned::RequestedImage},
-    labels, logs,
+    labels,
 };
 use crate::engine::{EngineError, LogSelection, OutputLine, Progress, last_output};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
@@ -139,7 +138,7 @@ impl DockerEngine {
         &self,
         copy: Option<Generation>,
     ) -> Result<Vec<AppContainer>, EngineError> {
-        let docker = self.connection()?.docker;
+        let Connection { docker, logs, .. } = self.connection()?;
         let mut filter = self.app_filter(copy);
         filter
             .entry("label")
@@ -169,7 +168,7 @@ impl DockerEngine {
                 ..
             } = &mut container.state
             {
-                let output = read_last_output(&docker, &container.id, None).await;
+                let output = logs.last_output(&container.id, None).await;
                 *has_wrong_format = last_output::shows_wrong_format(&output);
             }
         }
@@ -394,7 +393,7 @@ impl DockerEngine {
         id: &str,
         selection: LogSelection,
     ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
-        Ok(logs::of(&self.connection()?.docker, id, None, selection))
+        Ok(self.connection()?.logs.read(id, None, selection))
     }
 
     /// Ensures that functions' connections to the virtual addresses of apps reach this node.

@@ -8,10 +8,7 @@ mod occupants;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use bollard::{
-    Docker,
-    models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
-};
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
 use futures_util::StreamExt;
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -24,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     containers::label,
     labels::{Labels, TAG},
-    logs,
+    logs::LogReader,
 };
 use crate::{
     engine::LogSelection,
@@ -62,7 +59,7 @@ struct Handle {
 
 #[derive(Debug)]
 struct Feed {
-    docker: Docker,
+    logs: LogReader,
     container: String,
     occupants: Mutex<Occupants>,
     /// Reopens a stream that has ended.
@@ -73,7 +70,7 @@ struct Feed {
 
 impl Feeds {
     /// Follows the `containers` that have a replica, and forgets those that are gone.
-    pub(super) fn watch(&self, docker: &Docker, containers: &[ContainerSummary], bramble: &str) {
+    pub(super) fn watch(&self, logs: &LogReader, containers: &[ContainerSummary], bramble: &str) {
         let listed: HashMap<_, _> = containers
             .iter()
             .filter_map(|container| Some((container.id.as_deref()?, container)))
@@ -86,7 +83,7 @@ impl Feeds {
             if let Some(labels) = &labels
                 && container.state != Some(Shown::CREATED)
             {
-                self.add(docker, id, labels, label(container, TAG).map(String::as_str));
+                self.add(logs, id, labels, label(container, TAG).map(String::as_str));
             }
             if let Some(Handle { feed, .. }) = self.by_container.lock().get(*id) {
                 let is_running = matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED));
@@ -107,7 +104,7 @@ impl Feeds {
     }
 
     /// Records the occupant of container `id`. In a recycled sandbox, this must happen before it can print.
-    pub(super) fn add(&self, docker: &Docker, id: &str, labels: &Labels, tag: Option<&str>) {
+    pub(super) fn add(&self, logs: &LogReader, id: &str, labels: &Labels, tag: Option<&str>) {
         let origin = Origin {
             replica: labels.replica,
             version: labels.version,
@@ -121,7 +118,7 @@ impl Feeds {
             return;
         }
         let feed = Arc::new(Feed {
-            docker: docker.clone(),
+            logs: logs.clone(),
             container: id.to_owned(),
             occupants: Mutex::default(),
             running: Notify::new(),
@@ -207,7 +204,7 @@ impl Feed {
             tail: (!is_complete).then_some(CATCH_UP_LINES),
             follow,
         };
-        let mut lines = logs::of(&self.docker, &self.container, None, selection);
+        let mut lines = self.logs.read(&self.container, None, selection);
         let mut counted_from = Instant::now();
         let mut count = 0;
         while let Some(line) = lines.next().await {

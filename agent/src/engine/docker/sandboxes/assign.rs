@@ -160,7 +160,7 @@ impl DockerEngine {
             self.callers.add(sandbox.address, function, container.clone());
         }
         let tag = assignment.labels.get(TAG).map(String::as_str);
-        self.output.add(&connection.docker, &container, labels, tag);
+        self.output.add(&connection.logs, &container, labels, tag);
         let (home, key) = (self.sandboxes.home.clone(), sandbox.key.clone());
         let occupant = Occupant {
             labels: assignment.labels.clone(),
