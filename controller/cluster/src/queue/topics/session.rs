@@ -442,13 +442,18 @@ impl Session {
         // subscription. Remove a shared subscription at once, because it takes messages away from other clients.
         let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
         for subscription in &mut self.record.subscriptions {
+            let is_shared = topic::is_shared(&subscription.filter);
             let stays = if subscription.granted {
-                has_backlog && !topic::is_shared(&subscription.filter)
+                has_backlog && !is_shared
             } else {
                 self.refused.contains_key(&subscription.filter)
             };
             if !stays && !self.desired.contains(&subscription.filter) {
-                self.is_unsaved |= take(&mut subscription.granted);
+                // A function may take a shared filter back before it is removed, so keep expecting its copies. If the
+                // removal is not saved, the next leader finds the subscription unconfirmed.
+                if !(is_shared && self.record.identifiers) {
+                    self.is_unsaved |= take(&mut subscription.granted);
+                }
                 self.leaving.insert(subscription.filter.clone());
             }
         }

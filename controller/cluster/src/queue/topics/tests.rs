@@ -522,6 +522,21 @@ fn new_leader_loses_no_message_of_which_the_old_one_had_one_copy() {
     check_history(MQTT_5, events);
 }
 
+#[test]
+fn shared_filter_that_is_dropped_and_taken_back_runs_its_function_once() {
+    let events = vec![
+        Event::Deploy("one", vec!["$share/h/a/#"]),
+        Event::Deploy("two", vec!["#"]),
+        Event::Settle,
+        Event::Deploy("one", vec![]),
+        Event::Step,
+        Event::Deploy("one", vec!["$share/h/a/#"]),
+        Event::Publish("a", false),
+        Event::Deliver,
+    ];
+    check_history(MQTT_5, events);
+}
+
 proptest! {
     #[test]
     fn every_message_runs_each_matching_function_exactly_once(
