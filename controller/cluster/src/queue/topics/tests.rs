@@ -420,8 +420,9 @@ fn check_history(style: Style, events: Vec<Event>) {
     let mut functions = BTreeMap::<FunctionName, Vec<&str>>::new();
     let mut topics = BTreeMap::new();
     let mut expected_runs = BTreeSet::new();
-    // The runs of functions that have switched subscriptions between two copies of the message.
-    let mut rerouted = Vec::new();
+    // Between two copies of a message, a function may switch subscriptions and the leader may change, in either order.
+    // Only the old leader knew who had received the first copy, so that function may run again.
+    let (mut rerouted, mut handed_over) = (Vec::new(), None);
     let matches = |filters: &[&str], topic| filters.iter().any(|filter| topic::matches(filter, topic));
     let is_plain = |filters: &[&str]| !filters.iter().any(|filter| topic::is_shared(filter));
     for event in events {
@@ -439,7 +440,11 @@ fn check_history(style: Style, events: Vec<Event>) {
                     .retain(|(name, number)| *name != function || wants(number));
                 if !carries_over && let Some((_, number, ..)) = link.backlog.front() {
                     let run = (function, *number);
-                    rerouted.extend(link.runs.contains(&run).then_some(run));
+                    if handed_over == Some(*number) {
+                        link.runs.retain(|other| *other != run);
+                    } else if link.runs.contains(&run) {
+                        rerouted.push(run);
+                    }
                 }
             }
             Event::Remove(function) => {
@@ -472,7 +477,7 @@ fn check_history(style: Style, events: Vec<Event>) {
                 // queued messages.
                 link.save();
                 link.change_leader();
-                // Only the old leader knew who had received the first copy, so these may run again.
+                handed_over = link.backlog.front().map(|(_, number, ..)| *number);
                 link.runs.retain(|run| !rerouted.contains(run));
                 rerouted.clear();
             }
@@ -510,7 +515,7 @@ fn check_history(style: Style, events: Vec<Event>) {
 
 #[test]
 fn new_leader_loses_no_message_of_which_the_old_one_had_one_copy() {
-    let events = vec![
+    let mut events = vec![
         Event::Deploy("three", vec!["$share/g/a/x"]),
         Event::Deploy("one", vec!["a/x"]),
         Event::Settle,
@@ -519,6 +524,8 @@ fn new_leader_loses_no_message_of_which_the_old_one_had_one_copy() {
         Event::Deploy("three", vec!["a/x"]),
         Event::ChangeLeader,
     ];
+    check_history(MQTT_5, events.clone());
+    events.swap(5, 6);
     check_history(MQTT_5, events);
 }
 
