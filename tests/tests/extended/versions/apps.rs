@@ -87,9 +87,13 @@ fn stop_controller(bramble: &Bramble, host: usize) {
 /// That Pi is a controller only during the first update, because copies cannot be chosen while it is one.
 fn older_pi_keeps_earlier_copies(bramble: &mut Bramble) {
     let entries = bramble.send("GET", FILE, &Value::Null).text();
+    // Both Pis have the image, but only the one that received the upload knows its name.
+    let (host, running) = bramble.containers("diary").pop().unwrap();
+    let inspect = ["inspect", "--format={{.Image}}", &running];
+    let image = bramble.engine(host).docker(&inspect).unwrap();
     for tag in ["diary:1", "diary:2"] {
         let docker = |arguments: &[&str]| bramble.engine(0).docker(arguments).unwrap();
-        let container = docker(&["create", "debian-tools:test"]);
+        let container = docker(&["create", &image]);
         docker(&["commit", &format!("--change=ENV TAG={tag}"), &container, tag]);
         deploy_image(bramble, tag, tag);
         write(bramble, tag);
