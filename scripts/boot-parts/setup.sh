@@ -24,7 +24,7 @@ rejects_wrong_code() {
 part_setup() {
   # first_visit uses this local code.
   local file=$work/bramble.toml cable=$((30000 + RANDOM % 10000)) began code name what
-  command -v node >/dev/null || fail "the part setup needs Node.js 20.19 or later"
+  command -v node >/dev/null || fail "the part setup needs Node.js 26 or later"
   cut_power one
   setup_file two >"$file"
   code=$(sed -n 's/^first_visit_code = "\(.*\)"$/\1/p' "$file")

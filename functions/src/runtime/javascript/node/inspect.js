@@ -129,7 +129,7 @@ function shapeOf(state, value, level) {
   if (value instanceof ArrayBuffer) {
     const bytes = [...new Uint8Array(value, 0, Math.min(value.byteLength, 100))].map((byte) => byte.toString(16).padStart(2, "0"));
     const more = value.byteLength > 100 ? ` ... ${counted(value.byteLength - 100, "more byte")}` : "";
-    return { label: named(), entries: () => [`[Uint8Contents]: <${bytes.join(" ")}${more}>`, `byteLength: ${value.byteLength}`] };
+    return { label: named(), entries: () => [`[Uint8Contents]: <${bytes.join(" ")}${more}>`, `[byteLength]: ${value.byteLength}`] };
   }
   if (value instanceof Promise) {
     const [status, result] = host.promiseState(value);

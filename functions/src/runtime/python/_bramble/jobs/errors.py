@@ -97,7 +97,6 @@ def rebuild(failure: "dict[str, Any]", index: int, shared: "Shared", is_exact: b
     message = TEXTS["map-item-failed-at"].format(file=place[0], line=place[1], **details) if place else ""
     message = message or TEXTS["map-item-failed"].format_map(details)
     added = {"message": message, "index": index, "status": failure.get("status", 500), "function": None}
-    error: Exception
     try:
         kind, arguments, attributes = values.unpickled(failure["exception"], shared)[0]
         error = task.new_exception(error_class(kind, is_exact), arguments)

@@ -116,9 +116,9 @@ def exception_parts(error: BaseException) -> "tuple[Any, ...]":
     return type(error), arguments, state[0] if state else {}
 
 
-def new_exception(kind: type, arguments: "tuple[object, ...]") -> "Any":
+def new_exception(kind: type, arguments: "tuple[object, ...]") -> Exception:
     """Bypasses the class's own constructor, whose parameters often differ from the exception's `args`."""
     base = built_in_bases(kind)[0]
-    error = base.__new__(kind, *arguments)
+    error: Exception = base.__new__(kind, *arguments)
     base.__init__(error, *arguments)
     return error
