@@ -9,7 +9,7 @@ use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::PngEncoder;
 use image::imageops::{self, FilterType};
 use image::metadata::Orientation;
-use image::{DynamicImage, ImageDecoder, ImageEncoder, ImageFormat, ImageReader};
+use image::{DynamicImage, ImageBuffer, ImageDecoder, ImageEncoder, ImageFormat, ImageReader, Pixel};
 
 use super::PNG;
 use crate::builtin::call::{Call, CallError, CallResponse, Reply};
@@ -66,13 +66,31 @@ pub(crate) fn resize(call: &Call) -> Reply {
 
 pub(crate) fn grayscale(call: &Call) -> Reply {
     let header = read_header(&call.body)?;
-    let picture = decode(call)?;
-    let picture = if picture.color().has_alpha() {
-        DynamicImage::ImageLumaA8(picture.into_luma_alpha8())
-    } else {
-        DynamicImage::ImageLuma8(picture.into_luma8())
+    let picture = match decode(call)? {
+        DynamicImage::ImageRgb8(picture) => convert_in_place(picture, Pixel::to_luma).into(),
+        DynamicImage::ImageRgba8(picture) => convert_in_place(picture, Pixel::to_luma_alpha).into(),
+        other if other.color().has_alpha() => other.into_luma_alpha8().into(),
+        other => other.into_luma8().into(),
     };
     encode(&apply_orientation(picture, header.orientation), header.format)
+}
+
+/// Converts to a smaller pixel format in the same buffer, because a second picture may not fit beside the first.
+fn convert_in_place<Old: Pixel<Subpixel = u8>, New: Pixel<Subpixel = u8>>(
+    picture: ImageBuffer<Old, Vec<u8>>,
+    convert: fn(&Old) -> New,
+) -> ImageBuffer<New, Vec<u8>> {
+    let (width, height) = picture.dimensions();
+    let (old, new) = (usize::from(Old::CHANNEL_COUNT), usize::from(New::CHANNEL_COUNT));
+    let mut bytes = picture.into_raw();
+    let count = bytes.len() / old;
+    for index in 0..count {
+        let pixel = convert(Old::from_slice(&bytes[index * old..][..old]));
+        bytes[index * new..][..new].copy_from_slice(pixel.channels());
+    }
+    bytes.truncate(count * new);
+    bytes.shrink_to_fit();
+    ImageBuffer::from_raw(width, height, bytes).expect("every pixel was converted")
 }
 
 fn apply_orientation(picture: DynamicImage, orientation: Orientation) -> DynamicImage {
