@@ -95,7 +95,7 @@ pub(crate) fn set_upgrade(headers: &mut Headers, protocol: &[u8]) {
 
 /// Converts a node's name or the program's version to a header value.
 pub(crate) fn printable(text: &str) -> HeaderValue {
-    HeaderValue::from_str(text).expect("names and versions are printable")
+    HeaderValue::from_bytes(text.as_bytes()).expect("names and versions are printable")
 }
 
 /// Returns the value of a header that holds a number.

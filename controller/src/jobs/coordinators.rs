@@ -79,7 +79,7 @@ async fn admit(
     let header = |(name, value): &(String, String)| {
         HeaderName::try_from(name)
             .ok()
-            .zip(HeaderValue::try_from(value).ok())
+            .zip(HeaderValue::from_bytes(value.as_bytes()).ok())
     };
     let headers: HeaderMap = start.headers.iter().filter_map(header).collect();
     let function: FunctionName = match (&start.caller, start.name.parse()) {

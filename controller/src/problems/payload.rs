@@ -157,7 +157,12 @@ fn header_text(text: String) -> String {
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
     let pairs = pairs.iter();
     pairs
-        .filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::from_str(value).ok()?)))
+        .filter_map(|(name, value)| {
+            Some((
+                HeaderName::from_static(name),
+                HeaderValue::from_bytes(value.as_bytes()).ok()?,
+            ))
+        })
         .collect()
 }
 

@@ -84,7 +84,7 @@ impl Protection {
         }
         let headers = HEADERS.into_iter().zip(values);
         Ok(headers
-            .filter_map(|(name, value)| Some((name, HeaderValue::try_from(value?).ok()?)))
+            .filter_map(|(name, value)| Some((name, HeaderValue::from_bytes(value?.as_bytes()).ok()?)))
             .collect())
     }
 }

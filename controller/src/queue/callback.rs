@@ -156,7 +156,7 @@ pub(super) fn headers(
         ("x-call-id", call.call_id),
     ];
     for (name, value) in added {
-        if let Ok(value) = HeaderValue::try_from(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             headers.insert(HeaderName::from_static(name), value);
         }
     }

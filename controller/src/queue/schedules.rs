@@ -67,7 +67,7 @@ async fn queue_run(queue: &Queue, function: FunctionName, time: Timestamp) {
 pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert("x-connector", HeaderValue::from_static(connector));
-    if let Ok(topic) = HeaderValue::try_from(topic) {
+    if let Ok(topic) = HeaderValue::from_bytes(topic.as_bytes()) {
         headers.insert("x-topic", topic);
     }
     headers

@@ -163,7 +163,10 @@ fn forwarded_headers() -> HeaderMap {
         ("traceparent", "Http_Traceparent"),
         ("tracestate", "Http_Tracestate"),
     ] {
-        if let Some(value) = env::var(variable).ok().and_then(|value| value.parse().ok()) {
+        if let Some(value) = env::var(variable)
+            .ok()
+            .and_then(|value| value.into_bytes().try_into().ok())
+        {
             headers.insert(name, value);
         }
     }

@@ -54,7 +54,7 @@ fn take_secure_session(headers: &mut HeaderMap) {
         session.unwrap_or(cookie)
     });
     let cookies = renamed.collect::<Vec<_>>().join("; ");
-    match HeaderValue::try_from(cookies) {
+    match HeaderValue::from_bytes(cookies.as_bytes()) {
         Ok(cookies) if !cookies.is_empty() => headers.insert(COOKIE, cookies),
         _ => headers.remove(COOKIE),
     };
@@ -215,6 +215,14 @@ mod tests {
             .header("x-forwarded-prefix", "/evil")
             .body(())
             .unwrap()
+    }
+
+    #[test]
+    fn secure_session_survives_beside_a_cookie_that_is_not_ascii() {
+        let sent = format!("name=Zoë; {SECURE}{SESSION_COOKIE}=a");
+        let mut headers = HeaderMap::from_iter([(COOKIE, sent.into_bytes().try_into().unwrap())]);
+        take_secure_session(&mut headers);
+        assert_eq!(headers[COOKIE], format!("name=Zoë; {SESSION_COOKIE}=a"));
     }
 
     #[test]

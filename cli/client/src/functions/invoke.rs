@@ -237,7 +237,7 @@ fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
 fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
     let mut headers = HeaderMap::new();
     let invalid = |text: &str| Failure::usage(format!("-H '{text}': use the format 'Name: value'"));
-    let content_type = HeaderValue::from_str(&args.content_type).map_err(|_| {
+    let content_type = HeaderValue::from_bytes(args.content_type.as_bytes()).map_err(|_| {
         Failure::usage(format!(
             "--content-type {}: not a valid content type",
             args.content_type
@@ -248,7 +248,7 @@ fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
         // header name, but both can occur in a value.
         let (name, value) = text.split_once([':', '=']).ok_or_else(|| invalid(text))?;
         let name: HeaderName = name.trim().parse().map_err(|_| invalid(text))?;
-        let value = HeaderValue::from_str(value.trim()).map_err(|_| invalid(text))?;
+        let value = HeaderValue::from_bytes(value.trim().as_bytes()).map_err(|_| invalid(text))?;
         headers.append(name, value);
     }
     headers.entry(header::CONTENT_TYPE).or_insert(content_type);
@@ -362,6 +362,12 @@ mod tests {
             let sent: Vec<_> = headers.get_all("content-type").iter().collect();
             assert_eq!(sent, [expected], "{argv:?}");
         }
+    }
+
+    #[test]
+    fn header_value_need_not_be_ascii() {
+        let headers = headers(&args(&["-H", "X-Name: Zoë"])).unwrap();
+        assert_eq!(headers["x-name"], "Zoë");
     }
 
     #[test]

@@ -93,13 +93,15 @@ impl Message {
     /// Returns the headers for the call. User properties get a prefix, so that a sender cannot forge other headers.
     pub(super) fn headers(&self) -> HeaderMap {
         let mut headers = schedules::event_headers("mqtt-connector", &self.topic);
-        if let Some(Ok(kind)) = self.content_type.as_deref().map(HeaderValue::try_from) {
+        if let Some(kind) = &self.content_type
+            && let Ok(kind) = HeaderValue::from_bytes(kind.as_bytes())
+        {
             headers.insert(CONTENT_TYPE, kind);
         }
         for (name, value) in self.properties.iter().take(MAX_PROPERTIES) {
             if let (Ok(name), Ok(value)) = (
                 HeaderName::try_from(format!("x-mqtt-{name}")),
-                HeaderValue::try_from(value),
+                HeaderValue::from_bytes(value.as_bytes()),
             ) {
                 headers.append(name, value);
             }

@@ -105,7 +105,10 @@ impl Options {
 
 fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = text.split_once(':')?;
-    Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
+    Some((
+        name.trim().parse().ok()?,
+        value.trim().as_bytes().try_into().ok()?,
+    ))
 }
 
 async fn fetch(mut options: Options) -> Reply {
@@ -197,10 +200,10 @@ mod tests {
 
     #[test]
     fn pasted_curl_command_is_parsed() {
-        let options = Options::read("curl -sL -X PUT -H 'X-A: b' -d 'x=1' http://a/").unwrap();
+        let options = Options::read("curl -sL -X PUT -H 'X-A: Zoë' -d 'x=1' http://a/").unwrap();
         assert_eq!((options.address.as_str(), options.follow), ("http://a/", true));
         assert_eq!(options.method, Some(Method::PUT));
-        assert_eq!(options.headers["x-a"], "b");
+        assert_eq!(options.headers["x-a"], "Zoë");
         assert_eq!(options.data.as_deref(), Some("x=1"));
         assert!(
             Options::read("-i")

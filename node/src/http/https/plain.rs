@@ -54,7 +54,7 @@ pub(crate) fn redirect_or_refuse<B>(
             .get(ACCEPT)
             .is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
-    if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}")) {
+    if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}").into_bytes()) {
         // Browsers must not cache the redirect, because HTTPS-only mode can be turned off again.
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(LOCATION, location);

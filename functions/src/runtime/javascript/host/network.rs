@@ -92,11 +92,11 @@ async fn fetch(method: &str, address: &str, headers: &[String], body: Vec<u8>) -
         .parse()
         .map_err(|_| format!("`{method}` is not a valid method such as GET or POST"))?;
     let mut header_map = HeaderMap::new();
-    for pair in headers.chunks_exact(2) {
-        let name = pair[0].parse::<HeaderName>().ok();
+    for [key, value] in headers.as_chunks().0 {
+        let name = key.parse::<HeaderName>().ok();
         let (name, value) = name
-            .zip(pair[1].parse::<HeaderValue>().ok())
-            .ok_or_else(|| format!("the header `{}` has an invalid name or value", pair[0]))?;
+            .zip(HeaderValue::from_bytes(value.as_bytes()).ok())
+            .ok_or_else(|| format!("the header `{key}` has an invalid name or value"))?;
         header_map.append(name, value);
     }
     let response =

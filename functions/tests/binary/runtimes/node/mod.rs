@@ -218,6 +218,16 @@ fn fetch_is_more_lenient_than_the_standard() {
 }
 
 #[test]
+fn fetch_sends_a_header_that_is_not_ascii() {
+    let function = UserFunction::javascript(&format!(
+        "module.exports = () => fetch('http://127.0.0.1:{}/echo', {{ headers: {{ 'x-name': 'Zoë' }} }}).then((r) => r.text())",
+        servers::http()
+    ));
+    let request = function.running.get("").text();
+    assert!(request.contains("x-name: Zoë"), "{request}");
+}
+
+#[test]
 fn fetch_decompresses_a_response_up_to_its_size_limit() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
