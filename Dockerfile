@@ -1,5 +1,5 @@
 # The demo in one unprivileged container (docs/getting-started/container.md).
-ARG RUST_IMAGE=rust:1.95.0-bookworm
+ARG RUST_IMAGE=rust:1.100.1-bookworm
 ARG BASE_IMAGE=debian:trixie-slim
 
 FROM $RUST_IMAGE AS build

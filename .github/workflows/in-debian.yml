@@ -54,14 +54,14 @@ jobs:
             --volume "$PWD:/bramble" --volume /tmp --workdir /bramble \
             --volume "$RUNNER_TEMP/cache/build:/cache" --env BRAMBLE_BUILD_CACHE=/cache \
             --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
-            --env CI --env COMMAND rust:1.95.0-bookworm bash -ec '
+            --env CI --env COMMAND rust:1.100.1-bookworm bash -ec '
               git config --global --add safe.directory "*"
               rustup component add clippy rustfmt
-              # scripts/tool gets its pinned programs through micromamba, and the linters need a newer Node.js.
+              # scripts/tool gets its pinned programs through micromamba, and Debian has no Node.js 26.
               curl -fsSL -o /usr/local/bin/micromamba \
                 https://github.com/mamba-org/micromamba-releases/releases/download/2.9.0-0/micromamba-linux-64
               chmod +x /usr/local/bin/micromamba
-              micromamba create --quiet --yes --prefix /opt/node --override-channels --channel conda-forge nodejs=20
+              micromamba create --quiet --yes --prefix /opt/node --override-channels --channel conda-forge nodejs=26
               ln -s /opt/node/bin/{node,npm} /usr/local/bin
               eval "$COMMAND"'
 

@@ -99,7 +99,7 @@ jobs:
           docker run --rm --init --privileged --cgroupns host --volume "$PWD:/bramble" --workdir /bramble \
             --volume "$key:/run/update-key.pem:ro" --env BRAMBLE_SIGNING_KEY=/run/update-key.pem \
             --env RELEASE_TAG --env RELEASE_URL --env "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" \
-            --env CLIENTS=target/clients --env RELEASE_BOOT_TEST=1 rust:1.95.0-bookworm bash -ec '
+            --env CLIENTS=target/clients --env RELEASE_BOOT_TEST=1 rust:1.100.1-bookworm bash -ec '
               rustup target add aarch64-unknown-linux-gnu armv7-unknown-linux-gnueabihf
               make release'
 

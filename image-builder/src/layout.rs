@@ -56,7 +56,7 @@ pub fn plan(slot: u64, var: u64) -> [Partition; 4] {
 pub fn table(parts: &[Partition]) -> [u8; 512] {
     let mut sector = [0; 512];
     sector[440..444].copy_from_slice(&LABEL_ID.to_le_bytes());
-    for (part, entry) in parts.iter().zip(sector[446..510].chunks_exact_mut(16)) {
+    for (part, entry) in parts.iter().zip(sector[446..510].as_chunks_mut::<16>().0) {
         let sectors = |bytes: u64| u32::try_from(bytes / SECTOR).expect("images are smaller than 2 TiB");
         if part.kind == 0x0c {
             entry[0] = 0x80;
@@ -85,7 +85,9 @@ pub fn read(sector: &[u8; 512]) -> Vec<Partition> {
     }
     let number = |bytes: &[u8]| u64::from(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]));
     sector[446..510]
-        .chunks_exact(16)
+        .as_chunks::<16>()
+        .0
+        .iter()
         .filter(|entry| entry[4] != 0)
         .map(|entry| Partition {
             kind: entry[4],

@@ -4,12 +4,6 @@
 //! Run it as root with `make bench PART=apps`. To run one section (`ports`, `moves` or `copies`), add its name, as in
 //! `PART="apps copies"`.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints, and fails by panicking"
-)]
-
 use std::{
     env, fs,
     process::Command,

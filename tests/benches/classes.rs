@@ -3,12 +3,6 @@
 //!
 //! `BRAMBLE_BENCH_CLASSES` and `BRAMBLE_BENCH_MINUTES` change the number of classes and the length of the lesson.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints, and fails by panicking"
-)]
-
 use std::{
     env,
     thread::{self, sleep},

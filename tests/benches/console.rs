@@ -1,12 +1,6 @@
 //! Benchmarks programs run in the console: startup time compared with plain `python3`, CPU use while idle, and the
 //! effect on function calls.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints, and fails by panicking"
-)]
-
 use std::{
     fs,
     io::Read as _,

@@ -2,12 +2,6 @@
 //!
 //! `make bench PART=dns` runs it, as root.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints, and fails by panicking"
-)]
-
 use std::{
     fs,
     net::{Ipv4Addr, UdpSocket},

@@ -2,8 +2,6 @@
 //!
 //! Run it as root with `make bench`. `BRAMBLE_IDLE_SECONDS=600` measures idle writes for ten minutes.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints")]
-
 use std::{
     thread::sleep,
     time::{Duration, Instant},

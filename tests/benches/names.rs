@@ -4,8 +4,6 @@
 //! Run it as root with `make bench PART=names`. The arguments `recovery` and `idle` select one section. Set
 //! `BRAMBLE_RELEASED` to an earlier release's binary to measure its idle traffic at the same time.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints")]
-
 use std::{env, ffi::OsString, thread, time::Duration};
 
 use tests::hosts::{

@@ -2,8 +2,6 @@
 //!
 //! Run it with `make bench PART=starts`. It uses four nodes, three of them controllers, on one Docker Engine.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
-
 use std::{thread::sleep, time::Duration};
 
 use serde_json::{Value, json};

@@ -4,12 +4,6 @@
 //! Run it with `make bench`. Absolute figures depend on the machine. Each ratio compares measurements from the same
 //! run.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints, and fails by panicking"
-)]
-
 use std::{
     fs,
     thread::sleep,

@@ -1,7 +1,5 @@
 //! `make plot`: plots load, replicas and latency during a classroom load loop, and writes `docs/pictures/scaling.svg`.
 
-#![expect(clippy::print_stdout, reason = "says where the picture is")]
-
 use std::{
     mem::take,
     path::Path,

@@ -2,8 +2,6 @@
 //!
 //! The pictures for the manual go to `docs/pictures/`. `target/screenshots/` gets every page at three sizes, in light and dark.
 
-#![expect(clippy::print_stdout, reason = "says where the pictures are")]
-
 use std::{
     fs,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},

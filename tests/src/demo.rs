@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use fixtures::programs::target_dir;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -30,16 +31,6 @@ pub fn engine() -> &'static str {
     } else {
         "docker"
     }
-}
-
-/// Returns `target/PROFILE`, which contains the built programs.
-fn target_dir() -> PathBuf {
-    let executable = std::env::current_exe().expect("the executable's path is available");
-    executable
-        .ancestors()
-        .nth(2)
-        .expect("test programs are in target/PROFILE/deps")
-        .to_owned()
 }
 
 /// Returns the path of the `bramble` program.

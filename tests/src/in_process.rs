@@ -4,8 +4,6 @@
 //! paused clock. All clocks advance together in steps of a few milliseconds, and in each step every node runs until it
 //! is idle. A simulated minute takes about a second, and results do not depend on the machine's load.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod hardware;
 mod program;
 mod replica;

@@ -1,7 +1,5 @@
 //! An HTTP server that collects notifications and heartbeats.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{io, net::TcpListener, sync::Arc, thread};
 
 use parking_lot::Mutex;

@@ -1,7 +1,5 @@
 //! Nodes that run as real processes on loopback, with the process engine, and are configured as each other's peers.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{
     fs,
     net::SocketAddr,

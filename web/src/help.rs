@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn every_page_has_a_guide() {
-        let module = Regex::new(r#"(?m)^    (\w+), \w+Page, "|\.show\("\w+", "(\w+)""#).unwrap();
+        let module = Regex::new(r#"(?m)^    (\w+),\s+\w+Page,|\.show\("\w+", "(\w+)""#).unwrap();
         let code = [
             include_str!("pages.rs"),
             include_str!("apps.rs"),

@@ -110,72 +110,123 @@ pub(crate) async fn start(visit: Visit) -> Response {
 
 page!(
     /// A pupil's tasks and programs, and the nodes that run them.
-    home, HomePage, "home.html", "home"
+    home,
+    HomePage,
+    "home.html",
+    "home"
 );
 page!(
     /// The overview page, which shows each node and its replicas.
-    overview, OverviewPage, "overview.html", "overview"
+    overview,
+    OverviewPage,
+    "overview.html",
+    "overview"
 );
 page!(
     /// The page that explains how to add a node and lists the nodes waiting for admission.
-    add_pi, AddPiPage, "add_pi.html", "overview"
+    add_pi,
+    AddPiPage,
+    "add_pi.html",
+    "overview"
 );
 page!(
     /// The steps for replacing a node or its card.
-    replace, ReplacePage, "replace/pi.html", "overview"
+    replace,
+    ReplacePage,
+    "replace/pi.html",
+    "overview"
 );
 page!(
     /// The steps for restoring a backup to a new bramble.
-    restore, RestorePage, "replace/restore.html", "settings"
+    restore,
+    RestorePage,
+    "replace/restore.html",
+    "settings"
 );
 page!(
     /// All functions.
-    functions, FunctionsPage, "functions.html", "functions"
+    functions,
+    FunctionsPage,
+    "functions.html",
+    "functions"
 );
 page!(
     /// The store of built-in functions.
-    store, StorePage, "store.html", "store"
+    store,
+    StorePage,
+    "store.html",
+    "store"
 );
 page!(
     /// The form for deploying an image or a stack file.
-    deploy, DeployPage, "deploy.html", "functions"
+    deploy,
+    DeployPage,
+    "deploy.html",
+    "functions"
 );
 page!(
     /// All images, and the nodes that hold them.
-    images, ImagesPage, "images.html", "functions"
+    images,
+    ImagesPage,
+    "images.html",
+    "functions"
 );
 page!(
     /// The secrets of every namespace.
-    secrets, SecretsPage, "secrets.html", "functions"
+    secrets,
+    SecretsPage,
+    "secrets.html",
+    "functions"
 );
 page!(
     /// The problems that need attention.
-    problems, ProblemsPage, "problems.html", "overview"
+    problems,
+    ProblemsPage,
+    "problems.html",
+    "overview"
 );
 page!(
     /// The activity list.
-    activity, ActivityPage, "activity.html", "overview"
+    activity,
+    ActivityPage,
+    "activity.html",
+    "overview"
 );
 page!(
     /// The user's account, all users, and namespaces.
-    people, PeoplePage, "people.html", "people"
+    people,
+    PeoplePage,
+    "people.html",
+    "people"
 );
 page!(
     /// Power, backups, updates and other settings.
-    settings, SettingsPage, "settings.html", "settings"
+    settings,
+    SettingsPage,
+    "settings.html",
+    "settings"
 );
 page!(
     /// The interactive reference for the management API.
-    docs, DocsPage, "docs.html", "functions"
+    docs,
+    DocsPage,
+    "docs.html",
+    "functions"
 );
 
 page!(
     /// Classes, with their join codes and the pupils' progress.
-    lessons, LessonsPage, "lessons.html", "lessons"
+    lessons,
+    LessonsPage,
+    "lessons.html",
+    "lessons"
 );
 page!(
     /// A class's code and results, for printing.
-    report, ReportPage, "report.html", "lessons"
+    report,
+    ReportPage,
+    "report.html",
+    "lessons"
 );
 
 #[derive(Template)]

@@ -80,6 +80,7 @@ impl ImagePort {
     ///
     /// # Errors
     /// Returns the unchanged request if it is not about this node's images.
+    #[expect(clippy::result_large_err, reason = "the response is as large as the request")]
     pub async fn handle<B>(&self, from: NodeId, request: Request<B>) -> Result<Response<Body>, Request<B>>
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,
@@ -230,7 +231,7 @@ impl ImagePort {
             (SIZE_HEADER, held.size_bytes.to_string()),
         ];
         for (name, text) in headers {
-            if let Ok(text) = text.parse() {
+            if let Ok(text) = text.into_bytes().try_into() {
                 response.headers_mut().insert(name, text);
             }
         }

@@ -311,7 +311,8 @@ mod tests {
                 let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
                 pool.put(pool.link(Box::new(stream.await.unwrap())));
             });
-            let _replica = Some(listener.accept().unwrap()).filter(|_| !is_closed);
+            let accepted = listener.accept().unwrap();
+            let _replica = (!is_closed).then_some(accepted);
             let taken = this.block_on(async { pool.take(Duration::MAX) });
             assert_eq!(
                 taken.map(|link| link.runtime),

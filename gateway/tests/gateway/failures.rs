@@ -178,11 +178,11 @@ async fn start_flaky_replica() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
-        for round in 0.. {
+        for is_first in std::iter::once(true).chain(std::iter::repeat(false)) {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut chunk = [0; 1024];
             _ = stream.read(&mut chunk).await.unwrap();
-            if round > 0 {
+            if !is_first {
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
                     .await

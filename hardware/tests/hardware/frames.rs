@@ -150,7 +150,7 @@ fn no_signal_resembles_a_firmware_error_code() {
         let runs = runs(signal);
         // A firmware error code consists of a few flashes, long ones first, followed by two seconds of darkness.
         let mut group = Vec::new();
-        for pair in runs.chunks_exact(2) {
+        for pair in runs.as_chunks::<2>().0 {
             group.push(pair[0]);
             if pair[1] >= 1500 {
                 assert!(
@@ -163,7 +163,9 @@ fn no_signal_resembles_a_firmware_error_code() {
         }
         // Also reject three or more consecutive short flashes, regardless of the pause.
         let shorts = runs
-            .chunks_exact(2)
+            .as_chunks::<2>()
+            .0
+            .iter()
             .map(|pair| pair[0] <= 250 && pair[1] <= 300)
             .collect::<Vec<_>>();
         let longest = shorts
@@ -193,7 +195,9 @@ fn shutdown_signal_is_mostly_lit() {
     let share = samples.iter().filter(|lit| **lit).count() * 100 / samples.len();
     assert!(share >= 70, "lit for {share} % of the time");
     let longest_gap = runs(LightSignal::ShuttingDown)
-        .chunks_exact(2)
+        .as_chunks::<2>()
+        .0
+        .iter()
         .map(|pair| pair[1])
         .max();
     assert!(longest_gap <= Some(500), "dark for {longest_gap:?} ms");

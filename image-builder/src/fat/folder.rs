@@ -25,7 +25,7 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
     let mut found = Vec::new();
     // The parts of a long name precede the short name in reverse order, and each holds the short name's checksum.
     let mut long: (u8, Vec<u16>) = (0, Vec::new());
-    for slot in bytes.chunks_exact(SLOT) {
+    for slot in bytes.as_chunks::<SLOT>().0 {
         match (slot[0], slot[11]) {
             (0, _) => break,
             (0xe5, _) => long.1.clear(),
@@ -35,8 +35,8 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
                 }
                 let letters: Vec<u16> = [1..11, 14..26, 28..32]
                     .into_iter()
-                    .flat_map(|range| slot[range].chunks_exact(2))
-                    .map(|letter| u16::from_le_bytes([letter[0], letter[1]]))
+                    .flat_map(|range| slot[range].as_chunks().0)
+                    .map(|letter| u16::from_le_bytes(*letter))
                     .take_while(|letter| *letter != 0)
                     .collect();
                 long.1.splice(0..0, letters);
@@ -67,7 +67,9 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
 /// Returns whether all entries are well formed. fatfs does not check this before writing.
 pub(super) fn is_valid(bytes: &[u8]) -> bool {
     bytes
-        .chunks_exact(SLOT)
+        .as_chunks::<SLOT>()
+        .0
+        .iter()
         .take_while(|slot| slot[0] != 0)
         .filter(|slot| slot[0] != 0xe5)
         .all(|slot| match slot[11] {

@@ -101,9 +101,11 @@ impl Table {
     /// Reads the table from its bytes.
     pub(super) fn read(shape: Geometry, bytes: &[u8]) -> Self {
         let next = bytes
-            .chunks_exact(4)
+            .as_chunks::<4>()
+            .0
+            .iter()
             // The four upper bits are unused.
-            .map(|entry| u32::from_le_bytes([entry[0], entry[1], entry[2], entry[3]]) & 0x0fff_ffff)
+            .map(|entry| u32::from_le_bytes(*entry) & 0x0fff_ffff)
             .collect();
         Self { shape, next }
     }

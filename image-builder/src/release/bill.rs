@@ -106,7 +106,7 @@ pub fn installed(dpkg_status: &str) -> Vec<(&str, &str)> {
         .filter_map(|entry| {
             let field = |name: &str| entry.lines().find_map(|line| line.strip_prefix(name));
             let is_installed = field("Status: ")?.split(' ').next_back() == Some("installed");
-            Some((field("Package: ")?, field("Version: ")?)).filter(|_| is_installed)
+            is_installed.then_some((field("Package: ")?, field("Version: ")?))
         })
         .collect();
     found.sort_unstable();

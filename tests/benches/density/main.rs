@@ -13,8 +13,6 @@
 //! | `BRAMBLE_BENCH_IMAGE` | The unpacked card image that `emulated` boots |
 //! | `BRAMBLE_RELEASED` | The program that `regression` compares with |
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
-
 mod bramble;
 mod burst;
 mod card;

@@ -3,8 +3,6 @@
 //!
 //! Run it as root with `make bench PART=jobs`, or one section with `make bench PART="jobs overhead"`.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
-
 use std::{
     fs,
     io::{BufRead, BufReader},

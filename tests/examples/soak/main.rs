@@ -16,12 +16,6 @@
 //!
 //! Run it with `make soak`. See docs/internals/testing.md.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "it prints what it found, and a history fails by panicking"
-)]
-
 mod card;
 mod faults;
 mod history;

@@ -2,8 +2,6 @@
 //!
 //! Parsers that are private to their crates are reached through hidden `fuzz` modules there.
 
-#![expect(clippy::unwrap_used, reason = "a target fails by panicking")]
-
 mod age;
 mod backup;
 mod compose_file;

@@ -1,7 +1,5 @@
 //! Runs the `age` fuzz target without libFuzzer, on its seed inputs and on reproducible mutations of them.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{env, fs, panic::catch_unwind, path::Path};
 
 use controller::fuzz::{encrypt_age, read_archive};

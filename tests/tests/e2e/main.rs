@@ -1,11 +1,5 @@
 //! End-to-end tests. They need more than cargo: the built programs, Docker, a browser or network namespaces.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "tests print measurements and fail by panicking"
-)]
-
 mod apps;
 mod brambles;
 mod commands;

@@ -1,12 +1,6 @@
 //! Whole brambles inside the test process, on a simulated clock. These tests need nothing but cargo. Power cuts of real
 //! processes, Docker and real networks are tested in `e2e`.
 
-#![expect(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a test prints times, and fails by panicking"
-)]
-
 mod admission;
 mod advice;
 mod alerts;

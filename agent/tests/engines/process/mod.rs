@@ -22,7 +22,7 @@ use api::{
     functions::{openfaas::FunctionDeployment, spec::Probe},
     leader::sync::DesiredReplica,
 };
-use fixtures::programs::builtin_dir;
+use fixtures::programs::{builtin_dir, target_dir};
 use futures_util::StreamExt;
 use tempfile::TempDir;
 use tokio::{
@@ -36,13 +36,7 @@ const R1: ReplicaId = ReplicaId(1);
 
 /// Returns the path of the example program, which cargo builds along with the tests.
 fn example() -> PathBuf {
-    let test_binary = std::env::current_exe().unwrap();
-    let example = test_binary
-        .parent()
-        .unwrap()
-        .parent()
-        .unwrap()
-        .join("examples/process_engine");
+    let example = target_dir().join("examples/process_engine");
     assert!(
         example.exists(),
         "{} is missing: run `cargo build -p agent --examples`",

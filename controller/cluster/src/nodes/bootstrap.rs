@@ -203,7 +203,7 @@ impl Bootstrap {
         self.record_sighting(sighting, now);
         if let Some(seen) = self.seen.get_mut(&sighting.announcement.node) {
             seen.mark_verified();
-            seen.voted = Some(now).filter(|_| vote);
+            seen.voted = vote.then_some(now);
             self.last_join_request = Some(now);
         }
     }

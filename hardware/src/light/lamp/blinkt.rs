@@ -74,7 +74,7 @@ impl std::fmt::Debug for Blinkt {
 /// must then send [`END_CLOCKS`] zero bits.
 pub fn encode(pixels: &[Rgb; PIXELS], dimmer: u8) -> [u8; 4 + 4 * PIXELS] {
     let mut bytes = [0; 4 + 4 * PIXELS];
-    for (group, pixel) in bytes[4..].chunks_exact_mut(4).zip(pixels) {
+    for (group, pixel) in bytes[4..].as_chunks_mut::<4>().0.iter_mut().zip(pixels) {
         group.copy_from_slice(&[0b1110_0000 | dimmer.min(31), pixel.blue, pixel.green, pixel.red]);
     }
     bytes

@@ -278,7 +278,7 @@ impl World {
 
     fn young(&self, card: usize) -> Option<bool> {
         let is_young = self.age(card) < BootstrapTimings::usual().youth;
-        Some(is_young).filter(|_| self.scenario.bug != Some(FoundingBug::AgeIsIgnored))
+        (self.scenario.bug != Some(FoundingBug::AgeIsIgnored)).then_some(is_young)
     }
 
     fn sighting(&self, card: usize) -> Option<Sighting> {

@@ -90,7 +90,7 @@ pub(super) fn plan(
     {
         out.note(format!("{name}: {notice}"));
     }
-    let chosen = Some(lang).filter(|_| !project.is_bare_folder);
+    let chosen = (!project.is_bare_folder).then_some(lang);
     let reason = match source {
         Some(Ok((source, data))) => {
             out.line(format!(

@@ -427,8 +427,9 @@ impl Session {
         self.unconfirmed.remove(&filter);
         let fetches: BTreeSet<_> = self.fetches(&filter).cloned().collect();
         self.retained.missing.retain(|missing| !fetches.contains(missing));
+        let id = self.record.add(&filter, self.removals);
         let step = Step::Subscribe {
-            id: Some(self.record.add(&filter, self.removals)).filter(|_| self.record.identifiers),
+            id: self.record.identifiers.then_some(id),
             filter: filter.clone(),
             retained: !fetches.is_empty(),
         };

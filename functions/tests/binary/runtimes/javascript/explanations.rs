@@ -98,7 +98,7 @@ fn only_typical_mistakes_get_an_explanation() {
         let response = function.running.post("", b"Ada");
         let (status, location, text) = outcome(&response);
         let header = response.headers.get("x-function-error-i18n");
-        let sentence = header.map_or(Some((*part).to_owned()).filter(|_| id.is_empty()), |header| {
+        let sentence = header.map_or(id.is_empty().then(|| (*part).to_owned()), |header| {
             assert!(header.is_ascii(), "{header}");
             let message: serde_json::Value = serde_json::from_str(header).unwrap();
             let id = format!("javascript.{id}");

@@ -50,7 +50,14 @@ impl Drawing {
 fn segments(shapes: &[Shape]) -> Vec<Segment> {
     let mut all = Vec::new();
     for shape in shapes {
-        let points = Vec::from_iter(shape.points.chunks_exact(2).map(|pair| (pair[0], pair[1])));
+        let points = Vec::from_iter(
+            shape
+                .points
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .map(|pair| (pair[0], pair[1])),
+        );
         match points[..] {
             [dot] => all.push((dot, dot)),
             _ => all.extend(points.windows(2).map(|pair| (pair[0], pair[1]))),
