@@ -148,7 +148,12 @@ impl Controller {
         let since = self.features.problems.lost_changes.since?;
         let zone = self.bramble().clock.local(&self.state()).time_zone().clone();
         let since = jiff::Timestamp::from_millisecond(since.millis().try_into().ok()?).ok()?;
-        Some(since.to_zoned(zone).strftime("%Y-%m-%d %H:%M %Z").to_string())
+        Some(
+            since
+                .to_zoned_datetime(zone)
+                .strftime("%Y-%m-%d %H:%M %Z")
+                .to_string(),
+        )
     }
 
     /// Explains why changes are impossible, if the bramble has lost its quorum.

@@ -46,6 +46,14 @@ impl<M: Machine> RaftNetworkFactory<Types<M>> for Network<M> {
             peer: Peer::new(Arc::clone(&self.peers), target),
             chunks: ChunkSender::new(Arc::clone(&self.transfers)),
             elections: Arc::clone(&self.elections),
+            sends_heartbeats: false,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, member: &Member) -> Self::Network {
+        PeerNetwork {
+            sends_heartbeats: true,
+            ..self.new_client(target, member).await
         }
     }
 }
@@ -55,6 +63,8 @@ pub(crate) struct PeerNetwork<M: Machine> {
     peer: Peer,
     chunks: ChunkSender,
     elections: Arc<Elections<M>>,
+    /// Heartbeats have a short time limit, because openraft sends the next only when the previous one has returned.
+    sends_heartbeats: bool,
 }
 
 impl<M: Machine> PeerNetwork<M> {
@@ -64,9 +74,30 @@ impl<M: Machine> PeerNetwork<M> {
         rpc: raft::VoteRequest<Types<M>>,
         option: &RPCOption,
     ) -> Result<raft::VoteResponse<Types<M>>, RPCError<Types<M>>> {
-        let request = VoteRequest::<M>(rpc);
+        let request = VoteRequest::from(rpc);
         let response: VoteOutcome<M> = self.peer.request(call, &request, option.hard_ttl()).await?;
         Ok(response.0)
+    }
+
+    /// Sends an append request, in chunks if it is large.
+    async fn append(
+        &mut self,
+        rpc: raft::AppendEntriesRequest<Types<M>>,
+        option: &RPCOption,
+    ) -> Result<AppendOutcome<M>, RPCError<Types<M>>> {
+        let vote = rpc.vote;
+        let body = Bytes::from(versioned::encode(&AppendRequest::<M>(rpc)));
+        if self.sends_heartbeats {
+            return Ok(self.peer.send(call::APPEND, body, option.hard_ttl()).await?);
+        }
+        if body.len() > self.chunks.chunk_bytes()
+            && let Some(response) = self.append_in_chunks(vote, &body).await?
+        {
+            return Ok(response);
+        }
+        let time_limit = timeout_for(body.len() as u64);
+        let response = self.peer.send(call::APPEND, body, time_limit).await;
+        Ok(response.inspect_err(|_| self.chunks.slow_down())?)
     }
 
     /// Sends an encoded append request in chunks. Returns `None` if the peer's version does not support chunks.
@@ -74,7 +105,7 @@ impl<M: Machine> PeerNetwork<M> {
         &mut self,
         vote: VoteOf<Types<M>>,
         body: &[u8],
-    ) -> Result<Option<raft::AppendEntriesResponse<Types<M>>>, RPCError<Types<M>>> {
+    ) -> Result<Option<AppendOutcome<M>>, RPCError<Types<M>>> {
         let checksum = crc32fast::hash(body);
         let mut header = ChunkHeader::<M> {
             vote,
@@ -163,21 +194,11 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
     async fn append_entries(
         &mut self,
         rpc: raft::AppendEntriesRequest<Types<M>>,
-        _: RPCOption,
-    ) -> Result<raft::AppendEntriesResponse<Types<M>>, RPCError<Types<M>>> {
-        let vote = rpc.vote;
-        let body = Bytes::from(versioned::encode(&AppendRequest::<M>(rpc)));
-        if body.len() > self.chunks.chunk_bytes()
-            && let Some(response) = self.append_in_chunks(vote, &body).await?
-        {
-            return Ok(response);
-        }
-        let time_limit = timeout_for(body.len() as u64);
-        let response = self
-            .peer
-            .send::<AppendOutcome<M>>(call::APPEND, body, time_limit)
-            .await;
-        Ok(response.inspect_err(|_| self.chunks.slow_down())?.0)
+        option: RPCOption,
+    ) -> Result<raft::AppendResult<Types<M>>, RPCError<Types<M>>> {
+        let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
+        let result = self.append(rpc, &option).await?.into_result(previous, last);
+        result.ok_or_else(|| retry("the peer reported an impossible conflict").into())
     }
 
     async fn vote(

@@ -25,7 +25,6 @@ use openraft::{
     LogState, OptionalSend, Raft, RaftMetrics,
     alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf, WatchReceiverOf},
     async_runtime::WatchReceiver,
-    raft,
     storage::{IOFlushed, RaftLogStorage},
 };
 use parking_lot::Mutex;
@@ -127,7 +126,7 @@ impl<M: Machine> Elections<M> {
             return;
         }
         let voters = self.voters();
-        let request = &VoteRequest::<M>(raft::VoteRequest::new(vote, last));
+        let request = &VoteRequest::<M>::new(vote, last);
         let others: BTreeSet<NodeId> = voters
             .iter()
             .flatten()

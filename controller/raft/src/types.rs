@@ -105,7 +105,9 @@ impl<M: Machine, N: MemberId> RaftTypeConfig for Types<M, N> {
     type Term = u64;
     type LeaderId = impls::leader_id_adv::LeaderId<u64, N>;
     type Vote = impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Self::D, N, Member>;
+    type Membership = impls::Membership<N, Member>;
+    type MembershipEdit = impls::ChangeMembers<N, Member>;
+    type Payload = EntryPayload<Self::D, Self::Membership>;
     type Entry = Entry<Self::LeaderId, Self::Payload>;
     type AsyncRuntime = impls::TokioRuntime;
     type Responder<T>

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use api::Timestamp;
 use cluster::{Moment, State, leader::lights};
-use jiff::{Zoned, tz::TimeZone};
+use jiff::{ZonedDateTime, tz::TimeZone};
 use tokio::time::Instant;
 
 /// The clocks of this process.
@@ -55,9 +55,9 @@ impl Clock {
     }
 
     /// Returns the date and time in the bramble's time zone.
-    pub(crate) fn local(&self, state: &State) -> Zoned {
+    pub(crate) fn local(&self, state: &State) -> ZonedDateTime {
         let configured = state.time_zone().and_then(|name| TimeZone::get(name).ok());
-        jiff::Timestamp::now().to_zoned(configured.unwrap_or_else(TimeZone::system))
+        jiff::Timestamp::now().to_zoned_datetime(configured.unwrap_or_else(TimeZone::system))
     }
 
     /// Returns the wall-clock time, for display. It may be wrong on a Pi without a network.

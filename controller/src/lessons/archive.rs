@@ -92,7 +92,7 @@ impl Archive {
     }
 
     /// Returns a response that downloads the archive as `name`.zip. `now` is the modification time of all files.
-    pub(super) fn download(self, name: &str, storage: Storage, now: &jiff::Zoned) -> Response {
+    pub(super) fn download(self, name: &str, storage: Storage, now: &jiff::ZonedDateTime) -> Response {
         let options = SimpleFileOptions::default()
             .unix_permissions(0o644)
             .last_modified_time(dos_time(now).unwrap_or_default());
@@ -161,7 +161,7 @@ impl Write for BodyWriter {
     }
 }
 
-fn dos_time(time: &jiff::Zoned) -> Option<DateTime> {
+fn dos_time(time: &jiff::ZonedDateTime) -> Option<DateTime> {
     let parts = [
         time.month(),
         time.day(),

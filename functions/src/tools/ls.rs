@@ -101,7 +101,7 @@ fn print(out: &mut impl Write, folder: &Path, mut entries: Vec<Entry>, flags: &s
                 metadata.len().to_string()
             };
             let time = Timestamp::from_second(metadata.mtime()).unwrap_or_default();
-            let time = time.to_zoned(zone.clone()).strftime("%b %e %H:%M");
+            let time = time.to_zoned_datetime(zone.clone()).strftime("%b %e %H:%M");
             let (links, user, group) = (metadata.nlink(), metadata.uid(), metadata.gid());
             write!(
                 out,

@@ -55,7 +55,7 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
         }
     }
     let zone = if is_utc { Ok(TimeZone::UTC) } else { zone::local() };
-    let time = time.to_zoned(zone.unwrap_or_else(|warning| {
+    let time = time.to_zoned_datetime(zone.unwrap_or_else(|warning| {
         eprintln!("date: {warning}");
         TimeZone::UTC
     }));

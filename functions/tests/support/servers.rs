@@ -98,6 +98,10 @@ pub fn https() -> u16 {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let certified = rcgen::generate_simple_self_signed(names).unwrap();
     let key = PrivateKeyDer::try_from(certified.signing_key.serialize_der()).unwrap();
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum algorithms, but deny.toml rules out the alternative"
+    )]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -141,38 +141,43 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
             ..Node::default()
         };
         let (node, anchor) = match event {
-            Event::Scalar(text, style, anchor, _) => {
+            Event::Scalar {
+                value: text,
+                style,
+                anchor_id,
+                ..
+            } => {
                 let value = match (style, &*text) {
-                    (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL") => Value::Null,
-                    (ScalarStyle::Plain, "True" | "TRUE" | "False" | "FALSE") => {
+                    (ScalarStyle::Plain { .. }, "" | "~" | "null" | "Null" | "NULL") => Value::Null,
+                    (ScalarStyle::Plain { .. }, "True" | "TRUE" | "False" | "FALSE") => {
                         Value::Text(text.to_ascii_lowercase())
                     }
                     _ => Value::Text(text.into_owned()),
                 };
-                (at(line, value), anchor)
+                (at(line, value), anchor_id)
             }
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id, .. } => {
                 let node = anchors
-                    .get(&anchor)
+                    .get(&anchor_id)
                     .filter(|node| open.len() + node.depth() <= MAX_DEPTH);
                 (node.ok_or_else(|| (line, too_large()))?.clone(), 0)
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
                 if open.len() == MAX_DEPTH {
                     return Err((line, too_large()));
                 }
                 open.push(OpenCollection {
                     line,
-                    anchor,
+                    anchor: anchor_id,
                     items: Vec::new(),
                 });
                 continue;
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 let Some(OpenCollection { line, anchor, items }) = open.pop() else {
                     continue;
                 };
-                let is_list = matches!(event, Event::SequenceEnd);
+                let is_list = matches!(event, Event::SequenceEnd { .. });
                 (
                     at(
                         line,

@@ -7,7 +7,7 @@ mod known;
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{Message, Timestamp, message};
-use rustls::{CertificateError, ClientConfig, crypto::ring, pki_types::ServerName};
+use rustls::{CertificateError, ClientConfig, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpStream, ToSocketAddrs, lookup_host},
@@ -161,7 +161,7 @@ pub fn refused_certificate(error: &io::Error) -> Option<&CertificateError> {
 }
 
 fn tls_config(trust: &Trust) -> io::Result<Arc<ClientConfig>> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(transport::default_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?;

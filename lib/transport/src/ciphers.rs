@@ -1,4 +1,4 @@
-//! Chooses the fastest cipher suite for this CPU.
+//! Chooses the cryptography library, and the fastest cipher suite for this CPU.
 
 use std::sync::{Arc, LazyLock};
 
@@ -6,6 +6,15 @@ use rustls::{
     SupportedCipherSuite,
     crypto::{CryptoProvider, ring},
 };
+
+/// Returns the cryptography of every TLS connection, with its default cipher suites.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum algorithms, but deny.toml rules out the alternative"
+)]
+pub fn default_provider() -> CryptoProvider {
+    ring::default_provider()
+}
 
 /// Returns whether the CPU has AES instructions. Models before the Pi 5 lack them, which makes ChaCha20-Poly1305
 /// several times faster than AES.
@@ -42,7 +51,7 @@ fn suites(has_aes: bool) -> Vec<SupportedCipherSuite> {
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         cipher_suites: suites(*CPU_HAS_AES),
-        ..ring::default_provider()
+        ..default_provider()
     })
 }
 

@@ -50,6 +50,7 @@ mod verify;
 pub use authority::{Authority, AuthorityError};
 pub use body::{Body, BoxError};
 pub use bounded::{read_body, read_value};
+pub use ciphers::default_provider;
 pub use client::Client;
 pub use dial::{ClientError, ConnectError, Peer};
 pub use identity::{Identity, IdentityError, NodeKey};

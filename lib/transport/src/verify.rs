@@ -180,7 +180,7 @@ mod tests {
     fn certificate_verification_ignores_the_system_clock() {
         let authority = Authority::create().unwrap();
         let identity = Identity::issued_by(&authority).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::default_provider());
         let verifier = PeerVerifier::new(authority.certificate(), &provider).unwrap();
         let name = server_name(identity.id());
         for seconds in [0, 3_786_912_000] {

@@ -9,7 +9,6 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion,
-    crypto::ring,
     version::{TLS12, TLS13},
 };
 use rustls_pki_types::{CertificateDer, ServerName, pem::PemObject as _};
@@ -47,7 +46,7 @@ impl HttpsClient {
         roots
             .add(CertificateDer::from_pem_slice(self.trusted_pem.as_bytes()).unwrap())
             .unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(transport::default_provider()))
             .with_protocol_versions(&[self.version])
             .unwrap()
             .with_root_certificates(roots)

@@ -82,12 +82,12 @@ pub(super) fn status(error: &Error) -> Option<u16> {
     }
 }
 
-/// Treats errors with one of these HTTP `statuses` as success. Used for requests that had nothing to do: 304 (not
-/// modified), 404 (not found) and 409 (already in progress).
-pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Result<(), Error> {
+/// Treats errors with one of these HTTP `statuses` as success. Used for requests that had nothing to do: 404 (not
+/// found) and 409 (already in progress).
+pub(super) fn ignore_statuses<T>(result: Result<T, Error>, statuses: &[u16]) -> Result<(), Error> {
     match result {
         Err(error) if status(&error).is_some_and(|s| statuses.contains(&s)) => Ok(()),
-        other => other,
+        other => other.map(drop),
     }
 }
 

@@ -192,7 +192,7 @@ impl DockerEngine {
                 }
             };
             self.log_shares.forget(id);
-            ignore_statuses(stopped, &[304, 404]).map_err(|error| {
+            ignore_statuses(stopped, &[404]).map_err(|error| {
                 self.convert_error(
                     message!("engine.stop-container", "failed to stop the container"),
                     error,

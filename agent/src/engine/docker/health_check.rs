@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use api::{Message, apps::exec::Exec, functions::health_check::HealthCheckKind, message};
-use bollard::models::ImageConfig;
+use bollard::{models::ImageConfig, query_parameters::InspectImageOptions};
 use futures_util::StreamExt as _;
 
 use super::DockerEngine;
@@ -90,7 +90,9 @@ impl DockerEngine {
         let docker = self.connection()?.docker;
         let image = async {
             let found = docker.inspect_container(container_id(run), None).await?;
-            docker.inspect_image(&found.image.unwrap_or_default()).await
+            docker
+                .inspect_image(&found.image.unwrap_or_default(), None::<InspectImageOptions>)
+                .await
         };
         let image = image
             .await

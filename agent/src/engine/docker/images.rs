@@ -29,7 +29,9 @@ use bollard::{
     Docker,
     errors::Error,
     models::{CreateImageInfo, ImageConfig, ImageInspect},
-    query_parameters::{CreateImageOptionsBuilder, ImportImageOptions, PruneImagesOptionsBuilder},
+    query_parameters::{
+        CreateImageOptionsBuilder, ImportImageOptions, InspectImageOptions, PruneImagesOptionsBuilder,
+    },
 };
 use futures_util::StreamExt;
 use tokio::{
@@ -350,7 +352,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 
 /// Returns Docker's description of an image, or `None` if it does not exist.
 pub(super) async fn inspect(docker: &Docker, image: &str) -> Result<Option<ImageInspect>, EngineError> {
-    match docker.inspect_image(image).await {
+    match docker.inspect_image(image, None::<InspectImageOptions>).await {
         Ok(found) => Ok(Some(found)),
         Err(error) if status(&error) == Some(404) => Ok(None),
         Err(error) => Err(EngineError::Failed {

@@ -7,7 +7,7 @@ use bollard::{
 };
 use tokio::time::Instant;
 
-use super::{Connection, DockerEngine, client::ignore_statuses};
+use super::{Connection, DockerEngine};
 use crate::engine::{EngineError, UNLOAD_GRACE};
 
 /// The suffix added to a container's name when it is stopped for being idle. Without the suffix, a restarted agent
@@ -150,7 +150,7 @@ impl DockerEngine {
             .docker
             .start_container(id, None::<StartContainerOptions>)
             .await;
-        ignore_statuses(started, &[304]).map_err(|error| {
+        started.map_err(|error| {
             self.convert_error(
                 message!("engine.restart-container", "failed to restart the container"),
                 error,

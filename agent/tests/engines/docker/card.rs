@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use bollard::query_parameters::InspectImageOptions;
+
 use super::{
     invoke,
     world::{R1, desired, start, stop, with_docker},
@@ -31,7 +33,15 @@ fn card_prepares_slim_runtimes_that_run_functions() {
         assert!(world.containers_of(world.config.node).await.is_empty());
         let mut sizes = Vec::new();
         for image in &images {
-            sizes.push(world.docker.inspect_image(image).await.unwrap().size.unwrap());
+            sizes.push(
+                world
+                    .docker
+                    .inspect_image(image, None::<InspectImageOptions>)
+                    .await
+                    .unwrap()
+                    .size
+                    .unwrap(),
+            );
         }
         assert!(sizes[0] - sizes[1] < 8 << 20, "{sizes:?}");
 

@@ -17,7 +17,7 @@ use api::{
 };
 use bollard::{
     body_full,
-    query_parameters::{ImportImageOptions, RemoveImageOptions, TagImageOptionsBuilder},
+    query_parameters::{ImportImageOptions, InspectImageOptions, RemoveImageOptions, TagImageOptionsBuilder},
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -236,7 +236,13 @@ fn disk_cleanup_removes_a_copied_image_only_if_it_is_unused() {
 
 /// Returns Bramble's tags on the image `id`.
 async fn bramble_tags(world: &World, id: &str) -> Vec<String> {
-    let tags = world.docker.inspect_image(id).await.unwrap().repo_tags.unwrap();
+    let tags = world
+        .docker
+        .inspect_image(id, None::<InspectImageOptions>)
+        .await
+        .unwrap()
+        .repo_tags
+        .unwrap();
     tags.into_iter()
         .filter(|tag| tag.starts_with("bramble.local/"))
         .collect()

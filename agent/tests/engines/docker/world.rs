@@ -24,8 +24,8 @@ use bollard::{
     Docker,
     models::ContainerInspectResponse,
     query_parameters::{
-        InspectContainerOptions, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
-        RemoveContainerOptionsBuilder, RemoveImageOptions,
+        InspectContainerOptions, InspectImageOptions, ListContainersOptionsBuilder,
+        ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder, RemoveImageOptions,
     },
 };
 pub(crate) use fixtures::programs::builtin_dir;
@@ -237,7 +237,11 @@ impl World {
 
     /// Returns the hash label of the built-in `env` image.
     pub(crate) async fn builtin_label(&self) -> Option<String> {
-        let image = self.docker.inspect_image("bramble/env:latest").await.ok()?;
+        let image = self
+            .docker
+            .inspect_image("bramble/env:latest", None::<InspectImageOptions>)
+            .await
+            .ok()?;
         image.config?.labels?.remove(builtin::LABEL)
     }
 }

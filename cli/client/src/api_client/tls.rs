@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
+    crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 use transport::system_roots;
@@ -24,7 +24,7 @@ pub(crate) enum Trust {
 /// Returns the TLS settings. The system's certificates are loaded only if `needed` is set, because loading them takes
 /// time and megabytes of memory.
 pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(transport::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions");

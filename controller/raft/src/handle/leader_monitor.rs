@@ -5,8 +5,8 @@
 //! and stands for election. The election starts with the usual pre-vote, so one mistaken follower cannot depose a
 //! leader.
 //!
-//! This module also triggers the leader's heartbeats. openraft's own timer fires five times per heartbeat, so it is
-//! enabled only while an election may be needed.
+//! This module also triggers the leader's heartbeats, so that they coincide with the node's other periodic tasks. It
+//! enables openraft's election timer only while an election may be needed.
 
 use std::sync::Arc;
 
@@ -47,8 +47,10 @@ impl<M: Machine> LeaderMonitor<M> {
             election_max,
             ..
         } = self.timings;
-        if self.raft.metrics().borrow_watched().state == ServerState::Leader {
-            self.raft.runtime_config().tick(false);
+        let is_leader = self.raft.metrics().borrow_watched().state == ServerState::Leader;
+        // openraft sends a new leader's heartbeats until the next check.
+        self.raft.runtime_config().tick(!is_leader);
+        if is_leader {
             self.raft.trigger().heartbeat().await?;
             tick::next(self.timings.heartbeat_period()).await;
             return Ok(());
@@ -66,7 +68,8 @@ impl<M: Machine> LeaderMonitor<M> {
             .filter(|silence| *silence < election_max * 2);
         let is_follower = vote.committed && leader != self.id;
         let has_live_leader = is_follower && silence.is_some_and(|silence| silence < heartbeat_timeout);
-        self.raft.runtime_config().tick(!has_live_leader);
+        let may_stand = self.elections.is_enabled() && !has_live_leader;
+        self.raft.runtime_config().elect(may_stand);
         let pause = match silence {
             Some(silence) if silence < heartbeat_timeout => heartbeat_timeout - silence,
             Some(_) if is_follower => {

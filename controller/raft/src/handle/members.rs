@@ -97,7 +97,7 @@ impl<M: Machine> RaftHandle<M> {
         Membership {
             voters,
             voters_before: before,
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             caught_up: caught_up
                 .filter(|(_, matched)| {
                     matched
@@ -168,8 +168,8 @@ impl<M: Machine> RaftHandle<M> {
     /// Replaces the voters with `voters`, which must already be members. Former voters that are not in the new set are
     /// removed from the membership.
     ///
-    /// The change takes two log entries. If it is interrupted between them, [`Membership::voters_before`] stays set,
-    /// and repeating the call with the same voters finishes the change.
+    /// The change takes two log entries unless every old majority overlaps every new one. If it is interrupted between
+    /// them, [`Membership::voters_before`] stays set, and repeating the call with the same voters finishes the change.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.

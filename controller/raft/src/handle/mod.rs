@@ -298,9 +298,11 @@ impl<M: Machine> RaftHandle<M> {
         match raft.initialize(members).await {
             // `NotAllowed` means that another member initialised first and has already sent its log.
             Ok(()) | Err(RaftError::APIError(openraft::error::InitializeError::NotAllowed(_))) => Ok(()),
-            Err(RaftError::APIError(openraft::error::InitializeError::NotInMembers(_))) => {
-                Err(InitializeError::NotAMember)
-            }
+            // A list of voters is invalid only if it is empty.
+            Err(RaftError::APIError(
+                openraft::error::InitializeError::NotInMembers(_)
+                | openraft::error::InitializeError::InvalidMembership(_),
+            )) => Err(InitializeError::NotAMember),
             Err(RaftError::Fatal(fatal)) => Err(stopped(fatal.to_string())),
         }
     }

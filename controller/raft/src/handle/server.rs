@@ -15,7 +15,7 @@ use openraft::{
     Instant as _,
     alias::{SnapshotOf, VoteOf},
     async_runtime::WatchReceiver,
-    raft::AppendEntriesResponse,
+    raft,
 };
 
 use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
@@ -55,21 +55,17 @@ impl<M: Machine> RaftHandle<M> {
             return Err(CallError::CatchingUp);
         }
         match rpc {
-            call::APPEND => Ok(encode_response(&AppendOutcome::<M>(
-                self.append(from, &body).await?,
-            ))),
+            call::APPEND => Ok(encode_response(&self.append(from, &body).await?)),
             call::CHUNK => Ok(encode_response(&self.receive(from, body).await?)),
             call::VOTE => {
-                let VoteRequest::<M>(request) = read(call::VOTE, &body)?;
-                self.check_vote(from, call::VOTE, &request.vote)?;
+                let request = self.read_vote_request(from, call::VOTE, &body).await?;
                 elections.observe_vote(&request.vote);
                 Ok(encode_response(&VoteOutcome::<M>(
                     raft.vote(request).await.map_err(stopped)?,
                 )))
             }
             call::PRE_VOTE => {
-                let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
-                self.check_vote(from, call::PRE_VOTE, &request.vote)?;
+                let request = self.read_vote_request(from, call::PRE_VOTE, &body).await?;
                 let mut response = raft.pre_vote(request.clone()).await.map_err(stopped)?;
                 // Check for a recent vote only after `pre_vote` returns, because Raft may have been writing one while
                 // this request was queued.
@@ -125,15 +121,24 @@ impl<M: Machine> RaftHandle<M> {
     }
 
     /// Hands an encoded append request to Raft.
-    pub(super) async fn append(
-        &self,
-        from: NodeId,
-        body: &[u8],
-    ) -> Result<AppendEntriesResponse<Types<M>>, CallError> {
+    pub(super) async fn append(&self, from: NodeId, body: &[u8]) -> Result<AppendOutcome<M>, CallError> {
         let AppendRequest::<M>(request) = self.decode_replicated(from, call::APPEND, body)?;
         self.check_vote(from, call::APPEND, &request.vote)?;
         self.inner.elections.observe_vote(&request.vote);
-        self.inner.raft.append_entries(request).await.map_err(stopped)
+        let result = self.inner.raft.append_entries(request).await;
+        Ok(result.map_err(stopped)?.into())
+    }
+
+    async fn read_vote_request(
+        &self,
+        from: NodeId,
+        rpc: &'static str,
+        body: &[u8],
+    ) -> Result<raft::VoteRequest<Types<M>>, CallError> {
+        let request: VoteRequest<M> = read(rpc, body)?;
+        self.check_vote(from, rpc, &request.vote)?;
+        let current = self.inner.raft.with_raft_state(|state| *state.vote_ref());
+        Ok(request.into_openraft(current.await.map_err(stopped)?))
     }
 
     /// Returns whether a leader other than `candidate` has been in contact recently. openraft's own check is not

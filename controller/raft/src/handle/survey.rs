@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 use openraft::{
     Vote,
     alias::{LeaderIdOf, LogIdOf},
-    raft,
     vote::RaftLeaderId,
 };
 
@@ -43,7 +42,7 @@ impl<M: Machine> RaftHandle<M> {
             leader_id: LeaderIdOf::<Types<M>>::new(term + 1, me),
             committed: false,
         };
-        let request = VoteRequest::<M>(raft::VoteRequest::new(vote, last));
+        let request = VoteRequest::<M>::new(vote, last);
         let members = self.members();
         let before = members.voters_before.unwrap_or_default();
         let mut others: BTreeSet<NodeId> = members.voters;

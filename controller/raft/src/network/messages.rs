@@ -5,7 +5,7 @@
 
 use api::{NodeId, encoding::versioned::Versioned};
 use openraft::{
-    alias::{SnapshotMetaOf, VoteOf},
+    alias::{LogIdOf, SnapshotMetaOf, VoteOf},
     raft,
 };
 use serde::{Deserialize, Serialize};
@@ -59,14 +59,6 @@ message!(
     AppendRequest(raft::AppendEntriesRequest<Types<M>>), "append request"
 );
 message!(
-    /// The response to [`call::APPEND`].
-    AppendOutcome(raft::AppendEntriesResponse<Types<M>>), "append answer"
-);
-message!(
-    /// Body of [`call::VOTE`] and [`call::PRE_VOTE`].
-    VoteRequest(raft::VoteRequest<Types<M>>), "vote request"
-);
-message!(
     /// The response to [`call::VOTE`] and [`call::PRE_VOTE`].
     VoteOutcome(raft::VoteResponse<Types<M>>), "vote answer"
 );
@@ -82,6 +74,108 @@ message!(
     /// The response to [`call::TRANSFER`].
     TransferOutcome(raft::TransferLeaderResponse<Types<M>>), "transfer answer"
 );
+
+/// The response to [`call::APPEND`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub enum AppendOutcome<M: Machine> {
+    /// The follower has stored every entry.
+    Success,
+    /// The follower has stored the entries up to this one.
+    PartialSuccess(Option<LogIdOf<Types<M>>>),
+    /// The follower lacks the entry that precedes those in the request.
+    Conflict,
+    /// The follower has seen this vote, which is higher than the sender's.
+    HigherVote(VoteOf<Types<M>>),
+}
+
+impl<M: Machine> AppendOutcome<M> {
+    /// Converts the response to a request whose entries follow `previous` and end with `last`. Returns `None` for a
+    /// conflict at the start of the log, which is impossible.
+    pub(crate) fn into_result(
+        self,
+        previous: Option<LogIdOf<Types<M>>>,
+        last: Option<LogIdOf<Types<M>>>,
+    ) -> Option<raft::AppendResult<Types<M>>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(stored) => Ok(stored),
+            Self::Conflict => Err(raft::AppendError::Conflict {
+                log_id: previous?,
+                hint: None,
+            }),
+            Self::HigherVote(vote) => Err(raft::AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+impl<M: Machine> From<raft::AppendResult<Types<M>>> for AppendOutcome<M> {
+    fn from(result: raft::AppendResult<Types<M>>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(raft::AppendError::Conflict { .. }) => Self::Conflict,
+            Err(raft::AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl<M: Machine> Versioned for AppendOutcome<M> {
+    const NAME: &'static str = "append answer";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
+
+/// Body of [`call::VOTE`] and [`call::PRE_VOTE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct VoteRequest<M: Machine> {
+    /// The vote that the candidate asks for.
+    pub vote: VoteOf<Types<M>>,
+    /// The candidate's last entry.
+    pub last_log_id: Option<LogIdOf<Types<M>>>,
+    /// Whether the leader has asked the candidate to take over, so that its lease no longer applies.
+    #[serde(default)]
+    pub leadership_transfer: bool,
+}
+
+impl<M: Machine> VoteRequest<M> {
+    /// Returns a request in an ordinary election.
+    pub fn new(vote: VoteOf<Types<M>>, last_log_id: Option<LogIdOf<Types<M>>>) -> Self {
+        Self {
+            vote,
+            last_log_id,
+            leadership_transfer: false,
+        }
+    }
+
+    /// Converts the request for a receiver whose own vote is `current`.
+    ///
+    /// The message does not say which leader asked for a transfer, so a transfer ends any leader's lease. That is safe
+    /// because no read relies on the lease.
+    pub(crate) fn into_openraft(self, current: VoteOf<Types<M>>) -> raft::VoteRequest<Types<M>> {
+        raft::VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: self.leadership_transfer.then_some(current),
+        }
+    }
+}
+
+impl<M: Machine> From<raft::VoteRequest<Types<M>>> for VoteRequest<M> {
+    fn from(request: raft::VoteRequest<Types<M>>) -> Self {
+        Self {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl<M: Machine> Versioned for VoteRequest<M> {
+    const NAME: &'static str = "vote request";
+    const VERSION: u32 = 1;
+    const EXACT: bool = true;
+}
 
 /// Body of [`call::SNAPSHOT`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -146,7 +240,7 @@ pub enum ChunkResponse<M: Machine> {
         offset: u64,
     },
     /// The append request is complete, and this is its response.
-    Appended(raft::AppendEntriesResponse<Types<M>>),
+    Appended(AppendOutcome<M>),
     /// The snapshot is complete, and Raft has dealt with it.
     Installed {
         /// The receiver's vote.

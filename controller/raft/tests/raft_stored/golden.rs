@@ -81,7 +81,7 @@ fn entries() -> Vec<EntryOf<C>> {
     ]
 }
 
-fn meta() -> SnapshotMeta<Leader, NodeId, Member> {
+fn meta() -> SnapshotMeta<Leader, Membership<NodeId, Member>> {
     SnapshotMeta {
         last_log_id: Some(id(10)),
         last_membership: StoredMembership::new(Some(id(9)), members()),
@@ -139,10 +139,7 @@ fn chunk_messages_match_golden_files() {
     }
     for (name, response) in [
         ("continue", ChunkResponse::<Numbers>::Continue { offset: 16_384 }),
-        (
-            "appended",
-            ChunkResponse::Appended(raft::AppendEntriesResponse::Success),
-        ),
+        ("appended", ChunkResponse::Appended(AppendOutcome::Success)),
         ("installed", ChunkResponse::Installed { vote }),
         ("damaged", ChunkResponse::Damaged),
     ] {
@@ -175,29 +172,20 @@ fn append_messages_match_golden_files() {
     };
     matches_golden("append-request", &AppendRequest::<Numbers>(request));
     let responses = [
-        ("success", raft::AppendEntriesResponse::Success),
-        (
-            "partial",
-            raft::AppendEntriesResponse::PartialSuccess(Some(id(8))),
-        ),
-        ("conflict", raft::AppendEntriesResponse::Conflict),
-        (
-            "higher-vote",
-            raft::AppendEntriesResponse::HigherVote(vote(false)),
-        ),
+        ("success", AppendOutcome::<Numbers>::Success),
+        ("partial", AppendOutcome::PartialSuccess(Some(id(8)))),
+        ("conflict", AppendOutcome::Conflict),
+        ("higher-vote", AppendOutcome::HigherVote(vote(false))),
     ];
     for (name, response) in responses {
-        matches_golden(
-            &format!("append-answer-{name}"),
-            &AppendOutcome::<Numbers>(response),
-        );
+        matches_golden(&format!("append-answer-{name}"), &response);
     }
 }
 
 #[test]
 fn vote_messages_match_golden_files() {
-    let request = raft::VoteRequest::new(vote(false), Some(id(10)));
-    matches_golden("vote-request", &VoteRequest::<Numbers>(request));
+    let request = VoteRequest::<Numbers>::new(vote(false), Some(id(10)));
+    matches_golden("vote-request", &request);
     let response = raft::VoteResponse::new(vote(false), Some(id(10)), true);
     matches_golden("vote-answer", &VoteOutcome::<Numbers>(response));
 }

@@ -58,7 +58,11 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
                 .or(row.checks)
                 .map(|total| total.to_string()),
             score.map(|score| if score.outdated { "yes" } else { "no" }.to_owned()),
-            time.map(|time| time.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M").to_string()),
+            time.map(|time| {
+                time.to_zoned_datetime(zone.clone())
+                    .strftime("%Y-%m-%d %H:%M")
+                    .to_string()
+            }),
             run.map(|run| outcome(run).to_owned()),
             error.map(|error| escape_formula(&error.error)),
             error.and_then(|error| error.line).map(|line| line.to_string()),

@@ -8,6 +8,14 @@ use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum algorithms, but deny.toml rules out the alternative"
+)]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 /// Returns the certificate authorities that browsers trusted at build time.
 fn roots() -> Arc<RootCertStore> {
     Arc::new(RootCertStore {
@@ -23,7 +31,7 @@ pub(super) fn verifying_config() -> Arc<ClientConfig> {
 
 /// Returns a configuration that accepts any certificate.
 pub(super) fn insecure_config() -> Arc<ClientConfig> {
-    let verifier = Arc::new(AcceptAnyCertificate(Arc::new(ring::default_provider())));
+    let verifier = Arc::new(AcceptAnyCertificate(provider()));
     let config = builder()
         .dangerous()
         .with_custom_certificate_verifier(verifier)
@@ -32,7 +40,7 @@ pub(super) fn insecure_config() -> Arc<ClientConfig> {
 }
 
 fn builder() -> rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier> {
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring does both versions")
 }
@@ -47,7 +55,7 @@ pub(super) fn verify_chain(
     now: UnixTime,
 ) -> Result<(), Error> {
     let (first, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots(), Arc::new(ring::default_provider()))
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots(), provider())
         .build()
         .map_err(|error| Error::General(error.to_string()))?;
     verifier

@@ -29,7 +29,7 @@ const PHASES: [(&str, &str); 8] = [
 pub(crate) fn handle(call: &Call) -> Reply {
     let sent = std::str::from_utf8(&call.body).map(str::trim).ok();
     let date = match call.option("date").or(sent.filter(|text| !text.is_empty())) {
-        None => Timestamp::now().to_zoned(TimeZone::UTC).date(),
+        None => Timestamp::now().to_zoned_datetime(TimeZone::UTC).date(),
         Some(text) => text.parse().map_err(|_| {
             CallError::new(format!(
                 "date is `{text}`, but it must be a year, month and day, such as 1969-07-20."

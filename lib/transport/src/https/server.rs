@@ -6,7 +6,6 @@ use api::settings::https::KeyedChain;
 use rustls::{
     Error, ServerConfig,
     client::verify_server_name,
-    crypto::ring,
     server::{ClientHello, ParsedCertificate, ResolvesServerCert},
     sign::CertifiedKey,
     version::{TLS12, TLS13},
@@ -29,7 +28,7 @@ pub fn server_config<'a>(
         others: others.into_iter().map(certified_key).collect::<Result<_, _>>()?,
     };
     let mut config =
-        ServerConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(FixedClock))
+        ServerConfig::builder_with_details(Arc::new(crate::default_provider()), Arc::new(FixedClock))
             .with_protocol_versions(&[&TLS13, &TLS12])?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(certificates));
@@ -41,7 +40,7 @@ pub(super) fn certified_key(keyed: &KeyedChain) -> Result<Arc<CertifiedKey>, Err
     let unreadable = |_| Error::General("a certificate or its key cannot be read".to_owned());
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(keyed.chain.as_bytes()).collect();
     let key = PrivateKeyDer::from_pem_slice(&keyed.key.0).map_err(unreadable)?;
-    CertifiedKey::from_der(chain.map_err(unreadable)?, key, &ring::default_provider()).map(Arc::new)
+    CertifiedKey::from_der(chain.map_err(unreadable)?, key, &crate::default_provider()).map(Arc::new)
 }
 
 /// Selects a certificate by the server name that the client requests.

@@ -8,7 +8,6 @@ use rcgen::{CertificateParams, Issuer, KeyPair, date_time_ymd};
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier as _},
-    crypto::ring,
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _};
 
@@ -27,7 +26,7 @@ fn is_trusted(authority: &KeyedChain, chain: &str, name: &str, year: u64) -> boo
     let mut roots = RootCertStore::empty();
     roots.add(first_certificate(&authority.chain)).unwrap();
     let verifier =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(ring::default_provider()));
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(crate::default_provider()));
     let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * 31_557_600));
     let name = ServerName::try_from(name).unwrap();
     let verifier = verifier.build().unwrap();

@@ -52,7 +52,7 @@ fn roots(authority: &Authority) -> rustls::RootCertStore {
 type ClientConfigBuilder = rustls::ConfigBuilder<rustls::ClientConfig, rustls::client::WantsClientCert>;
 
 fn client_config(authority: &Authority) -> ClientConfigBuilder {
-    rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    rustls::ClientConfig::builder_with_provider(Arc::new(transport::default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .with_root_certificates(roots(authority))
@@ -107,13 +107,12 @@ async fn server_certificate_with_wrong_node_id_is_refused() {
     let authority = Authority::create().unwrap();
     let victim = node(&authority).id();
     let (certificate, key) = forge_certificate(&authority, format!("{victim}.bramble"));
-    let mut config =
-        rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate], key)
-            .unwrap();
+    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(transport::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peer = Peer {

@@ -295,6 +295,7 @@ impl DockerEngine {
             .docker
             .start_container(id, None)
             .await
+            .map(drop)
             .inspect_err(|_| damage.suspect(&image_id))
             .map_err(|error| start_failed(image, &connection.platform, error))
     }
@@ -320,7 +321,7 @@ impl DockerEngine {
         let options =
             StopContainerOptionsBuilder::new().t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
         let stopped = docker.stop_container(id, Some(options.build())).await;
-        ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_error(error))
+        ignore_statuses(stopped, &[404]).map_err(|error| self.app_error(error))
     }
 
     /// Removes a container, but keeps its volume data and its most recent output.

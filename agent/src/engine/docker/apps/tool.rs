@@ -205,7 +205,7 @@ impl DockerEngine {
         let created = self.create_named(&connection, &self.rescue_name(), body).await;
         let id = created.map_err(|error| self.app_error(error))?;
         let started = connection.docker.start_container(&id, None).await;
-        started.map_err(|error| self.app_error(error))
+        started.map(drop).map_err(|error| self.app_error(error))
     }
 
     /// Removes the node's rescue container, if it exists.

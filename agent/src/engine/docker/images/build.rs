@@ -53,7 +53,7 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 const MAX_ORDER_BYTES: usize = 1 << 20;
 
 /// The CPU weight of a build under contention. Each replica has a weight of 1024.
-const CPU_SHARES: i32 = 256;
+const CPU_SHARES: i64 = 256;
 
 /// Builds images with Docker, one at a time.
 #[derive(Debug)]
@@ -232,8 +232,8 @@ fn options(order: &BuildOrder, memory: Option<i64>) -> BuildImageOptions {
         .forcerm(true)
         .buildargs(&args)
         .cpushares(CPU_SHARES)
-        // Cap the memory limit at 2 GiB, because the client library takes an `i32`. Zero means no limit.
-        .memory(i32::try_from(memory).unwrap_or(i32::MAX))
+        // Zero means no limit.
+        .memory(i64::try_from(memory).unwrap_or(i64::MAX))
         .build()
 }
 

@@ -13,7 +13,12 @@ use api::{
     nodes::sensors::{Severity, Warning},
     problems::ProblemKind,
 };
-use bollard::{Docker, errors::Error, models::ImageInspect, query_parameters::ListImagesOptions};
+use bollard::{
+    Docker,
+    errors::Error,
+    models::ImageInspect,
+    query_parameters::{InspectImageOptions, ListImagesOptions},
+};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -113,7 +118,7 @@ fn name(image: &ImageInspect) -> String {
 }
 
 async fn find(docker: &Docker, image: &str) -> Result<Option<ImageInspect>, Error> {
-    match docker.inspect_image(image).await {
+    match docker.inspect_image(image, None::<InspectImageOptions>).await {
         Err(error) if status(&error) == Some(404) => Ok(None),
         found => found.map(Some),
     }

@@ -14,7 +14,7 @@ use bollard::{
     Docker,
     errors::Error,
     models::{ImageInspect, ImageSummary},
-    query_parameters::ListImagesOptions,
+    query_parameters::{InspectImageOptions, ListImagesOptions},
 };
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -98,7 +98,7 @@ impl ImageIndex {
         let properties = match cached {
             Some(properties) => properties,
             None => {
-                let properties = match docker.inspect_image(&image.id).await {
+                let properties = match docker.inspect_image(&image.id, None::<InspectImageOptions>).await {
                     Ok(found) => ImageProperties::of(&found),
                     // The image was removed after it was listed.
                     Err(error) if status(&error) == Some(404) => None,

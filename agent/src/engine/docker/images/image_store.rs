@@ -16,7 +16,9 @@ use api::{
 use bollard::{
     Docker,
     errors::Error,
-    query_parameters::{ImportImageOptions, ListContainersOptionsBuilder},
+    query_parameters::{
+        ExportImageOptions, ImportImageOptions, InspectImageOptions, ListContainersOptionsBuilder,
+    },
 };
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
@@ -104,7 +106,7 @@ impl DockerImageStore {
         let (docker, id) = (docker.clone(), id.to_owned());
         let (sender, receiver) = mpsc::channel::<Result<Bytes, BoxError>>(BUFFERED_CHUNKS);
         tokio::spawn(async move {
-            let mut archive = std::pin::pin!(docker.export_image(&id));
+            let mut archive = std::pin::pin!(docker.export_image(&id, None::<ExportImageOptions>));
             while let Some(chunk) = archive.next().await {
                 if sender.send(chunk.map_err(Into::into)).await.is_err() {
                     return;
@@ -250,7 +252,7 @@ impl DockerImageStore {
         }
         let marks = marks::list(&docker, id).await.map_err(failed)?;
         let mut listings = docker
-            .inspect_image(id)
+            .inspect_image(id, None::<InspectImageOptions>)
             .await
             .map_err(failed)?
             .repo_tags
@@ -272,7 +274,10 @@ impl DockerImageStore {
         };
         let mut stored = Vec::new();
         for image in self.image_index.list_all(&docker).await.map_err(failed)? {
-            let inspected = docker.inspect_image(&image.id).await.map_err(failed)?;
+            let inspected = docker
+                .inspect_image(&image.id, None::<InspectImageOptions>)
+                .await
+                .map_err(failed)?;
             stored.push(StoredImage {
                 last_used: marks::last_used(&inspected),
                 id: image.id,

@@ -9,7 +9,7 @@ use bollard::{
     Docker,
     errors::Error,
     models::ImageInspect,
-    query_parameters::{RemoveImageOptions, TagImageOptionsBuilder},
+    query_parameters::{InspectImageOptions, RemoveImageOptions, TagImageOptionsBuilder},
 };
 
 use super::super::client::status;
@@ -67,7 +67,11 @@ pub(super) fn is_mark(tag: &str) -> bool {
 
 /// Returns our tags on the image `id`, with their parsed contents.
 pub(super) async fn list(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)>, Error> {
-    let tags = docker.inspect_image(id).await?.repo_tags.unwrap_or_default();
+    let tags = docker
+        .inspect_image(id, None::<InspectImageOptions>)
+        .await?
+        .repo_tags
+        .unwrap_or_default();
     let marks = tags.into_iter().filter_map(|tag| Some((Mark::read(&tag)?, tag)));
     Ok(marks.collect())
 }

@@ -3,7 +3,11 @@
 //!
 //! Only the entry point is checked, and only if it is a regular file.
 
-use bollard::{Docker, models::ImageInspect, query_parameters::DownloadFromContainerOptionsBuilder};
+use bollard::{
+    Docker,
+    models::ImageInspect,
+    query_parameters::{DownloadFromContainerOptionsBuilder, InspectImageOptions},
+};
 use futures_util::StreamExt;
 
 use super::image_store::DockerImageStore;
@@ -32,7 +36,7 @@ pub(in super::super) async fn max_page_size(
     if let Some(cached) = image_store.image_index.page_bytes(id) {
         return Some(cached);
     }
-    let image = docker.inspect_image(id).await.ok()?;
+    let image = docker.inspect_image(id, None::<InspectImageOptions>).await.ok()?;
     for path in entry_point_paths(&image) {
         if let Some(head) = head(docker, container, &path).await {
             let found = elf::page_bytes(&head)?;

@@ -14,7 +14,7 @@ use bollard::{
     Docker,
     errors::Error,
     models::{ContainerCreateBody, SystemInfo},
-    query_parameters::CreateContainerOptionsBuilder,
+    query_parameters::{CreateContainerOptionsBuilder, ExportImageOptions},
 };
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
@@ -41,7 +41,7 @@ type Versions = HashMap<PathBuf, Vec<Option<[u8; 32]>>>;
 
 /// Returns whether every file of an image is one that its layers contain.
 pub(super) async fn is_intact(docker: &Docker, id: &str) -> Result<bool, Error> {
-    let Some(versions) = read(docker.export_image(id), read_layers).await? else {
+    let Some(versions) = read(docker.export_image(id, None::<ExportImageOptions>), read_layers).await? else {
         return Err(
             io::Error::other("some of its layers are missing, or are not compressed with gzip").into(),
         );

@@ -3,7 +3,11 @@
 use std::{env, fs::File, io::Write as _, process::Command};
 
 use api::functions::images::Reference;
-use bollard::{Docker, errors::Error};
+use bollard::{
+    Docker,
+    errors::Error,
+    query_parameters::{ExportImageOptions, InspectImageOptions},
+};
 use futures_util::StreamExt as _;
 
 use crate::{
@@ -73,11 +77,14 @@ pub(super) async fn save(name: &str, out: &Out) -> Result<File, Failure> {
         .negotiate_version()
         .await
         .map_err(docker_failed)?;
-    docker.inspect_image(&image).await.map_err(docker_failed)?;
+    docker
+        .inspect_image(&image, None::<InspectImageOptions>)
+        .await
+        .map_err(docker_failed)?;
 
     let mut file = tempfile::tempfile().map_err(write_failed)?;
     let saved: Result<(), Failure> = async {
-        let mut archive = std::pin::pin!(docker.export_image(&image));
+        let mut archive = std::pin::pin!(docker.export_image(&image, None::<ExportImageOptions>));
         let mut bytes = 0;
         while let Some(chunk) = archive.next().await {
             let chunk =

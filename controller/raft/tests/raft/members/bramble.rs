@@ -125,19 +125,17 @@ impl Bramble {
     /// it after the first.
     pub(crate) async fn start_voter_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
         let others = || IDS.into_iter().filter(|id| *id != leader);
-        // Unplug the followers, so that the first membership entry cannot commit and the second is not written.
+        // Unplug the followers, so that the first membership entry cannot commit and no second one is written.
         others().for_each(|id| self.unplug(id));
         let raft = self.member(leader);
-        let begun = wait::until_async("the change to begin", async || {
-            raft.members().voters_before.is_some()
-        });
+        let begun = wait::until_async("the change to begin", async || raft.members().voters == *voters);
         tokio::select! {
             done = raft.set_voters(voters.clone()) => panic!("no member could have confirmed it: {done:?}"),
             () = begun => {}
         }
         others().for_each(|id| self.plug(id));
         wait::until_async("another member to receive the change", async || {
-            others().any(|id| self.member(id).members().voters_before.is_some())
+            others().any(|id| self.member(id).members().voters == *voters)
         })
         .await;
     }

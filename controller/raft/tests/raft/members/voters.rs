@@ -103,12 +103,20 @@ async fn interrupted_voter_change_completes_after_the_leader_restarts() {
 
 #[tokio::test(start_paused = true)]
 async fn next_leader_completes_an_interrupted_voter_change() {
-    let bramble = Bramble::of_three().await;
-    let (leader, others) = bramble.leader_and_followers().await;
-    bramble.member(leader).propose(increment(1)).await.unwrap();
-    bramble.start_voter_change(leader, &others.into()).await;
-    bramble.stop(leader).await;
-    assert_eq!(bramble.finish_voter_change().await.voters, others.into());
+    // Removing one of three voters takes one entry, and removing two takes two.
+    for remaining in [2, 1] {
+        let bramble = Bramble::of_three().await;
+        let (leader, others) = bramble.leader_and_followers().await;
+        let voters = others.into_iter().take(remaining).collect();
+        bramble.member(leader).propose(increment(1)).await.unwrap();
+        bramble.start_voter_change(leader, &voters).await;
+        assert_eq!(
+            bramble.member(leader).members().voters_before.is_some(),
+            remaining == 1
+        );
+        bramble.stop(leader).await;
+        assert_eq!(bramble.finish_voter_change().await.voters, voters);
+    }
 }
 
 #[tokio::test(start_paused = true)]

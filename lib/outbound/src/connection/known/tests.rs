@@ -2,7 +2,6 @@ use std::{fs, process::Command};
 
 use rustls::{
     ClientConfig, ServerConfig, SupportedProtocolVersion,
-    crypto::ring,
     pki_types::PrivateKeyDer,
     sign::{CertifiedKey, SingleCertAndKey},
     version::{TLS12, TLS13},
@@ -42,13 +41,13 @@ impl Files {
     }
 
     fn trusting(&self, name: &str) -> KnownCertVerifier {
-        KnownCertVerifier::read(&self.read(name), Arc::new(ring::default_provider())).unwrap()
+        KnownCertVerifier::read(&self.read(name), Arc::new(transport::default_provider())).unwrap()
     }
 
     /// Returns whether a TLS handshake succeeds when the client trusts the file `trusted`, and the server uses the
     /// broker's certificate with the private key `key`.
     async fn connects(&self, version: &'static SupportedProtocolVersion, trusted: &str, key: &str) -> bool {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(transport::default_provider());
         let key = PrivateKeyDer::from_pem_slice(&self.read(key)).unwrap();
         let key = provider.key_provider.load_private_key(key).unwrap();
         let identity = SingleCertAndKey::from(CertifiedKey::new(vec![self.certificate()], key));

@@ -6,7 +6,7 @@ use api::NodeId;
 use rustls::{
     ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{ring, verify_tls13_signature},
+    crypto::verify_tls13_signature,
     server::danger::{ClientCertVerified, ClientCertVerifier},
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
@@ -44,12 +44,12 @@ macro_rules! signatures {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, rustls::Error> {
-            let algorithms = ring::default_provider().signature_verification_algorithms;
+            let algorithms = transport::default_provider().signature_verification_algorithms;
             verify_tls13_signature(message, certificate, signature, &algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            let algorithms = ring::default_provider().signature_verification_algorithms;
+            let algorithms = transport::default_provider().signature_verification_algorithms;
             algorithms.supported_schemes()
         }
     };
@@ -143,7 +143,7 @@ impl Forger {
     }
 
     fn config(&self, protocol: &[u8]) -> Arc<ClientConfig> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(transport::default_provider());
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
@@ -159,7 +159,7 @@ impl Forger {
     pub(crate) async fn relay(self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(transport::default_provider());
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()

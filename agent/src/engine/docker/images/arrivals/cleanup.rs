@@ -13,7 +13,8 @@ use bollard::{
     errors::Error,
     models::{ContainerSummary, ImageSummary},
     query_parameters::{
-        ImportImageOptions, ListContainersOptionsBuilder, RemoveImageOptionsBuilder, TagImageOptionsBuilder,
+        ExportImageOptions, ImportImageOptions, InspectImageOptions, ListContainersOptionsBuilder,
+        RemoveImageOptionsBuilder, TagImageOptionsBuilder,
     },
 };
 use futures_util::StreamExt;
@@ -91,12 +92,15 @@ pub(in super::super) async fn is_intact(docker: &Docker, id: &str) -> Result<boo
         return Box::pin(snapshots::is_intact(&docker, id)).await;
     }
     // Docker compares every file with its checksum before it sends the first byte.
-    let Some(Err(error)) = pin!(docker.export_image(id)).next().await else {
+    let Some(Err(error)) = pin!(docker.export_image(id, None::<ExportImageOptions>))
+        .next()
+        .await
+    else {
         return Ok(true);
     };
     let text = docker_message(&error).unwrap_or_default();
     // An image that is being removed lacks files too. Damage to its layers' records makes this request fail in another way.
-    let inspected = docker.inspect_image(id).await.err();
+    let inspected = docker.inspect_image(id, None::<InspectImageOptions>).await.err();
     let exists = inspected.is_none_or(|error| status(&error).is_some_and(|status| status != 404));
     if exists && SIGNS_OF_DAMAGE.iter().any(|sign| text.contains(sign)) {
         warn!(id, %error, "an image is damaged");

@@ -1,1 +1,0 @@
-//! An empty stub for `chrono-tz`, which openraft's `display-more` depends on but never uses.
