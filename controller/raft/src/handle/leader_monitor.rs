@@ -51,6 +51,8 @@ impl<M: Machine> LeaderMonitor<M> {
         // openraft sends a new leader's heartbeats until the next check.
         self.raft.runtime_config().tick(!is_leader);
         if is_leader {
+            // A leader stands again if its transfer of the leadership times out.
+            self.raft.runtime_config().elect(self.elections.is_enabled());
             self.raft.trigger().heartbeat().await?;
             tick::next(self.timings.heartbeat_period()).await;
             return Ok(());
