@@ -37,21 +37,24 @@ fn read_with<T: DeserializeOwned>(text: &str, floats: NonFiniteFloatPolicy) -> R
         };
         at_line(number, &problem)
     };
-    let mut documents = serde_saphyr::from_multiple_with_options(text, limits(floats)).map_err(describe)?;
+    let mut documents = serde_saphyr::from_multiple_with_options(text, options(floats)).map_err(describe)?;
     match (documents.pop(), documents.is_empty()) {
         (Some(document), true) => Ok(document),
         (Some(_), false) => Err(message!(
             "yaml.several-documents",
             "the file contains more than one document, separated by `---`: put each in a separate file"
         )),
-        (None, _) => serde_saphyr::from_str(text).map_err(describe),
+        (None, _) => serde_saphyr::from_str_with_options(text, options(floats)).map_err(describe),
     }
 }
 
-/// Returns stricter parser limits, because YAML aliases can expand a small file enormously. The default limits assume
-/// more memory than a Pi has, and a larger stack than a node's threads have.
-fn limits(floats: NonFiniteFloatPolicy) -> Options {
+/// Returns the parser's options. Its limits are stricter, because YAML aliases can expand a small file enormously. The
+/// default limits assume more memory than a Pi has, and a larger stack than a node's threads have.
+fn options(floats: NonFiniteFloatPolicy) -> Options {
     serde_saphyr::options! {
+        // Accept `"true"` as a boolean, and a blank value as an empty list or section.
+        coerce_quoted_scalars: true,
+        null_as_string: true,
         non_finite_float_policy: floats,
         budget: serde_saphyr::budget! {
             max_depth: 12,

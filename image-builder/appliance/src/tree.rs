@@ -113,6 +113,14 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(Tree::Text(number.to_string()))
     }
 
+    fn visit_i128<E>(self, number: i128) -> Result<Tree, E> {
+        Ok(Tree::Text(number.to_string()))
+    }
+
+    fn visit_u128<E>(self, number: u128) -> Result<Tree, E> {
+        Ok(Tree::Text(number.to_string()))
+    }
+
     fn visit_f64<E>(self, _: f64) -> Result<Tree, E> {
         Ok(Tree::Null)
     }

@@ -11,6 +11,7 @@ mod listing;
 mod stray;
 #[cfg(test)]
 mod tests;
+mod untyped;
 mod unused;
 
 use std::collections::BTreeMap;
@@ -270,7 +271,7 @@ impl Stack {
             }
         }
         if let Some(functions) = &mut stack.functions {
-            stray::mark(text, functions);
+            stray::mark(text, functions)?;
         }
         Ok(stack)
     }

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
-use super::StackFunction;
-use crate::{encoding::yaml, protection::StrayRule};
+use super::{StackFunction, untyped::Untyped};
+use crate::{Message, encoding::yaml, protection::StrayRule};
 
 /// The sections of a function whose keys are checked as part of its deployment.
 const DEPLOYED: [&str; 6] = [
@@ -18,8 +16,9 @@ const DEPLOYED: [&str; 6] = [
 ];
 
 /// Sets the `stray_rule` of the `functions` that were read from `text`. A rule outside all functions affects each one.
-pub(super) fn mark(text: &str, functions: &mut BTreeMap<String, StackFunction>) {
-    let mut top: BTreeMap<String, Value> = yaml::read_structure(text).unwrap_or_default();
+pub(super) fn mark(text: &str, functions: &mut BTreeMap<String, StackFunction>) -> Result<(), Message> {
+    let top: BTreeMap<String, Untyped> = yaml::read_structure(text)?;
+    let mut top = BTreeMap::from_iter(top.into_iter().map(|(key, Untyped(value))| (key, value)));
     let entries = top
         .remove("functions")
         .or_else(|| top.remove("Functions"))
@@ -42,6 +41,7 @@ pub(super) fn mark(text: &str, functions: &mut BTreeMap<String, StackFunction>) 
             .find_map(|(key, value)| StrayRule::in_entry(&place, key, value))
             .or_else(|| shared.clone());
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -61,6 +61,16 @@ mod tests {
                 true,
             ),
             ("bramble.auth: required", "", true),
+            (
+                "bramble.auth: required",
+                "environment: {a: 123456789012345678901}",
+                true,
+            ),
+            (
+                "bramble.auth: required",
+                "labels: {a: -123456789012345678901}",
+                true,
+            ),
             ("annotations: {bramble.auth: required}", "", true),
             ("x-rules: &rules {bramble.auth: required}", "<<: *rules", true),
             (

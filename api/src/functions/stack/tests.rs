@@ -250,3 +250,17 @@ fn oversized_or_deeply_nested_files_are_rejected() {
         assert!(listing.functions.is_empty() && listing.text.starts_with(HEAD));
     }
 }
+
+#[test]
+fn booleans_may_be_quoted_and_entries_may_be_blank() {
+    let text = "provider: {name: openfaas}\nfunctions:\n  blank:\n  quoted: {skip_build: 'true'}\n";
+    let functions = Stack::parse(text, None).unwrap().functions();
+    assert_eq!(functions["blank"], StackFunction::default());
+    assert_eq!(functions["quoted"].skip_build, Some(true));
+
+    let template: Template = yaml::read("build_options:\n  - name: dev\n    packages:\n").unwrap();
+    assert!(template.build_options.unwrap()[0].packages.is_empty());
+    for text in ["", "# nothing\n", "---\n# nothing\n"] {
+        assert_eq!(yaml::read::<EnvironmentFile>(text).unwrap().environment, None);
+    }
+}

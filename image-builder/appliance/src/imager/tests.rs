@@ -160,6 +160,19 @@ fn networks_without_a_password_are_open() {
 }
 
 #[test]
+fn long_numeric_password_needs_no_quotes() {
+    let network = "network:\n  wifis:\n    wlan0:\n      regulatory-domain: DE\n      access-points:\n        Home:\n          password: PASSWORD\n";
+    let wifi = |password| {
+        read(&[("network-config", &network.replace("PASSWORD", password))])
+            .0
+            .wifi
+    };
+    let unquoted = wifi("48273645091827364509");
+    assert_eq!(unquoted.len(), 1);
+    assert_eq!(unquoted, wifi("'48273645091827364509'"));
+}
+
+#[test]
 fn truncated_network_config_is_not_read_as_an_open_network() {
     let whole = "network:\n  wifis:\n    wlan0:\n      access-points:\n        \"SchoolNet\":\n          password: \"otter paper\"\n";
     let ssid_end = whole.find("\"SchoolNet\":").unwrap() + "\"SchoolNet\":".len();
