@@ -67,8 +67,8 @@ pub(crate) fn resize(call: &Call) -> Reply {
 pub(crate) fn grayscale(call: &Call) -> Reply {
     let header = read_header(&call.body)?;
     let picture = match decode(call)? {
-        DynamicImage::ImageRgb8(picture) => convert_in_place(picture, Pixel::to_luma).into(),
-        DynamicImage::ImageRgba8(picture) => convert_in_place(picture, Pixel::to_luma_alpha).into(),
+        DynamicImage::ImageRgb8(picture) => convert_in_place(picture, DynamicImage::into_luma8).into(),
+        DynamicImage::ImageRgba8(picture) => convert_in_place(picture, DynamicImage::into_luma_alpha8).into(),
         other if other.color().has_alpha() => other.into_luma_alpha8().into(),
         other => other.into_luma8().into(),
     };
@@ -78,15 +78,22 @@ pub(crate) fn grayscale(call: &Call) -> Reply {
 /// Converts to a smaller pixel format in the same buffer, because a second picture may not fit beside the first.
 fn convert_in_place<Old: Pixel<Subpixel = u8>, New: Pixel<Subpixel = u8>>(
     picture: ImageBuffer<Old, Vec<u8>>,
-    convert: fn(&Old) -> New,
-) -> ImageBuffer<New, Vec<u8>> {
+    convert: fn(DynamicImage) -> ImageBuffer<New, Vec<u8>>,
+) -> ImageBuffer<New, Vec<u8>>
+where
+    DynamicImage: From<ImageBuffer<Old, Vec<u8>>>,
+{
+    const STRIP_PIXELS: usize = 1 << 16;
     let (width, height) = picture.dimensions();
     let (old, new) = (usize::from(Old::CHANNEL_COUNT), usize::from(New::CHANNEL_COUNT));
     let mut bytes = picture.into_raw();
     let count = bytes.len() / old;
-    for index in 0..count {
-        let pixel = convert(Old::from_slice(&bytes[index * old..][..old]));
-        bytes[index * new..][..new].copy_from_slice(pixel.channels());
+    for start in (0..count).step_by(STRIP_PIXELS) {
+        let end = count.min(start + STRIP_PIXELS);
+        let length = u32::try_from(end - start).expect("a strip is short");
+        let strip = ImageBuffer::<Old, _>::from_raw(length, 1, bytes[start * old..end * old].to_vec());
+        let strip = convert(strip.expect("a strip holds whole pixels").into());
+        bytes[start * new..end * new].copy_from_slice(strip.as_raw());
     }
     bytes.truncate(count * new);
     bytes.shrink_to_fit();
@@ -305,5 +312,13 @@ mod tests {
                 (crc >> 1) ^ (0xedb8_8320 & (crc & 1).wrapping_neg())
             })
         })
+    }
+
+    #[test]
+    fn conversion_in_strips_matches_that_of_the_whole_picture() {
+        let bytes = (0..251).cycle().take(400 * 400 * 3).collect();
+        let picture = image::RgbImage::from_raw(400, 400, bytes).unwrap();
+        let expected = DynamicImage::from(picture.clone()).into_luma8();
+        assert!(convert_in_place(picture, DynamicImage::into_luma8) == expected);
     }
 }
