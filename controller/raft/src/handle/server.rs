@@ -15,7 +15,6 @@ use openraft::{
     Instant as _,
     alias::{SnapshotOf, VoteOf},
     async_runtime::WatchReceiver,
-    raft,
 };
 
 use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
@@ -58,14 +57,19 @@ impl<M: Machine> RaftHandle<M> {
             call::APPEND => Ok(encode_response(&self.append(from, &body).await?)),
             call::CHUNK => Ok(encode_response(&self.receive(from, body).await?)),
             call::VOTE => {
-                let request = self.read_vote_request(from, call::VOTE, &body).await?;
+                let request: VoteRequest<M> = read(call::VOTE, &body)?;
+                self.check_vote(from, call::VOTE, &request.vote)?;
+                // This must precede any wait for Raft, which may itself be waiting for the caller's vote.
                 elections.observe_vote(&request.vote);
+                let request = request.into_openraft(self.current_vote().await?);
                 Ok(encode_response(&VoteOutcome::<M>(
                     raft.vote(request).await.map_err(stopped)?,
                 )))
             }
             call::PRE_VOTE => {
-                let request = self.read_vote_request(from, call::PRE_VOTE, &body).await?;
+                let request: VoteRequest<M> = read(call::PRE_VOTE, &body)?;
+                self.check_vote(from, call::PRE_VOTE, &request.vote)?;
+                let request = request.into_openraft(self.current_vote().await?);
                 let mut response = raft.pre_vote(request.clone()).await.map_err(stopped)?;
                 // Check for a recent vote only after `pre_vote` returns, because Raft may have been writing one while
                 // this request was queued.
@@ -129,16 +133,9 @@ impl<M: Machine> RaftHandle<M> {
         Ok(result.map_err(stopped)?.into())
     }
 
-    async fn read_vote_request(
-        &self,
-        from: NodeId,
-        rpc: &'static str,
-        body: &[u8],
-    ) -> Result<raft::VoteRequest<Types<M>>, CallError> {
-        let request: VoteRequest<M> = read(rpc, body)?;
-        self.check_vote(from, rpc, &request.vote)?;
-        let current = self.inner.raft.with_raft_state(|state| *state.vote_ref());
-        Ok(request.into_openraft(current.await.map_err(stopped)?))
+    async fn current_vote(&self) -> Result<VoteOf<Types<M>>, CallError> {
+        let vote = self.inner.raft.with_raft_state(|state| *state.vote_ref());
+        vote.await.map_err(stopped)
     }
 
     /// Returns whether a leader other than `candidate` has been in contact recently. openraft's own check is not
