@@ -194,8 +194,10 @@ impl Browser {
             "--headless",
             "--no-sandbox",
             "--disable-gpu",
-            // These two flags save two processes, and the messages between them.
-            "--in-process-gpu",
+            // The portal needs no WebGL. Its emulation calls `setenv` while other threads read the environment, which can
+            // crash the process. For the same reason, do not add `--in-process-gpu`.
+            "--disable-software-rasterizer",
+            // This saves a process, and the messages to it.
             "--enable-features=NetworkServiceInProcess2",
             "--disable-quic",
             "--no-first-run",
