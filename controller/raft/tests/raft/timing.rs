@@ -1,7 +1,7 @@
 //! Tests how quickly a lost leader is replaced, and that slow cards cause no election. The controllers run in one
 //! process, mostly on a paused clock. `cargo bench -p raft --bench failover` shows the distributions.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use api::NodeId;
 use raft::{ProposeError, Timings, log::sim::Latency};
@@ -136,6 +136,22 @@ async fn election_finishes_in_one_round_even_if_cards_stall() {
             let now = *bramble.member(followers[0]).leadership().borrow();
             assert_eq!(now.term, term + 1, "seed {seed}, {syncs:?}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn simultaneous_candidates_do_not_wait_for_each_other() {
+    for seed in 0..10 {
+        let (bramble, leader, followers) = with_follower_sync_times([QUICK; 2], seed).await;
+        // The candidates' requests reach the leader too late for it to decide the election.
+        bramble.link(leader).bytes_per_second.store(1, Ordering::SeqCst);
+        // The target of a transfer stands at once, without a pre-vote.
+        for id in &followers {
+            bramble.member(leader).transfer_leadership(*id).await.unwrap();
+        }
+        sleep(Timings::default().election_min).await;
+        let is_leader = |id: &NodeId| bramble.member(*id).leadership().borrow().is_me;
+        assert!(followers.iter().any(is_leader), "seed {seed}");
     }
 }
 
