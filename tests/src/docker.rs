@@ -33,16 +33,50 @@ pub struct DockerEngine {
     child: Child,
     address: String,
     folder: PathBuf,
+    bridge: Option<Bridge>,
+}
+
+/// A network bridge that is deleted on drop.
+#[derive(Debug)]
+struct Bridge(String);
+
+impl Bridge {
+    fn create(name: String, address: &str) -> Self {
+        let script = format!("ip link add {name} type bridge && ip address add {address} dev {name}");
+        let status = Command::new("sh").args(["-c", &script]).status();
+        let bridge = Self(name);
+        assert!(status.is_ok_and(|status| status.success()), "{script}");
+        bridge
+    }
+}
+
+impl Drop for Bridge {
+    fn drop(&mut self) {
+        _ = Command::new("ip").args(["link", "delete", &self.0]).status();
+    }
 }
 
 impl DockerEngine {
+    /// Like [`start`](Self::start), in this computer's network, beside any other Docker. Each of a test's engines needs
+    /// its own `number`, below 100.
+    pub fn start_on_this_computer(folder: PathBuf, number: usize) -> Self {
+        // Derive the addresses from the pid, because another Git checkout may be running its tests at the same time.
+        let pid = std::process::id();
+        let prefix = format!("10.{}", 130 + pid % 100);
+        let mut options = default_options();
+        options["default-address-pools"] = json!([{"base": format!("{prefix}.{number}.0/24"), "size": 26}]);
+        // With `--bridge=none`, dockerd would delete the other Docker's `docker0`.
+        let address = format!("{prefix}.{}.1/24", 100 + number);
+        let bridge = Bridge::create(format!("test{pid}-{number}"), &address);
+        let network = ["--bridge", &bridge.0, "--iptables=false"];
+        let mut engine = Self::spawn(Command::new("dockerd"), folder, &network, &options.to_string());
+        engine.bridge = Some(bridge);
+        engine
+    }
+
     /// Runs `dockerd` with `extra_args` and its data in `folder`, whose path must be short enough for a socket. Call
     /// [`wait`](Self::wait) before using the engine.
-    pub fn start(mut dockerd: Command, folder: PathBuf, extra_args: &[&str]) -> Self {
-        fs::create_dir_all(&folder).expect("the test folder is writable");
-        let address = format!("unix://{}/docker.sock", folder.display());
-        let log = File::create(folder.join("dockerd.log")).expect("made above");
-        let config = folder.join("daemon.json");
+    pub fn start(dockerd: Command, folder: PathBuf, extra_args: &[&str]) -> Self {
         // Only Docker's own image store has storage drivers.
         let has_driver = extra_args.iter().any(|arg| arg.starts_with("--storage-driver"));
         let options = if has_driver {
@@ -50,6 +84,14 @@ impl DockerEngine {
         } else {
             default_options().to_string()
         };
+        Self::spawn(dockerd, folder, extra_args, &options)
+    }
+
+    fn spawn(mut dockerd: Command, folder: PathBuf, extra_args: &[&str], options: &str) -> Self {
+        fs::create_dir_all(&folder).expect("the test folder is writable");
+        let address = format!("unix://{}/docker.sock", folder.display());
+        let log = File::create(folder.join("dockerd.log")).expect("made above");
+        let config = folder.join("daemon.json");
         fs::write(&config, options).expect("made above");
         let child = dockerd
             .arg("--config-file")
@@ -72,6 +114,7 @@ impl DockerEngine {
             child,
             address,
             folder,
+            bridge: None,
         }
     }
 
@@ -101,11 +144,13 @@ impl DockerEngine {
         has_exited.then(|| fs::read_to_string(self.folder.join("dockerd.log")).expect("dockerd has a log"))
     }
 
-    /// Overrides one of the SD card image's Docker options, with effect from the next start of dockerd.
+    /// Changes one of the engine's options, with effect from the next start of dockerd.
     pub fn set_option(&self, name: &str, value: Value) {
-        let mut options = default_options();
+        let config = self.folder.join("daemon.json");
+        let written = fs::read(&config).expect("the engine has options");
+        let mut options: Value = serde_json::from_slice(&written).expect("the options are JSON");
         options[name] = value;
-        fs::write(self.folder.join("daemon.json"), options.to_string()).expect("the folder exists");
+        fs::write(config, options.to_string()).expect("the folder exists");
     }
 
     /// Restarts dockerd after [`stop`](Self::stop), and waits until it responds.

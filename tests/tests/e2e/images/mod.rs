@@ -15,6 +15,7 @@ use archive::{architecture, image, multi_platform};
 use registry::Registry;
 use rustix::process::Signal;
 use serde_json::json;
+use tests::docker::DockerEngine;
 use world::World;
 
 /// Takes a lock so that this module's tests run one at a time, because each starts several Docker Engines. Returns
@@ -252,7 +253,7 @@ mod long {
             engine.set_option("features", json!({"containerd-snapshotter": false}));
             engine.start_again();
         });
-        let laptop = world::start_engine(world.folder.path().join("laptop"), 1);
+        let laptop = DockerEngine::start_on_this_computer(world.folder.path().join("laptop"), 1);
         laptop.wait();
         let info = laptop.docker(&["info"]).unwrap();
         let uses_containerd = info.contains("io.containerd.snapshotter");

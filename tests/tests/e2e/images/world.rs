@@ -36,6 +36,12 @@ pub(crate) struct Node {
 pub(crate) struct World {
     pub(crate) nodes: Vec<Node>,
     pub(crate) folder: tempfile::TempDir,
+    had_docker0: bool,
+}
+
+/// Whether this computer's own Docker has its default bridge, which the nodes' engines must not delete.
+fn has_docker0() -> bool {
+    fs::exists("/sys/class/net/docker0").unwrap()
 }
 
 fn terminate(child: &mut Child) {
@@ -43,24 +49,6 @@ fn terminate(child: &mut Child) {
         _ = kill_process(pid, Signal::TERM);
     }
     _ = child.wait();
-}
-
-/// Starts a Docker Engine without the default bridge, so its only networks are those that the node creates.
-pub(crate) fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
-    // Derive the address range from the pid, because these tests may be running from another Git checkout at the same
-    // time.
-    let pool = format!(
-        "base=10.{}.{}.0/24,size=26",
-        130 + std::process::id() % 100,
-        number
-    );
-    let network = [
-        "--bridge=none",
-        "--iptables=false",
-        "--default-address-pool",
-        &pool,
-    ];
-    DockerEngine::start(Command::new("dockerd"), folder, &network)
 }
 
 impl World {
@@ -75,8 +63,11 @@ impl World {
             .prefix("bramble-images-")
             .tempdir_in("/tmp")
             .unwrap();
+        let had_docker0 = has_docker0();
         let engines: Vec<_> = (0..nodes)
-            .map(|number| start_engine(folder.path().join(format!("d{number}")), number))
+            .map(|number| {
+                DockerEngine::start_on_this_computer(folder.path().join(format!("d{number}")), number)
+            })
             .collect();
         let prepared: Vec<_> = (0..nodes)
             .map(|number| {
@@ -115,6 +106,7 @@ impl World {
         let mut world = Self {
             nodes: nodes.collect(),
             folder,
+            had_docker0,
         };
         // Start the first node alone, so that it founds the bramble.
         world.nodes[0].start();
@@ -329,6 +321,9 @@ impl Drop for World {
             if let Some(mut child) = node.child.take() {
                 terminate(&mut child);
             }
+        }
+        if self.had_docker0 && !std::thread::panicking() {
+            assert!(has_docker0(), "an engine has deleted docker0");
         }
     }
 }

@@ -24,6 +24,8 @@ fn restart_docker(world: &mut World, signal: Signal, live_restore: bool) {
     });
     let engine = &mut world.nodes[0].engine;
     engine.set_option("live-restore", live_restore.into());
+    // With address pools but without `live-restore`, dockerd would delete this computer's `docker0`.
+    engine.set_option("default-address-pools", json!([]));
     engine.start_again();
     world.wait("the function to respond", |world| {
         assert_no_failure_recorded(world);
