@@ -155,11 +155,16 @@ impl DockerEngine {
 
     /// Restarts dockerd after [`stop`](Self::stop), and waits until it responds.
     pub fn start_again(&mut self) {
+        self.respawn();
+        self.wait();
+    }
+
+    /// Like [`start_again`](Self::start_again), but does not wait.
+    pub(crate) fn respawn(&mut self) {
         // Killing dockerd also kills containerd. Remove containerd's stale pid file, or the next dockerd would wait
         // until the dead process is reaped.
         _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
         self.child = self.command.spawn().expect("dockerd restarts");
-        self.wait();
     }
 
     /// Returns the engine's address in the format of `DOCKER_HOST`.

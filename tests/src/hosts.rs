@@ -14,6 +14,7 @@
 //! Packets are never delayed or reordered. Use [`crate::sim`] to test that.
 
 mod blocked_start;
+mod docker_repair;
 mod drive;
 mod host;
 mod laptop;

@@ -186,7 +186,8 @@ impl Host {
 
     /// Restarts the Docker Engine and the node after [`Self::cut_power`].
     pub fn restore_power(&mut self) {
-        self.docker.as_mut().expect("the host has Docker").start_again();
+        self.docker.as_mut().expect("the host has Docker").respawn();
+        self.repair_docker_if_failed();
         self.power_on();
     }
 

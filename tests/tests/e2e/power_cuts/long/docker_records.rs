@@ -1,21 +1,12 @@
 //! Damages Docker's databases, and runs the card's repair script as its unit would.
 
-use std::{
-    fs,
-    os::unix::fs::FileExt as _,
-    path::{Path, PathBuf},
-};
+use std::{fs, os::unix::fs::FileExt as _, path::PathBuf, process::Command};
 
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::site::{Site, shell_image};
 use crate::images::archive::two_layers;
-
-const SCRIPT: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../image-builder/appliance/files/usr/lib/bramble/repair-docker"
-);
 
 const APP: &str = "services:
   keeper:
@@ -34,47 +25,8 @@ fn data(site: &Site) -> PathBuf {
 
 /// Runs the script after a failure with this `log`, and returns whether it has set anything aside.
 fn repair(site: &Site, log: &str) -> bool {
-    repair_in(
-        site,
-        0,
-        &site.rack.lan.hosts[0].root().join("run/bramble-docker"),
-        log,
-    )
-}
-
-/// Starts the Docker of a Pi again if it has failed on its records, as a card does at boot.
-pub(super) fn repair_if_failed(site: &mut Site, pi: usize) {
-    let host = &mut site.rack.bramble.lan.hosts[pi];
-    let Some(log) = host.docker.as_mut().unwrap().failure() else {
-        return;
-    };
-    println!("  Docker has failed: {}", log.lines().last().unwrap_or_default());
-    assert!(
-        repair_in(site, pi, tempfile::tempdir().unwrap().path(), &log),
-        "{log}"
-    );
-    site.rack.bramble.lan.hosts[pi]
-        .docker
-        .as_mut()
-        .unwrap()
-        .start_again();
-}
-
-fn repair_in(site: &Site, pi: usize, folder: &Path, log: &str) -> bool {
-    let (host, data) = (
-        &site.rack.lan.hosts[pi],
-        site.rack.pis[pi].drive.root.join("docker"),
-    );
-    fs::create_dir_all(folder).unwrap();
-    fs::write(folder.join("failure.log"), log).unwrap();
-    let run = |step: &str| {
-        let mut script = std::process::Command::new("sh");
-        script.args([SCRIPT, step]).arg(&data).current_dir(folder);
-        let output = host.inside(|| script.output()).unwrap();
-        assert!(step == "check" || output.status.success(), "{output:?}");
-        output.status.success()
-    };
-    ["check", "stop", "move"].into_iter().all(run)
+    let host = &site.rack.lan.hosts[0];
+    host.repair_docker(&host.root().join("run/bramble-docker"), log)
 }
 
 #[test]
@@ -139,6 +91,35 @@ fn docker_starts_again_after_its_records_were_damaged_but_not_for_ever() {
         site.activity().contains("its records were damaged")
     });
     assert!(!repair(&site, "failed to start daemon: invalid database"));
+}
+
+#[test]
+fn docker_starts_again_after_a_cut_while_it_deleted_a_network() {
+    let Some(mut site) = Site::new(1) else { return };
+    fs::create_dir_all(site.rack.lan.hosts[0].root()).unwrap();
+    site.rack.start_all();
+    site.push(&shell_image("tools:1", ""));
+    site.rack
+        .change("PUT", "/api/v1/apps/files", &json!({"compose": APP}));
+    site.rack.wait_for_status("files", "running");
+    site.rack.exec("files", "echo kept >/data/note");
+
+    // Docker stores a network without its addresses just before it deletes it. Renaming the field has the same effect.
+    let database = data(&site).join("network/files/local-kv.db");
+    let docker = site.rack.bramble.lan.hosts[0].docker.as_mut().unwrap();
+    docker.stop(Signal::KILL);
+    let mut sed = Command::new("sed");
+    sed.args(["-i", "s/ipamV4Info/ipamV4Gone/g"]).arg(database);
+    assert!(sed.status().unwrap().success());
+    let log = docker.fail_to_start();
+    assert!(log.contains("reservePools"), "{log}");
+    assert!(repair(&site, &log), "{log}");
+
+    let docker = site.rack.bramble.lan.hosts[0].docker.as_mut().unwrap();
+    docker.start_again();
+    site.rack
+        .wait("a new container", || !site.rack.containers("files").is_empty());
+    assert_eq!(site.rack.exec("files", "cat /data/note"), "kept");
 }
 
 #[test]

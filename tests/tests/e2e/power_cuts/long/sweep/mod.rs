@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 use tests::demo::Client;
 
 use super::{
-    docker_records::repair_if_failed,
     registry::Registries,
     site::{Site, TIMEOUT, deploy},
 };
@@ -80,7 +79,7 @@ impl Sweep {
             }
             victims
                 .iter()
-                .for_each(|pi| repair_if_failed(&mut self.site, *pi));
+                .for_each(|pi| self.site.rack.bramble.lan.hosts[*pi].repair_docker_if_failed());
             work.join().unwrap()
         })
     }
