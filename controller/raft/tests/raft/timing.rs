@@ -145,7 +145,7 @@ async fn simultaneous_candidates_do_not_wait_for_each_other() {
         let (bramble, leader, followers) = with_follower_sync_times([QUICK; 2], seed).await;
         // The candidates' requests reach the leader too late for it to decide the election.
         bramble.link(leader).bytes_per_second.store(1, Ordering::SeqCst);
-        // The target of a transfer stands at once, without a pre-vote.
+        // A transfer makes its target start an election immediately, skipping the pre-vote.
         for id in &followers {
             bramble.member(leader).transfer_leadership(*id).await.unwrap();
         }
