@@ -19,6 +19,8 @@
 
 #define NODE_PORT 7443
 #define SWITCH_PORT 7444
+#define FIRST_PORT 10000
+#define PORTS 55000
 #define SECOND 1000000000
 
 // Whose turn it is, as the simulation writes it into /run/turn.
@@ -80,15 +82,31 @@ int listen(int socket, int backlog) {
     return kernel(SYS_listen, socket, SOMAXCONN);
 }
 
+// Assigns ports in sequence. The kernel picks them at random, and may reuse one whose connection is still open at the
+// other end. The new connection would then wait for a retransmission, which follows the real clock.
+int bind(int socket, const struct sockaddr *address, socklen_t length) {
+    static unsigned assigned;
+    if (address->sa_family != AF_INET) return kernel(SYS_bind, socket, address, length);
+    struct sockaddr_in own = *(const struct sockaddr_in *)address;
+    if (own.sin_port != 0) return kernel(SYS_bind, socket, address, length);
+    for (int tries = 0; tries < PORTS; tries++) {
+        own.sin_port = htons(FIRST_PORT + assigned++ % PORTS);
+        if (kernel(SYS_bind, socket, &own, sizeof own) == 0) return 0;
+        if (errno != EADDRINUSE) break;
+    }
+    return -1;
+}
+
 // A node that calls another one reaches the switch, which knows both by the connection's addresses.
 int connect(int socket, const struct sockaddr *address, socklen_t length) {
     if (address->sa_family != AF_INET) return kernel(SYS_connect, socket, address, length);
-    struct sockaddr_in to = *(const struct sockaddr_in *)address;
+    struct sockaddr_in to = *(const struct sockaddr_in *)address, from = {.sin_family = AF_INET};
     if (turn->address != 0 && to.sin_port == htons(NODE_PORT)) {
-        struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(turn->address)};
-        if (bind(socket, (struct sockaddr *)&from, sizeof from) != 0) return -1;
+        from.sin_addr.s_addr = htonl(turn->address);
         to.sin_port = htons(SWITCH_PORT);
     }
+    // EINVAL means that the caller has already bound the socket.
+    if (bind(socket, (struct sockaddr *)&from, sizeof from) != 0 && errno != EINVAL) return -1;
     send_at_once(socket);
     return kernel(SYS_connect, socket, &to, sizeof to);
 }

@@ -20,6 +20,7 @@ use tempfile::TempPath;
 const SEED: &str = "SIMULATED_SEED";
 
 /// Configures loopback to deliver writes immediately, because buffer autotuning and pacing depend on the real clock.
+/// The preloaded library assigns all ports. The kernel keeps only two, so that a history fails if it relies on them.
 const SETUP_SCRIPT: &str = r#"set -e
     PATH=$PATH:/usr/sbin:/sbin
     mount -t tmpfs tmpfs /run
@@ -28,6 +29,7 @@ const SETUP_SCRIPT: &str = r#"set -e
     echo 4194304 4194304 4194304 | tee tcp_rmem >tcp_wmem
     echo 0 | tee tcp_autocorking tcp_moderate_rcvbuf tcp_max_tw_buckets >tcp_slow_start_after_idle
     echo reno >tcp_congestion_control
+    echo 65534 65535 >ip_local_port_range
     ulimit -n "$(ulimit -Hn)"
     LD_PRELOAD=$0 exec "$@""#;
 
