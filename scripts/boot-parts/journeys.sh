@@ -37,7 +37,11 @@ part_journeys() {
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
   # The journeys also run the `bramble` command. Build both now, because a compiler would starve the emulated Pis.
-  [ -n "${JOURNEYS-}" ] || env -C "$here/.." cargo build --locked --workspace --bin bramble --test e2e
+  if [ -z "${JOURNEYS-}" ]; then
+    env -C "$here/.." cargo build --locked --workspace --bin bramble --test e2e
+    # `cargo test` does not reuse all the crates that `cargo build` has compiled.
+    env -C "$here/.." cargo test --locked --workspace --test e2e --no-run
+  fi
   slow_down_clocks
   for name in near far; do
     flash "$name" --join-key "green otter paper violet" --first-visit-code "$code" --time-zone Asia/Tokyo
