@@ -23,11 +23,13 @@ pub enum Release {
     V0_9,
     /// Adds the fallback of a function's update, and the teacher's reviews of answers.
     V0_10,
+    /// The release in development.
+    V0_11,
 }
 
 impl Release {
     /// The release of this program.
-    pub(crate) const CURRENT: Self = Self::V0_10;
+    pub(crate) const CURRENT: Self = Self::V0_11;
 
     /// Returns the latest release that a node with this version fully supports.
     pub fn of(version: &str) -> Self {
@@ -38,7 +40,8 @@ impl Release {
             (0, 7) => Self::V0_7,
             (0, 8) => Self::V0_8,
             (0, 9) => Self::V0_9,
-            _ => Self::V0_10,
+            (0, 10) => Self::V0_10,
+            _ => Self::V0_11,
         }
     }
 
@@ -60,6 +63,7 @@ impl Release {
             Self::V0_8 => 3,
             Self::V0_9 => 4,
             Self::V0_10 => 5,
+            Self::V0_11 => 6,
         }
     }
 
@@ -71,6 +75,7 @@ impl Release {
             Self::V0_8 => 7,
             Self::V0_9 => 8,
             Self::V0_10 => 9,
+            Self::V0_11 => 10,
         }
     }
 }
@@ -161,7 +166,8 @@ mod tests {
         assert_eq!(Release::of("0.7.0"), Release::V0_7);
         assert_eq!(Release::of("0.8.1"), Release::V0_8);
         assert_eq!(Release::of("0.9.0"), Release::V0_9);
-        for new in ["0.10.3", "1.0.0", env!("CARGO_PKG_VERSION")] {
+        assert_eq!(Release::of("0.10.3"), Release::V0_10);
+        for new in ["0.11.2", "1.0.0", env!("CARGO_PKG_VERSION")] {
             assert_eq!(Release::of(new), Release::CURRENT, "{new}");
         }
     }
