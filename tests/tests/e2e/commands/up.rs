@@ -1,5 +1,9 @@
 //! Writing and deploying a function with only the `bramble` command.
 
+use std::process::Command;
+
+use tests::demo::Demo;
+
 use super::operator::{Operator, two_nodes};
 use crate::engines::packages::{set_index, wheel, wheel_file_name};
 
@@ -79,6 +83,62 @@ fn invalid_project_is_rejected_before_contacting_the_bramble() {
         assert_eq!(result.code, code, "bramble {line}: {result:?}");
         assert!(result.err.contains(message), "bramble {line}: {result:?}");
     }
+}
+
+/// Deploys a folder with a token and a built `dist/`, and follows the command's advice.
+fn files_that_git_ignores_are_left_out_but_never_withdrawn(demo: &Demo, operator: &Operator) {
+    let folder = operator.home.path().join("site");
+    std::fs::create_dir_all(folder.join("dist")).unwrap();
+    for file in ["handler.sh", "token.txt", "forced.key", "dist/app.js", ".env"] {
+        operator.write_file(&format!("site/{file}"), "true");
+    }
+    operator.write_file("site/.gitignore", "token.txt\n*.key\n");
+    for arguments in [&["init", "--quiet"][..], &["add", "--force", "forced.key"]] {
+        let git = Command::new("git").args(arguments).current_dir(&folder).status();
+        assert!(git.unwrap().success());
+    }
+    let deployed = || {
+        let source = demo
+            .client()
+            .get("/api/v1/functions/openfaas-fn/site/source")
+            .json();
+        Vec::from_iter(source["files"].as_object().unwrap().keys().cloned())
+    };
+    let result = operator.run("up site");
+    assert!(
+        result.code == 0
+            && result.err.contains("Git ignores: token.txt\n")
+            && result.err.contains(": .env\n"),
+        "{result:?}"
+    );
+    assert_eq!(deployed(), ["dist/app.js", "forced.key", "handler.sh"]);
+
+    operator.write_file("site/.gitignore", "token.txt\n*.key\ndist/\n");
+    let result = operator.run("up site");
+    assert!(
+        result.code == 1
+            && result
+                .err
+                .contains("lose files that Git ignores: dist/\nTo keep sending them"),
+        "{result:?}"
+    );
+    assert_eq!(deployed(), ["dist/app.js", "forced.key", "handler.sh"]);
+
+    operator.write_file("site/.dockerignore", "token.txt\n*.key\n");
+    let result = operator.run("up site");
+    assert!(
+        result.code == 0 && result.err.contains(".dockerignore lists: forced.key, token.txt"),
+        "{result:?}"
+    );
+    assert_eq!(deployed(), ["dist/app.js", "handler.sh"]);
+
+    std::fs::remove_file(folder.join(".dockerignore")).unwrap();
+    operator.write_file("site/.gitignore", "*\n");
+    let result = operator.run("up site");
+    assert!(
+        result.code == 2 && result.err.contains("Git ignores the handler"),
+        "{result:?}"
+    );
 }
 
 mod smoke {
@@ -164,5 +224,7 @@ mod smoke {
         demo.wait("the classic response", || {
             (operator.run_with_input(&["invoke", "classic"], "Ada").out == "Hello Ada\n").then_some(())
         });
+
+        files_that_git_ignores_are_left_out_but_never_withdrawn(&demo, &operator);
     }
 }

@@ -1,13 +1,14 @@
 //! Collects a function's files from its folder.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
 };
 
 use api::text::{self, ignored::IgnoreRules};
 
+use super::gitignore;
 use crate::{failure::Failure, output::out::Out};
 
 /// Maximum total size of the files, the same as the bramble's limit for a build.
@@ -19,37 +20,76 @@ const MAX_LISTED: usize = 3;
 /// Maps each file's `/`-separated relative path to its location on this computer.
 pub(crate) type Files = BTreeMap<String, PathBuf>;
 
+/// The contents of a folder.
+#[derive(Debug, Default)]
+pub(super) struct Listing {
+    /// The files that an image build receives.
+    pub(super) files: Files,
+    /// Those of `files` that source code leaves out. It is empty if the folder has a `.dockerignore`.
+    pub(super) git_ignored: BTreeSet<String>,
+    /// The files that `.dockerignore` excludes.
+    pub(super) docker_ignored: BTreeSet<String>,
+}
+
+impl Listing {
+    /// Adds the contents of another folder, with `prefix` before their names.
+    pub(super) fn add(&mut self, prefix: &str, other: Self) {
+        let rename = |name| format!("{prefix}{name}");
+        self.files
+            .extend(other.files.into_iter().map(|(name, file)| (rename(name), file)));
+        self.git_ignored.extend(other.git_ignored.into_iter().map(rename));
+        self.docker_ignored
+            .extend(other.docker_ignored.into_iter().map(rename));
+    }
+}
+
 #[derive(Default)]
 struct Walk {
     ignored: IgnoreRules,
-    files: Files,
-    bytes: u64,
+    listing: Listing,
     /// Entries that are neither files nor folders, such as links and sockets.
     skipped: Vec<String>,
 }
 
-/// Returns the files in `folder`, except those in its `.dockerignore`. Links and special files are skipped
-/// and reported.
+/// Returns the files in `folder` that an image build receives.
 ///
 /// # Errors
 /// [`Failure`] that names the folder.
 pub(crate) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
+    let files = list(folder, out)?.files;
+    check_size(folder, &files)?;
+    Ok(files)
+}
+
+/// Checks that the bramble accepts this amount of `files` from `folder`.
+pub(super) fn check_size(folder: &Path, files: &Files) -> Result<(), Failure> {
+    let sizes = files.values().flat_map(fs::metadata).map(|file| file.len());
+    if sizes.sum::<u64>() <= MAX_BYTES {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "{} contains more than {} MB of files: list the unnecessary ones in its .dockerignore file",
+        folder.display(),
+        MAX_BYTES >> 20
+    )))
+}
+
+/// Lists the contents of `folder`. Links and special files are skipped and reported.
+pub(super) fn list(folder: &Path, out: &Out) -> Result<Listing, Failure> {
     let shown = folder.display();
     if !folder.is_dir() {
         return Err(Failure::not_found(format!("folder {shown} does not exist")));
     }
-    let ignored = fs::read(folder.join(".dockerignore")).unwrap_or_default();
+    let ignored = fs::read(folder.join(".dockerignore")).ok();
     let mut walk = Walk {
-        ignored: IgnoreRules::parse(&text::decode(&ignored).0),
+        ignored: IgnoreRules::parse(&text::decode(ignored.as_deref().unwrap_or_default()).0),
         ..Walk::default()
     };
-    walk.visit(folder, "")
-        .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
-    if walk.bytes > MAX_BYTES {
-        return Err(Failure::failed(format!(
-            "{shown} contains more than {} MB of files: list the unnecessary ones in its .dockerignore file",
-            MAX_BYTES >> 20
-        )));
+    let unreadable = |error: io::Error| Failure::failed(format!("cannot read {shown}: {error}"));
+    walk.visit(folder, "").map_err(unreadable)?;
+    if ignored.is_none() {
+        let absolute = folder.canonicalize().map_err(unreadable)?;
+        walk.listing.git_ignored = gitignore::ignored(&absolute, walk.listing.files.keys());
     }
     if !walk.skipped.is_empty() {
         let more = match walk.skipped.len().saturating_sub(MAX_LISTED) {
@@ -62,7 +102,7 @@ pub(crate) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
             walk.skipped.join(", ")
         ));
     }
-    Ok(walk.files)
+    Ok(walk.listing)
 }
 
 impl Walk {
@@ -81,14 +121,14 @@ impl Walk {
             }
             // The build needs the Dockerfile, even if `.dockerignore` excludes it.
             if self.ignored.is_ignored(&name) && name != "Dockerfile" {
+                self.listing.docker_ignored.insert(name);
                 continue;
             }
             if !kind.is_file() {
                 self.skipped.push(name);
                 continue;
             }
-            self.bytes += entry.metadata()?.len();
-            self.files.insert(name, entry.path());
+            self.listing.files.insert(name, entry.path());
         }
         Ok(())
     }

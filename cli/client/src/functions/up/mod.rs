@@ -1,13 +1,15 @@
 //! `bramble up`: deploys the functions in a folder, without needing Docker on this computer.
 //!
 //! ```text
-//!   plan     chooses between source code and an image
-//!   folder   collects a function's files
-//!   shared   collects the files that the stack file adds to every function
-//!   source   packages them as source code, which needs no build
-//!   written  leaves out those that only console runs have changed
-//!   data     uploads those that are not source code, such as pictures
-//!   build    sends them to the bramble to build an image
+//!   plan       chooses between source code and an image
+//!   folder     collects a function's files
+//!   shared     collects the files that the stack file adds to every function
+//!   gitignore  finds those that Git ignores
+//!   source     packages the others as source code, which needs no build
+//!   left_out   names those that are not sent, and stops if the function would lose them
+//!   written    leaves out those that only console runs have changed
+//!   data       uploads those that are not source code, such as pictures
+//!   build      sends them to the bramble to build an image
 //! ```
 //!
 //! `conventions` selects how a runtime calls the handler.
@@ -16,6 +18,8 @@ pub(crate) mod build;
 mod conventions;
 mod data;
 pub(crate) mod folder;
+mod gitignore;
+mod left_out;
 mod plan;
 mod shared;
 mod source;
@@ -60,7 +64,8 @@ Without a stack file, a folder that contains a Dockerfile, handler.py, handler.j
 treated as one function.
 
 Python, JavaScript and shell functions are deployed as source code, with up to 8 MiB of data files and
-the Python packages in requirements.txt. For anything else, the bramble builds an image.")]
+the Python packages in requirements.txt. Files that Git ignores are left out, unless the folder has a
+.dockerignore file, which then decides. For anything else, the bramble builds an image.")]
 pub(crate) struct UpArgs {
     /// Folder or stack file to deploy
     #[arg(value_name = "FOLDER|FILE", default_value = ".")]
@@ -119,6 +124,13 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         plans.push(plan(name, function.clone(), &project, &args, out)?);
     }
     let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
+    for Plan {
+        deployment, ignored, ..
+    } in &plans
+    {
+        let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
+        ignored.check_unsent(&api, &name).await?;
+    }
     for (mut planned, (name, function)) in plans.into_iter().zip(functions) {
         if !planned.data.is_empty() && !data::is_supported(&api).await {
             out.line(format!(

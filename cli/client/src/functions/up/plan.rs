@@ -10,6 +10,7 @@ use super::{
     conventions,
     data::Data,
     folder::{self, Files},
+    left_out::{self, Ignored},
     shared, source,
 };
 use crate::{
@@ -38,6 +39,7 @@ pub(super) struct Plan {
     /// The build context, if the function needs an image.
     pub(super) context: Option<Context>,
     pub(super) data: Data,
+    pub(super) ignored: Ignored,
     /// Whether this command, rather than the user, decided on the function's `handler_template`.
     pub(super) selects_conventions: bool,
 }
@@ -57,6 +59,7 @@ pub(super) fn plan(
             deployment: deploy::from_stack(name, function, &args.spec, out)?,
             context: None,
             data: Data::new(),
+            ignored: Ignored::default(),
             selects_conventions: false,
         });
     }
@@ -66,22 +69,30 @@ pub(super) fn plan(
             "{name}: the stack file does not specify the function's folder: add `handler`"
         ))
     })?;
-    let mut files = folder::files(Path::new(handler), out).map_err(with_name)?;
+    let handler = Path::new(handler);
+    let mut listing = folder::list(handler, out).map_err(with_name)?;
     if !lang.eq_ignore_ascii_case("dockerfile") {
         let settings = function.environment_file.iter().flatten().map(String::as_str);
         let settings: Vec<&Path> = settings
             .chain(project.file.as_deref())
             .map(strip_dot_prefix)
             .collect();
-        files.retain(|path, local_path| {
+        listing.files.retain(|path, local_path| {
             !is_project_file(path) && !settings.contains(&strip_dot_prefix(local_path))
         });
+        listing
+            .git_ignored
+            .retain(|path| listing.files.contains_key(path));
     }
     let copied = project.configuration.copy.as_deref().unwrap_or_default();
     for path in copied {
-        files.extend(shared::files(Path::new("."), path, out)?);
+        listing.add("", shared::list(Path::new("."), path, out)?);
     }
-    let source = as_source(lang, &function, &files, copied, args);
+    let mut source_files = listing.files.clone();
+    source_files.retain(|path, _| !listing.git_ignored.contains(path));
+    folder::check_size(handler, &source_files).map_err(with_name)?;
+    let size = folder::check_size(handler, &listing.files);
+    let source = as_source(lang, &function, &source_files, copied, args);
     let is_source = matches!(source, Some(Ok(_)));
     for note in unused_settings(lang, &function, &project.configuration, is_source) {
         out.note(format!("{name}: {note}"));
@@ -97,6 +108,15 @@ pub(super) fn plan(
                 "Deploying {name} as source code ({}), without a build.",
                 source.runtime
             ))?;
+            for note in left_out::notes(&listing) {
+                out.note(format!("{name}: {note}"));
+            }
+            let ignored = Ignored {
+                need_image: !listing.git_ignored.is_empty()
+                    && size.is_ok()
+                    && source::collect(source.runtime, &listing.files).is_err(),
+                names: listing.git_ignored,
+            };
             // Clear `lang`, because the template's `fprocess` command applies only to an image built from that
             // template.
             function.lang = None;
@@ -108,6 +128,7 @@ pub(super) fn plan(
                 deployment,
                 context: None,
                 data,
+                ignored,
                 selects_conventions,
             });
         }
@@ -115,6 +136,13 @@ pub(super) fn plan(
         // requirements.
         Some(Err(reason)) if reason.contains(": invalid requirement `") => {
             return Err(with_name(Failure::usage(reason)));
+        }
+        // An image would receive all that Git ignores, just because the handler is among it.
+        Some(Err(_)) if listing.git_ignored.iter().any(|path| is_handler(path)) => {
+            return Err(with_name(Failure::usage(format!(
+                "Git ignores the handler in {}: create a .dockerignore file there, and list in it only what must stay on this computer",
+                handler.display()
+            ))));
         }
         Some(Err(reason)) => Some(reason),
         None => None,
@@ -131,7 +159,8 @@ pub(super) fn plan(
     if let Some(reason) = reason {
         out.line(format!("{name} needs an image: {reason}."))?;
     }
-    let context = Context::new(lang, &function, files, out).map_err(with_name)?;
+    size.map_err(with_name)?;
+    let context = Context::new(lang, &function, listing.files, out).map_err(with_name)?;
     function.image.get_or_insert_with(|| format!("{name}:latest"));
     let mut deployment = deploy::from_stack(name, function, &args.spec, out)?;
     let selects_conventions = match conventions::runtime_of_image(lang) {
@@ -142,6 +171,7 @@ pub(super) fn plan(
         deployment,
         context: Some(context),
         data: Data::new(),
+        ignored: Ignored::default(),
         selects_conventions,
     })
 }
@@ -182,6 +212,13 @@ fn unused_settings(
 fn is_project_file(path: &str) -> bool {
     let tool_folders = ["build/", "template/", ".secrets/"];
     tool_folders.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
+}
+
+fn is_handler(path: &str) -> bool {
+    let mut runtimes = templates::TEMPLATES
+        .iter()
+        .filter_map(|template| template.runtime);
+    runtimes.any(|runtime| runtime.handler() == path)
 }
 
 /// Strips a leading `./` from a path.

@@ -5,14 +5,14 @@ use std::{
     path::{Component, MAIN_SEPARATOR, Path, PathBuf},
 };
 
-use super::folder::{self, Files};
+use super::folder::{self, Listing};
 use crate::{failure::Failure, output::out::Out};
 
 /// Collects the file or folder at `path`. Files are keyed by their paths relative to `project`.
 ///
 /// # Errors
 /// [`Failure`] if `path` is missing, is not inside the project, or is the whole project.
-pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Failure> {
+pub(super) fn list(project: &Path, path: &str, out: &Out) -> Result<Listing, Failure> {
     let unreadable = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => Failure::not_found(format!("configuration.copy: {path} does not exist")),
         _ => Failure::failed(format!("configuration.copy: cannot read {path}: {error}")),
@@ -32,13 +32,13 @@ pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Fail
     }
     let name = target.strip_prefix(&project).map_err(|_| outside())?;
     let name = name.to_string_lossy().replace(MAIN_SEPARATOR, "/");
+    let mut listing = Listing::default();
     if target.is_file() {
-        return Ok([(name, target)].into());
+        listing.files.insert(name, target);
+    } else {
+        listing.add(&format!("{name}/"), folder::list(&target, out)?);
     }
-    let files = folder::files(&target, out)?.into_iter();
-    Ok(files
-        .map(|(relative, file)| (format!("{name}/{relative}"), file))
-        .collect())
+    Ok(listing)
 }
 
 /// Resolves `.` and `..` in an absolute path, without accessing the file system.
@@ -67,7 +67,7 @@ mod tests {
         fs::create_dir(root.path().join("project-2")).unwrap();
         fs::write(project.join("lib/common/util.py"), "").unwrap();
         symlink("../project-2", project.join("link")).unwrap();
-        let files = |path| files(&project, path, &Out::detect());
+        let files = |path| list(&project, path, &Out::detect()).map(|listing| listing.files);
 
         for path in ["./lib", "lib/common/", "lib/common/util.py", "other/../lib"] {
             let names: Vec<String> = files(path).unwrap().into_keys().collect();
