@@ -43,7 +43,7 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "PORT", env = "BRAMBLE_HTTPS_PORT")]
     https_port: Option<u16>,
 
-    /// Address for Prometheus metrics [default: port 8082 on all addresses, or none if --http is set]
+    /// Address for Prometheus metrics, which need no sign-in there [default: 127.0.0.1:8082, or none if --http is set]
     #[arg(long, value_name = "ADDRESS:PORT")]
     metrics: Option<SocketAddr>,
 

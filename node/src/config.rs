@@ -26,7 +26,7 @@ pub struct NodeConfig {
     pub settings_problems: Vec<String>,
     /// The addresses for HTTP. Defaults to port 8080 on all addresses.
     pub http: Vec<SocketAddr>,
-    /// The address for Prometheus. Defaults to port 8082 on all addresses, unless `http` lists addresses.
+    /// The address for Prometheus. Defaults to port 8082 on loopback, unless `http` lists addresses.
     pub metrics: Option<SocketAddr>,
     /// The address on which to listen for other nodes. Defaults to port 7443 on all addresses.
     pub node_port: Option<SocketAddr>,

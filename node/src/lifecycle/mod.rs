@@ -5,7 +5,7 @@ mod member;
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
 };
 
@@ -288,12 +288,14 @@ impl Node {
         }
     }
 
-    /// Binds the listener for Prometheus. The node runs without it if the port is in use.
+    /// Binds the listener for Prometheus. It needs no sign-in, so by default only this machine can reach it. The node
+    /// runs without it if the port is in use.
     fn metrics_listener(&self) -> Option<TcpListener> {
         if self.config.metrics.is_none() && !self.config.http.is_empty() {
             return None;
         }
-        let listener = bind(self.config.metrics, controller::METRICS_PORT);
+        let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, controller::METRICS_PORT));
+        let listener = bind(self.config.metrics.or(Some(loopback)), loopback.port());
         let log_error =
             |error: &anyhow::Error| warn!(error = format!("{error:#}"), "Prometheus metrics are unavailable");
         listener.inspect_err(log_error).ok()
