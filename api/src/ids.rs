@@ -200,6 +200,16 @@ impl FunctionName {
     pub fn namespace(&self) -> &str {
         &self.0.key[..self.0.namespace_length]
     }
+
+    /// Prepares a text about this function for a node's log, which outlives a class. Any namespace but the default one
+    /// may be a pupil's name, so it is removed together with the function's name.
+    pub fn for_log(&self, text: impl fmt::Display) -> String {
+        let text = text.to_string();
+        match self.namespace() {
+            DEFAULT_NAMESPACE => text,
+            namespace => text.replace(&self.to_string(), "***").replace(namespace, "***"),
+        }
+    }
 }
 
 impl fmt::Display for FunctionName {

@@ -121,7 +121,8 @@ impl RunFileSaver {
         tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
             let kept = retry(|| saver.attempt(body.clone()), MAX_LATER_PAUSE).await;
             if let Some(problem) = kept.problem {
-                tracing::warn!("after a console run had ended: {}", problem.text);
+                tracing::warn!("failed to save all files of a console run that had already ended");
+                tracing::debug!(problem = %problem.text);
             }
             drop(room);
         }));

@@ -207,7 +207,8 @@ impl<E: Engine> Reconciler<E> {
             let tracked = &replicas.tracked[&step.replica()];
             let is_routine = tracked.history.is_presumed_ready() && tracked.actual.unwanted_since.is_none();
             if matches!(step, Step::Start { .. } | Step::Stop { .. }) && !is_routine {
-                info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
+                let function = step.function().map(|name| name.for_log(name));
+                info!(replica = %step.replica(), function, step = step.name());
             }
             if let Some(eviction) = replicas.plan.eviction(step.replica()) {
                 debug!(replica = %eviction.replica, cause = ?eviction.cause, "unloading a replica");
@@ -326,7 +327,10 @@ impl<E: Engine> Reconciler<E> {
                 let is_pull_refused = matches!(result, Err(EngineError::PullRefused(_)));
                 let result = result.map_err(|error| {
                     let text = error.message();
-                    warn!(replica = %step.replica(), step = step.name(), error = %text, "a step failed");
+                    let error = step
+                        .function()
+                        .map_or_else(|| text.to_string(), |name| name.for_log(&text));
+                    warn!(replica = %step.replica(), step = step.name(), %error, "a step failed");
                     text
                 });
                 replicas.finish_step(&step, result, now);

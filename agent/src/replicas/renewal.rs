@@ -77,7 +77,7 @@ async fn renew(engine: &impl Engine, shared: &SharedReplicas, replica: ReplicaId
     if let Some(desired) = desired
         && engine.prepare_renewal(replica, &desired).await?
     {
-        info!(%replica, function = %desired.spec.name, "replacing a replica whose runtime is outdated");
+        info!(%replica, "replacing a replica whose runtime is outdated");
         shared.lock().mark_outdated(replica);
         shared.wake_reconciler();
         sleep(PAUSE).await;

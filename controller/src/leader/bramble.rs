@@ -14,7 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use raft::{Leadership, ProposeError, Raft};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use transport::Peer;
 
 use super::{
@@ -191,8 +191,12 @@ impl Bramble {
     /// again.
     pub(crate) async fn propose_and_log(&self, action: Action) {
         let decision = autoscale::decision(&self.state.borrow(), &action);
+        let (what, is_impersonal) = (
+            super::logged::describe(&action),
+            super::logged::is_impersonal(&action),
+        );
         let command = self.command(action);
-        let what = command.to_string();
+        debug!(%command, "proposing");
         let proposed = tokio::select! {
             biased;
             // Waiting any longer would stop the caller from processing reports.
@@ -207,7 +211,7 @@ impl Bramble {
                         *self.memory().decisions.entry(decision).or_default() += 1;
                     }
                 }
-                Err(refusal) => info!(%what, %refusal, "refused"),
+                Err(refusal) => info!(%what, refusal = is_impersonal.then(|| refusal.to_string()), "refused"),
             },
             Err(ProposeError::NoLeader) => {}
             Err(error) => warn!(%what, error = &error as &dyn std::error::Error, "failed to propose"),

@@ -14,6 +14,7 @@ mod drafts;
 mod errors;
 mod http;
 mod key;
+mod logged;
 mod periodic;
 mod progress;
 mod reconciler;

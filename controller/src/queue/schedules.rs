@@ -59,7 +59,10 @@ async fn queue_run(queue: &Queue, function: FunctionName, time: Timestamp) {
             let mut memory = queue.triggers();
             memory.note_skipped(&queue.bramble.state(), &function, time, error.message());
         }
-        Err(error) => warn!(%function, %error, "failed to queue a scheduled call"),
+        Err(error) => {
+            let error = function.for_log(format_args!("{function}: {error}"));
+            warn!(%error, "failed to queue a scheduled call");
+        }
     }
 }
 

@@ -112,7 +112,6 @@ impl DockerEngine {
                 let id = container.id.unwrap_or_default();
                 warn!(
                     id,
-                    ?labels,
                     "removing a container of this node that is not a replica of this bramble"
                 );
                 self.remove(docker, &id).await?;

@@ -49,7 +49,6 @@ use tokio_util::{
     codec::{FramedRead, LinesCodec},
     io::StreamReader,
 };
-use tracing::info;
 use transport::{BoxError, Client, Peer};
 
 use crate::leader::Bramble;
@@ -169,7 +168,6 @@ async fn build(
         None => bramble.change_as(PAYLOAD, action).await,
     };
     registered.map_err(|error| error.into_parts().1)?;
-    info!(image, user, "built an image");
     Ok(image)
 }
 

@@ -568,6 +568,7 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
         .collect();
     assert!(texts.iter().any(|(_, text)| text.contains("was deleted")));
     texts.extend((0..3).map(|node| ("/metrics", nodes.metrics(node))));
+    texts.extend((0..3).map(|node| ("a node's log", nodes.log(node))));
     for (path, text) in texts {
         assert!(!text.contains(MARKER), "{path}: {text}");
     }

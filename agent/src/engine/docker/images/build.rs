@@ -104,7 +104,7 @@ impl DockerImageBuilder {
         images.mark_used(&docker, &output).await;
         let last = match built {
             Ok(image) => {
-                info!(image = image.id, names = ?image.names, "built an image");
+                info!(image = image.id, "built an image");
                 BuildEvent::Built(image)
             }
             Err(error) => {
