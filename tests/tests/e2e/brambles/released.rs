@@ -344,32 +344,74 @@ fn backup_from_version_0_9_is_restored_without_loss() {
     assert_contents_of_0_9_work(&demo);
 }
 
-/// Checks the accepted answer and its comment from version 0.10. They are in both the data folder and the backup.
-fn assert_contents_of_0_10_work(demo: &Demo) {
+/// Checks the accepted answer and its `comment` from version 0.10. They are in both the data folder and the backup.
+fn assert_contents_of_0_10_work(demo: &Demo, comment: &str) {
     assert_contents_of_0_9_work(demo);
     let progress = demo.client().get("/api/v1/lessons/wavy-bison/progress").json();
-    let review = json!({"accepted": {"outdated": false}, "comment": "Well explained."});
+    let review = json!({"accepted": {"outdated": false}, "comment": comment});
     assert!(includes(&progress["iris"]["double"], &review, &[]), "{progress}");
+}
+
+fn assert_task_with_examples_is_intact(demo: &Demo) {
+    let task = demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/triple/source")
+        .json();
+    assert_eq!(
+        task["files"]["teacher/checks.toml"],
+        "[[check]]\nname=\"two\"\ninput=\"2\"\n[[check]]\nname=\"seven\"\ninput=\"7\"\n"
+    );
 }
 
 #[test]
 fn data_from_version_0_10_opens_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
-    let (folder, record) = unpack("1895b5cb");
+    let (folder, record) = unpack("21eccd3a");
     let demo = start(folder.path(), "docker");
     assert_responses(&demo, &record, &EXTENDED_IN_0_8);
-    assert_contents_of_0_10_work(&demo);
+    assert_contents_of_0_10_work(&demo, "Try it with input next time");
+    assert_task_with_examples_is_intact(&demo);
     assert_earlier_copy_is_intact(&demo);
-    // This function's update exits at once, so only its previous version can respond.
-    assert_eq!(call(&demo, "steady", ""), "works\n");
+    // This function's update cannot start, so only its previous version can respond.
+    assert_eq!(call(&demo, "loud", "hello"), "HELLO");
 }
 
 #[test]
 fn backup_from_version_0_10_is_restored_without_loss() {
     let _lock = fixtures::lock("released-869adf19");
-    let (folder, record) = unpack("1895b5cb");
+    let (folder, record) = unpack("21eccd3a");
     let demo = Demo::builder().nodes(1).engine("docker").start();
-    restore(&demo, &folder.path().join("1895b5cb.bramble"));
+    restore(&demo, &folder.path().join("21eccd3a.bramble"));
     assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
-    assert_contents_of_0_10_work(&demo);
+    assert_contents_of_0_10_work(&demo, "Try it with input next time");
+    assert_task_with_examples_is_intact(&demo);
+    // The backup holds only the update.
+    let loud = demo.client().get("/system/function/loud").json();
+    assert_eq!(loud["envProcess"], "trr a-z A-Z");
+}
+
+/// A second example of format 6, which a commit before the release wrote.
+mod long {
+    use super::*;
+
+    #[test]
+    fn data_from_before_release_0_10_opens_without_loss() {
+        let _lock = fixtures::lock("released-869adf19");
+        let (folder, record) = unpack("1895b5cb");
+        let demo = start(folder.path(), "docker");
+        assert_responses(&demo, &record, &EXTENDED_IN_0_8);
+        assert_contents_of_0_10_work(&demo, "Well explained.");
+        assert_earlier_copy_is_intact(&demo);
+        assert_eq!(call(&demo, "steady", ""), "works\n");
+    }
+
+    #[test]
+    fn backup_from_before_release_0_10_is_restored_without_loss() {
+        let _lock = fixtures::lock("released-869adf19");
+        let (folder, record) = unpack("1895b5cb");
+        let demo = Demo::builder().nodes(1).engine("docker").start();
+        restore(&demo, &folder.path().join("1895b5cb.bramble"));
+        assert_responses(&demo, &record, &[NOT_RESTORED, EXTENDED_IN_0_8].concat());
+        assert_contents_of_0_10_work(&demo, "Well explained.");
+    }
 }
