@@ -11,12 +11,16 @@ pub struct OverHttps;
 #[derive(Clone, Copy, Debug)]
 pub struct FromOutside;
 
+/// A request extension that marks a request to a controller of the demo.
+#[derive(Clone, Copy, Debug)]
+pub struct InDemo;
+
 /// A request extension that identifies the function that made the request with `bramble.call`.
 #[derive(Clone, Debug)]
 pub struct FromFunction(pub api::FunctionName);
 
 /// The client at the other end of a connection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Caller {
     pub(crate) ip: IpAddr,
     /// The value for `X-Forwarded-For`. It includes the port, as in OpenFaaS, because functions may parse it as

@@ -58,10 +58,12 @@ mod timeline;
 mod wake;
 
 pub use accept::{
-    confine::{SESSION_COOKIE, confine_data},
+    confine::confine_data,
+    cookies::SESSION_COOKIE,
+    credentials::withhold_from_queue,
     ordinary::{Admission, IDLE_TIMEOUT},
     private_errors::hidden_error,
-    protection::{Admitted, Recognise},
+    protection::{Admitted, ONGOING_CALL, Recognise},
     threads::Threads,
 };
 pub use body::{
@@ -69,7 +71,7 @@ pub use body::{
     drained_body::DrainedBody,
     request_body::{RequestBody, Source as RequestSource},
 };
-pub use caller::{Caller, FromFunction, FromOutside, OverHttps};
+pub use caller::{Caller, FromFunction, FromOutside, InDemo, OverHttps};
 pub use config::GatewayConfig;
 pub use count::{
     activity::Activity, counters::Demand, last_error::describe_failure, nested_call::NestedCall,

@@ -1,5 +1,7 @@
 //! The format of API tokens.
 
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
+
 /// The prefix that distinguishes a token from a password.
 const TOKEN_PREFIX: &str = "bramble_";
 
@@ -15,6 +17,21 @@ pub fn token(random: &str) -> String {
 pub fn is_token(text: &str) -> bool {
     text.strip_prefix(TOKEN_PREFIX)
         .is_some_and(|random| random.len() == TOKEN_LENGTH)
+}
+
+/// Whether a header value contains something with the form of a token, either as a word or inside Basic credentials.
+pub fn holds_token(value: &[u8]) -> bool {
+    let has_word = |text: &[u8]| {
+        let mut words = text.split(|byte| !byte.is_ascii_alphanumeric() && !matches!(byte, b'-' | b'_'));
+        words
+            .any(|word| word.starts_with(TOKEN_PREFIX.as_bytes()) && str::from_utf8(word).is_ok_and(is_token))
+    };
+    let basic = || {
+        let (scheme, rest) = str::from_utf8(value).ok()?.split_at_checked("basic".len())?;
+        let encoded = scheme.eq_ignore_ascii_case("basic").then_some(rest)?;
+        STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok()
+    };
+    has_word(value) || basic().is_some_and(|decoded| has_word(&decoded))
 }
 
 #[cfg(test)]

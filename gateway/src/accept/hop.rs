@@ -4,7 +4,7 @@
 //! prepared for the function. The receiving gateway uses a local replica or refuses the call. It forwards the call
 //! again only if the replica cannot be loaded, because the sender may no longer have the body.
 
-use std::sync::Arc;
+use std::{future::pending, sync::Arc};
 
 use api::{NodeId, ReplicaId};
 use http::StatusCode;
@@ -12,7 +12,7 @@ use tokio::time::timeout_at;
 use tracing::debug;
 
 use crate::{
-    accept::protection,
+    accept::{credentials, protection},
     attempts::Attempts,
     headers::TIMELINE,
     job_times::JobTimes,
@@ -65,6 +65,8 @@ impl Hops {
     /// Serves a call from `peer`, whether hyper or the fast path has parsed it.
     pub(crate) async fn invoke(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
+        // Gateways of release 0.10 forward the tokens that are sent to an open function.
+        credentials::withhold(&mut outgoing.headers);
         outgoing.attempts = Attempts::read(&outgoing.headers);
         self.job_times.set_header(&mut outgoing.headers);
         if outgoing.headers.contains(TIMELINE) {
@@ -109,7 +111,7 @@ impl Hops {
             let function = &outgoing.target.as_str()[name_at..rest_at];
             match outcome {
                 Ok(response) if response.status == StatusCode::SWITCHING_PROTOCOLS => {
-                    let upgraded = tunnel::open(outgoing.upgrade.take(), response, ());
+                    let upgraded = tunnel::open(outgoing.upgrade.take(), response, (), pending());
                     return upgraded.unwrap_or_else(|| self.broken_response(function));
                 }
                 Ok(response) => {

@@ -6,15 +6,19 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use arc_swap::Guard;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http_body::Body as _;
 use http1::Headers;
 use transport::Client;
 
 use crate::{
     accept::{
         confine,
+        cookies::{self, Marks},
+        credentials,
         prepare::{self, Stamps},
         private_errors::{self, PrivateErrors},
         protection::{self, Admitted, Origin, Protection, Recognise},
+        revocation::{self, Presented},
     },
     body::{Body, capture, request_body::Source},
     caller::Caller,
@@ -41,7 +45,7 @@ pub(crate) struct Entrance {
     job_times: Arc<JobTimes>,
     stamps: Stamps,
     arrivals: Arc<Arrivals>,
-    protection: Protection,
+    protection: Arc<Protection>,
     private_errors: PrivateErrors,
     router: Router,
     max_calls: u32,
@@ -59,7 +63,7 @@ impl Entrance {
         let controllers = Controllers::new(table.clone(), client.clone());
         let arrivals = Arc::new(Arrivals::new(table.clone(), controllers.clone()));
         Self {
-            protection: Protection::new(table.clone(), arrivals.clone(), client),
+            protection: Arc::new(Protection::new(table.clone(), arrivals.clone(), client)),
             private_errors: PrivateErrors::new(table.clone(), controllers),
             stamps: Stamps::new(&config.version),
             max_calls: config.max_calls,
@@ -159,6 +163,7 @@ impl Entrance {
         if let Some(trace) = &outgoing.trace {
             trace.set_function(&entry.function);
         }
+        let presented = Presented::read(&outgoing.headers);
         if entry.policy.is_none() {
             outgoing.headers.remove(&protection::RESERVED);
         } else if !self
@@ -170,6 +175,8 @@ impl Entrance {
                 Err(response) => return response,
             };
         }
+        credentials::withhold(&mut outgoing.headers);
+        cookies::filter(&entry.function, &mut outgoing.headers, Marks::Remove);
         if !is_allowed(&outgoing.method) {
             return responses::method_not_allowed();
         }
@@ -195,16 +202,29 @@ impl Entrance {
                 .await;
             }
             self.router
-                .send_with_retries(&mut call, entry, rest_at, outgoing, min_timeout)
+                .send_with_retries(&mut call, entry.clone(), rest_at, outgoing, min_timeout)
                 .await
         };
         call.set_status(response.status);
-        if response.status == StatusCode::SWITCHING_PROTOCOLS {
-            let upgrade = outgoing.upgrade.take();
-            return tunnel::open(upgrade, response, call).unwrap_or_else(|| {
+        let is_tunnel = response.status == StatusCode::SWITCHING_PROTOCOLS;
+        let mut revoked = None;
+        if let Origin::Client(caller, recognise) = origin {
+            cookies::mark(&entry.function, &mut response.headers);
+            if is_tunnel || response.body.size_hint().exact().is_none() {
+                let checks = (self.protection.clone(), self.table.clone());
+                revoked = Some(presented.watch(checks, &entry, (caller, recognise), &outgoing.headers));
+            }
+        }
+        if is_tunnel {
+            let opened =
+                revoked.and_then(|revoked| tunnel::open(outgoing.upgrade.take(), response, call, revoked));
+            return opened.unwrap_or_else(|| {
                 let called = path::parse_public(outgoing.target.as_str());
                 responses::connection_closed(called.map_or("", |called| called.function))
             });
+        }
+        if let Some(revoked) = revoked {
+            response.body = revocation::interrupt(std::mem::take(&mut response.body), revoked);
         }
         capture::capture(&mut response, call.counts());
         response.body.attach_call(call);

@@ -9,7 +9,6 @@ use http1::{
 };
 
 use crate::{
-    accept::confine,
     caller::Caller,
     headers::{
         CALL_ID, FORWARDED, FORWARDED_FOR, FORWARDED_HOST, FORWARDED_PROTO, JOB, SERVED_BY, START_TIME, TASK,
@@ -62,7 +61,6 @@ fn prepare(
     user_agent: &HeaderValue,
 ) {
     headers.remove_hop_by_hop();
-    confine::hide_session(headers);
     if !is_proxy {
         headers.remove(&FORWARDED);
     }

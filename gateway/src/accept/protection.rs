@@ -26,6 +26,7 @@ use tokio::{
 use transport::{Client, Peer, read_value};
 
 use crate::{
+    accept::credentials::AUTHORIZATION,
     caller::Caller,
     controllers::leader_first,
     headers::{FORWARDED_FOR, FORWARDED_HOST},
@@ -34,10 +35,13 @@ use crate::{
     table::{Entry, shared::SharedTable},
 };
 
-const AUTHORIZATION: Name = Name::new("authorization");
 const CALLBACK: Name = Name::new(CALLBACK_HEADER);
 const CALLER: Name = Name::new(CALLER_HEADER);
-const CALL_KEY: Name = Name::new(CALL_KEY_HEADER);
+pub(crate) const CALL_KEY: Name = Name::new(CALL_KEY_HEADER);
+
+/// The header with which a gateway tells a controller that a credential belongs to a call that is already running. The
+/// age of a call key then does not matter.
+pub const ONGOING_CALL: &str = "x-bramble-ongoing-call";
 
 /// The headers that clients cannot pass to a function. The list includes spellings with `_`, because CGI and WSGI do
 /// not distinguish `_` from `-`.
@@ -187,7 +191,7 @@ impl Protection {
             }
         };
         let identity = self
-            .identify(&entry.function, policy, caller, recognise, headers)
+            .identify(&entry.function, policy, caller, recognise, headers, false)
             .await
             .map_err(deny)?;
         match self.check(&entry, caller, identity.as_ref(), headers) {
@@ -207,6 +211,30 @@ impl Protection {
             }
             Err(denial) => Err(deny(denial)),
         }
+    }
+
+    /// Returns whether a running call would still be admitted. `identity` holds the result of the previous lookup, which
+    /// applies while no controller responds.
+    pub(crate) async fn still_admits(
+        &self,
+        entry: &Entry,
+        caller: &Caller,
+        headers: &Headers,
+        identity: &mut Option<Identity>,
+    ) -> bool {
+        let Some(policy) = &entry.policy else { return true };
+        let mut headers = headers.clone();
+        let recognise = || caller.function.clone();
+        if self.admits_token(entry, Origin::Client(caller, &recognise), &mut headers) {
+            return true;
+        }
+        let found = self.identify(&entry.function, policy, caller, &recognise, &headers, true);
+        match found.await {
+            Ok(current) => *identity = current,
+            Err(Denial::NoController) => {}
+            Err(_) => return false,
+        }
+        self.check(entry, caller, identity.as_ref(), &mut headers).is_ok()
     }
 
     /// Checks the function's access rules against `identity`, or against the request's token if `identity` is `None`.
@@ -248,6 +276,7 @@ impl Protection {
         caller: &Caller,
         recognise: Recognise<'_>,
         headers: &Headers,
+        is_ongoing: bool,
     ) -> Result<Option<Identity>, Denial> {
         let routes = self.table.load().routes.clone();
         let credential = match (headers.get(CALL_KEY), authorization(policy, headers)) {
@@ -287,7 +316,7 @@ impl Protection {
             if let Some(&address) = routes.nodes.get(&id)
                 && let Ok(Some(result)) = timeout(
                     LOOKUP_TIMEOUT,
-                    self.look_up(Peer { id, address }, function, credential),
+                    self.look_up(Peer { id, address }, function, credential, is_ongoing),
                 )
                 .await
             {
@@ -303,8 +332,12 @@ impl Protection {
         controller: Peer,
         function: &FunctionName,
         (name, value): (Name, &[u8]),
+        is_ongoing: bool,
     ) -> Option<Result<Identity, Denial>> {
-        let request = Request::get(format!("{IDENTIFY_PREFIX}{function}")).header(name.as_str(), value);
+        let mut request = Request::get(format!("{IDENTIFY_PREFIX}{function}")).header(name.as_str(), value);
+        if is_ongoing {
+            request = request.header(ONGOING_CALL, "1");
+        }
         let request = request.body(transport::Body::empty()).ok()?;
         let response = self.client.request(controller, request).await.ok()?;
         if response.status() == StatusCode::UNAUTHORIZED {

@@ -7,12 +7,13 @@ use tokio::io::copy_bidirectional;
 
 use crate::{request::Upgrade, responses::BoxedResponse};
 
-/// Completes an upgrade that a replica has confirmed, and relays bytes between client and replica. Holds `call` until
-/// the tunnel closes. Returns `None` if the client did not request an upgrade.
+/// Completes an upgrade that a replica has confirmed, and relays bytes between client and replica until the call is
+/// `revoked`. Holds `call` until the tunnel closes. Returns `None` if the client did not request an upgrade.
 pub(crate) fn open<G: Send + 'static>(
     upgrade: Option<Box<Upgrade>>,
     mut response: BoxedResponse,
     call: G,
+    revoked: impl Future<Output = ()> + Send + 'static,
 ) -> Option<BoxedResponse> {
     debug_assert_eq!(response.status, StatusCode::SWITCHING_PROTOCOLS);
     let client = upgrade?.client;
@@ -22,8 +23,12 @@ pub(crate) fn open<G: Send + 'static>(
         // The replica has already confirmed the upgrade. The client's connection is ready once the client has received
         // the response.
         if let (Ok(client), Ok(replica)) = (client.await, replica.await) {
+            let (mut client, mut replica) = (TokioIo::new(client), TokioIo::new(replica));
             // The connection is over either way, so an error cannot be reported.
-            _ = copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(replica)).await;
+            tokio::select! {
+                _ = copy_bidirectional(&mut client, &mut replica) => {}
+                () = revoked => {}
+            }
         }
         drop((call, body));
     });

@@ -9,6 +9,7 @@ mod browser;
 mod common;
 mod connections;
 mod counting;
+mod credentials;
 mod failures;
 mod framing;
 mod invoke;
