@@ -35,6 +35,7 @@ impl World {
             source: None,
             hides_errors: false,
             admitted: None,
+            basis: None,
         };
         let now = self.moment();
         let admitted =

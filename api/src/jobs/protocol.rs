@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, fmt, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{JobFailure, JobProgress, JobSpan};
-use crate::{FunctionName, NodeId, ReplicaId, encoding::versioned::Versioned};
+use crate::{FunctionName, NodeId, ReplicaId, SessionId, encoding::versioned::Versioned};
 
 /// The path on the node-to-node port that accepts a [`Start`].
 pub const START_PATH: &str = "/v1/jobs/start";
@@ -79,6 +79,27 @@ pub struct Ticket {
     /// The name of the caller that passed the access check, if the function is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admitted: Option<String>,
+    /// What the job's access relies on. Release 0.10 neither sets nor returns it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub basis: Option<Basis>,
+}
+
+/// The facts that the leader needs to repeat a job's access check while the job runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Basis {
+    /// The hash of the token that started the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<SessionId>,
+    /// A value that changes with the password of the user who started the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<SessionId>,
+    /// Whether the job was started in the portal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_portal: bool,
+    /// The client's address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
 }
 
 /// A job's current state.

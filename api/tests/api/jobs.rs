@@ -43,12 +43,25 @@ fn job_messages_match_their_golden_files() {
         source: None,
         hides_errors: false,
         admitted: None,
+        basis: None,
     };
     matches_golden("job-ticket", &ticket);
     matches_golden(
         "job-ticket-protected",
         &Ticket {
             admitted: Some("user:ada".to_owned()),
+            ..ticket.clone()
+        },
+    );
+    matches_golden(
+        "job-ticket-basis",
+        &Ticket {
+            basis: Some(api::jobs::protocol::Basis {
+                token: "01".repeat(16).parse().ok(),
+                password: "02".repeat(16).parse().ok(),
+                is_portal: true,
+                address: Some([10, 0, 0, 9].into()),
+            }),
             ..ticket.clone()
         },
     );

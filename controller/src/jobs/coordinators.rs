@@ -132,6 +132,7 @@ async fn admit(
         }
     };
     let ticket = Ticket {
+        basis: Some(protection.basis(&function, &starter, &headers, start.address)),
         hides_errors,
         admitted,
         source: source.map(|source| source.version),
@@ -163,7 +164,11 @@ async fn report(bramble: Bramble, request: NodeRequest) -> Result<Response, Stat
     let (from, report): (_, Report) = read(&bramble, request).await?;
     let (state, function) = (bramble.state(), report.ticket.function.clone());
     let mut memory = bramble.memory();
+    let id = report.ticket.id.clone();
     let mut grant = memory.jobs.report(&state, from, report, bramble.clock.now());
+    grant.stop = grant
+        .stop
+        .or_else(|| memory.jobs.revocation(&state, &id, bramble.clock.wall()));
     if grant.workers.is_empty() && grant.stop.is_none() {
         let problem = problem(&state, &memory, &function, bramble.clock.wall());
         grant.stop = problem.map(|problem| JobFailure::new(503, problem));

@@ -69,8 +69,14 @@ async fn issue(
 }
 
 impl Protection {
-    /// Decrypts a call key that was issued for `function`, and returns the credential headers in it.
-    pub(super) fn open_key(&self, function: &FunctionName, key: &HeaderValue) -> Result<HeaderMap, Denial> {
+    /// Decrypts a call key that was issued for `function`, and returns the credential headers in it. The key does not
+    /// expire for a call that `is_ongoing`.
+    pub(super) fn open_key(
+        &self,
+        function: &FunctionName,
+        key: &HeaderValue,
+        is_ongoing: bool,
+    ) -> Result<HeaderMap, Denial> {
         let key = Sealed(key.to_str().unwrap_or_default().to_owned());
         let content = self
             .vault
@@ -79,7 +85,7 @@ impl Protection {
             .ok()
             .and_then(|content| serde_json::from_slice(&content).ok());
         let (issued, values): (Timestamp, [Option<String>; 3]) = content.ok_or(Denial::InvalidCredentials)?;
-        if self.bramble.clock.wall().millis().abs_diff(issued.millis()) > LIFETIME_MS {
+        if !is_ongoing && self.bramble.clock.wall().millis().abs_diff(issued.millis()) > LIFETIME_MS {
             return Err(Denial::InvalidCredentials);
         }
         let headers = HEADERS.into_iter().zip(values);

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use api::{
     FunctionName, NodeId,
     encoding::versioned::encode,
+    jobs::protocol::{Basis, Starter},
     protection::{
         CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, is_credential, token_in,
     },
@@ -99,12 +100,35 @@ impl Protection {
             policy.check_address(address)?;
         }
         let (user, identity) = if has_key || has_credentials {
-            Some(self.identify(function, headers).await?).unzip()
+            Some(self.identify(function, headers, false).await?).unzip()
         } else {
             (None, sender.function.map(Identity::function))
         };
         let caller = policy.check(function, identity.as_ref(), address)?.to_owned();
         Ok(Some(Admission { caller, user }))
+    }
+
+    /// Returns what the access of a job relies on, once its request has been admitted.
+    pub(crate) fn basis(
+        &self,
+        function: &FunctionName,
+        starter: &Starter,
+        headers: &HeaderMap,
+        address: Option<IpAddr>,
+    ) -> Basis {
+        let state = self.bramble.state();
+        let key = state.policy(function).and(headers.get(CALL_KEY_HEADER));
+        let wrapped = key.and_then(|key| self.open_key(function, key, true).ok());
+        let authorization = wrapped.as_ref().unwrap_or(headers).get(AUTHORIZATION);
+        Basis {
+            token: authorization.and_then(|value| token_in(value.as_bytes())),
+            password: match starter {
+                Starter::User(user) => state.password_stamp(user),
+                Starter::Function(_) => None,
+            },
+            is_portal: wrapped.is_some() && authorization.is_none(),
+            address,
+        }
     }
 
     /// Returns the user and the identity for a call key, token or password. A session cookie is accepted only if it is
@@ -113,9 +137,10 @@ impl Protection {
         &self,
         function: &FunctionName,
         headers: &HeaderMap,
+        is_ongoing: bool,
     ) -> Result<(String, Identity), Denial> {
         let credentials = match (headers.get(CALL_KEY_HEADER), headers.get(AUTHORIZATION)) {
-            (Some(key), _) => self.open_key(function, key)?,
+            (Some(key), _) => self.open_key(function, key, is_ongoing)?,
             (None, Some(value)) => HeaderMap::from_iter([(AUTHORIZATION, value.clone())]),
             (None, None) => return Err(Denial::NoCredentials),
         };
@@ -151,7 +176,8 @@ pub(crate) fn refusal(function: &FunctionName, denial: &Denial) -> ApiError {
 async fn identify_for_gateway(protection: Protection, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
     let function = request.rest.parse().map_err(|_| StatusCode::NOT_FOUND)?;
     let headers = request.http.into_parts().0.headers;
-    match protection.identify(&function, &headers).await {
+    let is_ongoing = headers.contains_key(gateway::ONGOING_CALL);
+    match protection.identify(&function, &headers, is_ongoing).await {
         Ok((_, identity)) => Ok(encode(&identity)),
         Err(Denial::NoController) => Err(StatusCode::SERVICE_UNAVAILABLE),
         Err(_) => Err(StatusCode::UNAUTHORIZED),

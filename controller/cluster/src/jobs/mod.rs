@@ -3,6 +3,7 @@
 //! None of this is replicated. A job's input items never reach the leader, because `node::jobs` distributes them to the
 //! workers.
 
+mod access;
 mod cores;
 mod crews;
 mod growth;

@@ -52,6 +52,7 @@ fn ticket(id: usize, function: &str) -> Ticket {
         source: None,
         hides_errors: false,
         admitted: None,
+        basis: None,
     }
 }
 
