@@ -83,6 +83,8 @@ struct Node {
     running: Option<Running>,
     /// Whether the program is paused, as if its card had stalled.
     frozen: bool,
+    /// Whether the node runs as part of a demo.
+    is_demo: bool,
     /// A program version that crashes at start-up on this node.
     broken_version: Option<Version>,
     /// The simulated boot firmware, if the card has two system slots (A and B).
@@ -190,6 +192,7 @@ impl Nodes {
                     network: Network::partitionable(),
                     running: None,
                     frozen: false,
+                    is_demo: false,
                     broken_version: None,
                     firmware: None,
                     logger: log.logger(),

@@ -229,18 +229,14 @@ impl Queue {
             caller,
             ..
         } = result;
-        let response = match egress::rules(&self.bramble.state(), caller.as_ref()) {
-            None => open(&Method::POST, &url, headers, body).await,
-            Some(rules) => {
-                let addresses = egress::addresses(&url, &rules).await.map_err(Failure::Blocked)?;
-                if addresses.is_empty() {
-                    return Err(Failure::Temporary(message!(
-                        "queue.callback-host-not-found",
-                        "the host name could not be resolved"
-                    )));
-                }
-                open_at(&addresses, &Method::POST, &url, headers, body).await
-            }
+        let rules = egress::rules(&self.bramble.state(), caller.as_ref());
+        let response = match rules.way_to(&url).await.map_err(Failure::Blocked)? {
+            egress::Way::Proxy => open(&Method::POST, &url, headers, body).await,
+            egress::Way::Direct(addresses) if addresses.is_empty() => Err(message!(
+                "queue.callback-host-not-found",
+                "the host name could not be resolved"
+            )),
+            egress::Way::Direct(addresses) => open_at(&addresses, &Method::POST, &url, headers, body).await,
         };
         response
             .map(|response| response.status())

@@ -1,19 +1,23 @@
-//! Applies a function's network rules to the callbacks that the function requests.
+//! Decides where a callback may go.
 //!
-//! The leader sends callbacks from outside the function's restricted network, so no firewall rule applies to them.
-//! Instead, each call records which function queued it, and the leader connects only to addresses that this function
-//! could reach.
+//! The leader sends callbacks from outside any restricted network, so no firewall rule applies to them. Instead, each
+//! call records which function queued it, and the leader connects only to addresses that this function could reach.
+//! The node's [internal addresses](super::destination) are closed to all callers. Redirects are never followed.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use api::{
     Egress, FunctionName, Message, ToMessage, access::namespaces::Network, message, protection::CALLER_HEADER,
 };
 use cluster::State;
 use http::{HeaderName, HeaderValue, Uri};
-use if_addrs::IfAddr;
-use outbound::host_and_port;
-use tokio::net::lookup_host;
+use outbound::{host_and_port, is_proxied};
+use tokio::{net::lookup_host, time::timeout};
+
+use super::destination::Attached;
 
 /// The header that names the function whose egress rules apply to a callback. Only nodes set it, and functions never
 /// receive this value. It shares its name with [`CALLER_HEADER`], because older nodes and stored calls use that name.
@@ -22,125 +26,229 @@ pub const EGRESS_OWNER: HeaderName = HeaderName::from_static(CALLER_HEADER);
 /// The value of [`EGRESS_OWNER`] when a node cannot identify the calling container on a restricted network.
 pub const UNKNOWN_CALLER: HeaderValue = HeaderValue::from_static("?");
 
-/// Returns the egress rules for a call with this [`EGRESS_OWNER`] header, or `None` if the call's callback may go to any
-/// address.
-pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egress> {
-    let name = caller?
+/// The value of [`EGRESS_OWNER`] for a client on the demo's own computer, which can reach loopback addresses anyway.
+pub(super) const DEMO_CALLER: HeaderValue = HeaderValue::from_static("@demo");
+
+/// How long to look up a name that the proxy resolves anyway. Networks with a proxy often have no name server for
+/// outside names.
+const PROXIED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The limits on a call's callback, besides those for all callbacks.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Rules {
+    /// A client, or a function without network rules, queued the call.
+    Unrestricted,
+    /// A client on the demo's computer queued the call.
+    WithLoopback,
+    /// A function with these network rules queued the call.
+    Restricted(Egress),
+}
+
+/// Returns the rules for a call with this [`EGRESS_OWNER`] header.
+pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Rules {
+    let Some(caller) = caller else {
+        return Rules::Unrestricted;
+    };
+    if *caller == DEMO_CALLER {
+        return Rules::WithLoopback;
+    }
+    let name = caller
         .to_str()
         .ok()
         .and_then(|name| name.parse::<FunctionName>().ok());
-    match name.and_then(|name| state.function(&name)) {
+    let egress = match name.and_then(|name| state.function(&name)) {
         Some(function) => state.egress_limit(&function.spec),
         // Block everything, because the function's rules are unknown. It may have been removed.
         None => Some(Egress::default()),
-    }
+    };
+    egress.map_or(Rules::Unrestricted, Rules::Restricted)
 }
 
 /// Why a callback is not sent.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
-pub(super) struct Blocked(Egress);
+pub(super) enum Blocked {
+    Internal,
+    Egress(Egress),
+}
 
 impl ToMessage for Blocked {
     fn message(&self) -> Message {
-        message!(
-            "queue.callback-blocked",
-            "the function that queued the call may not reach this address (its egress is {egress}); ask an admin \
-             to allow it",
-            egress = self.0
-        )
+        match self {
+            Self::Internal => message!(
+                "queue.callback-internal",
+                "callbacks cannot go to a loopback, link-local or container address; use an address on your network, \
+                 or http://gateway:8080/function/NAME for a function"
+            ),
+            Self::Egress(egress) => message!(
+                "queue.callback-blocked",
+                "the function that queued the call may not reach this address (its egress is {egress}); ask an admin \
+                 to allow it",
+                egress = egress.to_string()
+            ),
+        }
     }
 }
 
-/// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these,
-/// because a second lookup could return different addresses. The list is empty if the name does not resolve.
-pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAddr>, Blocked> {
-    // If all egress is blocked, skip the DNS lookup too, because even a lookup sends data to a name server.
-    if *egress == Egress::default() {
-        return Err(Blocked(egress.clone()));
-    }
-    let Ok(found) = lookup_host(host_and_port(url)).await else {
-        return Ok(Vec::new());
-    };
-    let attached = attached_networks();
-    let allowed: Vec<_> = found
-        .filter(|address| reaches(egress, address.ip(), &attached))
-        .collect();
-    if allowed.is_empty() {
-        Err(Blocked(egress.clone()))
-    } else {
-        Ok(allowed)
-    }
+/// How a callback reaches its host.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// Through the node's proxy.
+    Proxy,
+    /// To exactly these addresses, because a second lookup could return others. The list is empty if the host's
+    /// addresses cannot be determined now.
+    Direct(Vec<SocketAddr>),
 }
 
-/// Rejects a callback URL that `egress` blocks. Does no DNS lookup, so a URL with a host name may still be blocked
-/// later.
-pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
-    let is_blocked = |address| !reaches(egress, address, &attached_networks());
-    if *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
-        Err(Blocked(egress.clone()))
-    } else {
-        Ok(())
+impl Rules {
+    /// Rejects a callback URL that these rules block. Does no DNS lookup, so a URL with a host name may still be
+    /// blocked later.
+    pub(super) fn check(&self, url: &Uri) -> Result<(), Blocked> {
+        match (self, host_and_port(url).0.parse()) {
+            (Self::Restricted(egress), _) if *egress == Egress::default() => {
+                Err(Blocked::Egress(egress.clone()))
+            }
+            (_, Ok(address)) => self.check_address(address, &Attached::read().unwrap_or_default()),
+            (_, Err(_)) => Ok(()),
+        }
+    }
+
+    /// Resolves the host of `url`, and returns how to reach it.
+    pub(super) async fn way_to(&self, url: &Uri) -> Result<Way, Blocked> {
+        // If all egress is blocked, this skips the DNS lookup too, because even a lookup sends data to a name server.
+        self.check(url)?;
+        let uses_proxy = !matches!(self, Self::Restricted(_)) && is_proxied(url);
+        let lookup = lookup_host(host_and_port(url));
+        let found = if uses_proxy {
+            timeout(PROXIED_LOOKUP_TIMEOUT, lookup)
+                .await
+                .ok()
+                .and_then(Result::ok)
+        } else {
+            lookup.await.ok()
+        };
+        let Ok(attached) = Attached::read() else {
+            return Ok(Way::Direct(Vec::new()));
+        };
+        self.choose(found.into_iter().flatten().collect(), uses_proxy, &attached)
+    }
+
+    fn choose(
+        &self,
+        mut found: Vec<SocketAddr>,
+        uses_proxy: bool,
+        attached: &Attached,
+    ) -> Result<Way, Blocked> {
+        let mut blocked = None;
+        found.retain(|address| {
+            let checked = self.check_address(address.ip(), attached);
+            checked.map_err(|reason| blocked = Some(reason)).is_ok()
+        });
+        match blocked {
+            // The proxy may run on this node, and could choose any of the addresses.
+            Some(reason) if uses_proxy || found.is_empty() => Err(reason),
+            None if uses_proxy => Ok(Way::Proxy),
+            _ => Ok(Way::Direct(found)),
+        }
+    }
+
+    fn check_address(&self, address: IpAddr, attached: &Attached) -> Result<(), Blocked> {
+        match self {
+            Self::WithLoopback if address.to_canonical().is_loopback() => Ok(()),
+            _ if attached.is_internal(address) => Err(Blocked::Internal),
+            Self::Restricted(egress) if !reaches(egress, address, &attached.others) => {
+                Err(Blocked::Egress(egress.clone()))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
 /// Returns whether a container restricted by `egress` could connect to `address`. `attached` lists the networks that
-/// the node is directly connected to.
+/// the node is directly connected to, which are treated as local even if their addresses are public.
 fn reaches(egress: &Egress, address: IpAddr, attached: &[Network]) -> bool {
     let address = address.to_canonical();
     let target = Network::from(address);
-    let mut listed = egress.networks.iter().filter(|network| network.contains(target));
     if address.is_ipv6() {
         // Restricted container networks have no IPv6.
         false
-    } else if address.is_loopback() || address.is_unspecified() {
-        // These addresses lead to the leader's own services, which no container can reach. Allow them only if the rules
-        // list a loopback address explicitly.
-        listed.any(|network| network.first().is_loopback())
     } else if attached.iter().any(|network| network.contains(target)) {
-        egress.lan || listed.next().is_some()
+        egress.lan || egress.networks.iter().any(|network| network.contains(target))
     } else {
         egress.covers(target)
     }
-}
-
-/// Returns the networks that this node is on. They are treated as local even if their addresses are public.
-fn attached_networks() -> Vec<Network> {
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let networks = interfaces.filter_map(|interface| match interface.addr {
-        IfAddr::V4(address) => format!("{}/{}", address.ip, address.prefixlen).parse().ok(),
-        IfAddr::V6(_) => None,
-    });
-    networks.collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn attached() -> Attached {
+        Attached {
+            containers: vec!["172.18.0.1/16".parse().unwrap()],
+            others: vec!["198.51.100.7/24".parse().unwrap()],
+        }
+    }
+
+    fn restricted(egress: &str) -> Rules {
+        Rules::Restricted(egress.parse().unwrap())
+    }
+
     #[test]
     fn callbacks_follow_the_functions_egress_rules() {
-        let attached = ["198.51.100.7/24".parse().unwrap()];
         for (egress, address, expected) in [
             ("internet", "203.0.113.9", true),
             ("internet", "192.168.1.20", false),
             ("internet", "::ffff:192.168.1.20", false),
             ("internet", "198.51.100.9", false),
-            ("internet", "127.0.0.1", false),
-            ("internet", "0.0.0.0", false),
             ("internet", "2001:db8::1", false),
             ("lan", "192.168.1.20", true),
             ("lan", "198.51.100.9", true),
             ("lan", "203.0.113.9", false),
-            ("lan", "127.0.0.1", false),
-            ("0.0.0.0/0", "127.0.0.1", false),
             ("192.168.1.20", "192.168.1.20", true),
             ("192.168.1.20", "192.168.1.21", false),
-            ("127.0.0.1", "127.0.0.1", true),
             ("none", "203.0.113.9", false),
         ] {
-            let reaches = reaches(&egress.parse().unwrap(), address.parse().unwrap(), &attached);
-            assert_eq!(reaches, expected, "{egress}: {address}");
+            let checked = restricted(egress).check_address(address.parse().unwrap(), &attached());
+            assert_eq!(checked.is_ok(), expected, "{egress}: {address}");
+        }
+    }
+
+    #[test]
+    fn no_caller_can_send_a_callback_to_an_internal_address() {
+        for address in ["127.0.0.1", "::1", "0.0.0.0", "169.254.1.1", "172.18.0.2"] {
+            let ip: IpAddr = address.parse().unwrap();
+            for rules in [
+                Rules::Unrestricted,
+                restricted("lan"),
+                restricted("0.0.0.0/0,127.0.0.1"),
+            ] {
+                assert_eq!(
+                    rules.check_address(ip, &attached()),
+                    Err(Blocked::Internal),
+                    "{address}"
+                );
+            }
+            let in_demo = Rules::WithLoopback.check_address(ip, &attached());
+            assert_eq!(in_demo.is_ok(), ip.is_loopback(), "{address}");
+        }
+    }
+
+    #[test]
+    fn proxy_is_not_asked_for_a_name_with_an_internal_address() {
+        let [inside, outside] = ["172.18.0.2:80", "203.0.113.9:80"].map(|text| text.parse().unwrap());
+        for (found, uses_proxy, expected) in [
+            (vec![inside, outside], false, Ok(Way::Direct(vec![outside]))),
+            (vec![inside], false, Err(Blocked::Internal)),
+            (vec![], false, Ok(Way::Direct(vec![]))),
+            (vec![inside, outside], true, Err(Blocked::Internal)),
+            (vec![outside], true, Ok(Way::Proxy)),
+            (vec![], true, Ok(Way::Proxy)),
+        ] {
+            assert_eq!(
+                Rules::Unrestricted.choose(found, uses_proxy, &attached()),
+                expected
+            );
         }
     }
 
@@ -152,17 +260,17 @@ mod tests {
             "http://user@127.1:81/",
             "http://[::1]/",
         ] {
-            let found = addresses(&url.parse().unwrap(), &Egress::INTERNET).await;
-            assert!(found.is_err(), "{url}: {found:?}");
+            let way = Rules::Unrestricted.way_to(&url.parse().unwrap()).await;
+            assert_eq!(way, Err(Blocked::Internal), "{url}");
         }
     }
 
     #[test]
     fn external_callbacks_from_unknown_functions_are_blocked() {
         let state = State::default();
-        assert_eq!(rules(&state, None), None);
+        assert_eq!(rules(&state, None), Rules::Unrestricted);
         for caller in [UNKNOWN_CALLER, HeaderValue::from_static("gone.lab")] {
-            assert_eq!(rules(&state, Some(&caller)), Some(Egress::default()));
+            assert_eq!(rules(&state, Some(&caller)), Rules::Restricted(Egress::default()));
         }
     }
 }

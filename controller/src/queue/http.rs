@@ -10,6 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{access::permissions::Permission::ChangeFunctions, queue::QueuedCall};
+use gateway::InDemo;
 use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 use outbound::origin;
 
@@ -102,11 +103,14 @@ async fn enqueue(
             return Ok(gateway::denial_response(&function, &denial).map(axum::body::Body::new));
         }
     };
+    let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     let mut headers = parts.headers;
     if let Some(url) = headers.get(callback::URL) {
         let url = callback::read_url(url).map_err(ApiError::bad_request)?;
-        let rules = egress::rules(&bramble.state(), headers.get(EGRESS_OWNER));
-        if let Some(rules) = rules.filter(|_| !callback::is_gateway(&url)) {
+        if !callback::is_gateway(&url) {
+            if parts.extensions.get::<InDemo>().is_some() && visitor.address().is_loopback() {
+                headers.entry(EGRESS_OWNER).or_insert(egress::DEMO_CALLER);
+            }
             let refuse = |blocked: egress::Blocked| {
                 ApiError::forbidden(message!(
                     "queue.callback-url-refused",
@@ -115,11 +119,11 @@ async fn enqueue(
                     blocked
                 ))
             };
-            egress::check(&url, &rules).map_err(refuse)?;
+            let rules = egress::rules(&bramble.state(), headers.get(EGRESS_OWNER));
+            rules.check(&url).map_err(refuse)?;
         }
     }
     let is_superfluous = gateway::is_cron_connector(&headers);
-    let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     // Remove this header and restore it afterwards, because `sign_queued` strips every header that is listed in
     // `Connection`.
     let caller = headers.remove(EGRESS_OWNER);

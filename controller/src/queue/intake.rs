@@ -26,7 +26,8 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    Queue,
+    EGRESS_OWNER, Queue,
+    egress::DEMO_CALLER,
     requests::{StoredRequest, to_file},
 };
 use crate::{
@@ -144,18 +145,23 @@ impl Queue {
     pub(super) async fn restore_call(
         &self,
         call: QueuedCall,
-        request: StoredRequest,
+        mut request: StoredRequest,
     ) -> Result<(), QueueError> {
+        // A demo's backup may be restored on real Pis.
+        if request.headers.get(EGRESS_OWNER) == Some(&DEMO_CALLER) {
+            request.headers.remove(EGRESS_OWNER);
+        }
         self.submit(call, request, None, true).await
     }
 
     async fn submit(
         &self,
         call: QueuedCall,
-        request: StoredRequest,
+        mut request: StoredRequest,
         fired: Option<Timestamp>,
         is_restored: bool,
     ) -> Result<(), QueueError> {
+        gateway::withhold_from_queue(&call.function, &mut request.headers);
         let intake = &self.intake;
         let permit = {
             let (state, namespace) = (self.bramble.state(), call.function.namespace());

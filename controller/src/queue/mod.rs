@@ -16,6 +16,7 @@ mod bulk;
 mod callback;
 mod callers;
 mod calls;
+mod destination;
 mod dispatcher;
 mod egress;
 mod events;

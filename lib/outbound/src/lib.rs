@@ -31,6 +31,12 @@ pub async fn open(
     send(host_and_port(uri), proxy.as_ref(), method, uri, headers, body).await
 }
 
+/// Returns whether [`open`] leaves the connection to the proxy. That includes an invalid proxy setting, which `open`
+/// reports.
+pub fn is_proxied(uri: &Uri) -> bool {
+    !matches!(proxy::for_host(host_and_port(uri).0), Ok(None))
+}
+
 /// Like [`open`], but connects only to these `addresses`. It never uses the proxy, which would look up the host again.
 pub async fn open_at(
     addresses: &[SocketAddr],

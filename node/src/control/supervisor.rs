@@ -228,7 +228,9 @@ impl ControllerSupervisor {
         info!("started the controller");
         let mut router = controller.router(web::router(controller.clone()));
         if let Some(plugs) = &self.plugs {
-            router = router.layer(Extension(Arc::clone(plugs)));
+            router = router
+                .layer(Extension(Arc::clone(plugs)))
+                .layer(Extension(gateway::InDemo));
         }
         self.slot.0.send_replace(Some(RunningController {
             controller: controller.clone(),

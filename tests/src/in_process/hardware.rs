@@ -7,9 +7,19 @@ use api::{functions::images::HeldImage, updates::Version};
 use serde_json::json;
 
 use super::{Node, Nodes};
-use crate::table::damage_log;
+use crate::table::{KEY, damage_log};
 
 impl Nodes {
+    /// Starts a demo of `count` nodes, and waits until all are up. Unlike a real bramble, it sends callbacks to loopback.
+    pub fn running_demo(count: usize) -> Self {
+        let mut nodes = Self::new(count, KEY);
+        nodes.nodes.iter_mut().for_each(|node| node.is_demo = true);
+        nodes.power_on_all();
+        nodes.first_visit(0);
+        nodes.wait_for_up(0, count);
+        nodes
+    }
+
     /// Plugs a node in.
     pub fn power_on(&mut self, node: usize) {
         self.nodes[node].power_on();

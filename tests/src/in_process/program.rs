@@ -59,6 +59,20 @@ impl MakeWriter<'_> for Log {
     }
 }
 
+/// The power plugs of a demo that has none.
+#[derive(Debug)]
+struct NoPlugs;
+
+impl node::Plugs for NoPlugs {
+    fn is_plugged_in(&self, _: &str) -> bool {
+        false
+    }
+
+    fn set(&self, _: &str, _: bool) -> io::Result<()> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+}
+
 pub(super) fn runtime() -> Runtime {
     Builder::new_current_thread()
         .enable_all()
@@ -149,6 +163,7 @@ impl Node {
             node_port: Some(self.node_port),
             network: self.network.clone(),
             screen_message: Some(self.screen()),
+            plugs: self.is_demo.then(|| Arc::new(NoPlugs) as _),
             root: if machine.is_dir() {
                 machine
             } else {

@@ -10,9 +10,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::stream;
 use http::{HeaderMap, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use http_body_util::{BodyExt, Either, Full, StreamBody};
+use hyper::{
+    body::{Frame, Incoming},
+    server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::{net::TcpListener, time::sleep};
@@ -35,12 +40,17 @@ pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
 /// Acts as a replica that responds with the text "hello". Invocations are delayed by `latency_ms`, but health probes
 /// are not. The first request for `/busy` gets 503, and a request whose body contains `raise` gets a runtime error.
+/// The response to `/endless` never ends.
 pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>, received: Received) {
     let handler = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");
         let latency_ms = if is_probe { 0 } else { latency_ms.load(Relaxed) };
         let received = Arc::clone(&received);
         async move {
+            if request.uri().path() == "/endless" {
+                let silence = stream::pending::<Result<Frame<Bytes>, Infallible>>();
+                return Ok(Response::new(Either::Right(StreamBody::new(silence))));
+            }
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map(|body| body.to_bytes());
             let mut response = Response::new(Full::new(Bytes::from_static(b"hello")));
@@ -64,7 +74,7 @@ pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>,
                 });
             }
             sleep(Duration::from_millis(latency_ms)).await;
-            Ok::<_, Infallible>(response)
+            Ok::<_, Infallible>(response.map(Either::Left))
         }
     };
     while let Ok((connection, _)) = listener.accept().await {

@@ -12,6 +12,7 @@ mod cards;
 mod clocks;
 mod connectors;
 mod counts;
+mod credentials;
 mod damaged_files;
 mod data_files;
 mod deploying;

@@ -12,7 +12,10 @@ use super::{assert_status, deploy_and_wait, env, find_node, running, wait_for_ca
 
 /// Starts `count` nodes, and deploys `env` with three replicas.
 pub(super) fn with_function(count: usize) -> Nodes {
-    let mut nodes = running(count);
+    deploy_env(running(count), count)
+}
+
+fn deploy_env(mut nodes: Nodes, count: usize) -> Nodes {
     nodes.change(0, "POST", "/system/functions", &env(3));
     nodes.wait("three replicas", |nodes| {
         let running: usize = (0..count).map(|node| nodes.replicas(node)).sum();
@@ -61,7 +64,7 @@ fn a_queued_call_runs_and_its_result_goes_to_the_callback() {
 
 #[test]
 fn call_becomes_a_dead_letter_if_its_callback_keeps_failing() {
-    let mut nodes = with_function(1);
+    let mut nodes = deploy_env(Nodes::running_demo(1), 1);
     let queue = |nodes: &mut Nodes, path: &str, callback_url: &str, body: &Value| {
         let client = nodes.visitor(0).with("x-callback-url", callback_url);
         let response = nodes.request_as(&client, "POST", &format!("/async-function/env{path}"), body);

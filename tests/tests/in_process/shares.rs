@@ -12,11 +12,10 @@ use tests::{
     in_process::{Nodes, PendingRequest},
 };
 
-use crate::running;
-
 /// Starts one node with a lesson, and returns clients for Ada and Ben. Both pupils and the admin have a function `env`.
 fn class() -> (Nodes, [Client; 2]) {
-    let mut nodes = running(1);
+    // Some tests send callbacks to loopback.
+    let mut nodes = Nodes::running_demo(1);
     let code = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
     let pupils = ["ada", "ben"].map(|name| {
         let join = json!({"code": code, "name": name});

@@ -96,6 +96,11 @@ async fn receive(listener: TcpListener, runs: RunCounts) {
 /// Starts three voting controllers and deploys a function.
 fn start_with_function() -> Table {
     let mut table = Table::new(3, KEY);
+    // Only the nodes of a demo send callbacks to loopback.
+    for pi in &mut table.pis {
+        std::fs::create_dir_all(pi.folder.join("nodes")).unwrap();
+        pi.extra_args.push(format!("--demo={}", pi.folder.display()));
+    }
     table.power_on();
     table.pis[0].first_visit();
     table.wait_for_votes();

@@ -60,7 +60,7 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
 
     let refused = queue(json!({"X-Callback-Url": format!("http://127.0.0.1:{port}/")}));
     assert!(
-        refused.starts_with("403 ") && refused.contains("its egress is internet"),
+        refused.starts_with("403 ") && refused.contains("loopback"),
         "{refused}"
     );
     // A host name is only resolved when the result is sent, so these calls are accepted.
@@ -88,18 +88,15 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
         calls.as_array().filter(|calls| calls.len() == 4).cloned()
     });
     for call in &dead_letters {
-        assert!(
-            call["reason"].as_str().unwrap().contains("may not reach"),
-            "{call}"
-        );
+        assert!(call["reason"].as_str().unwrap().contains("loopback"), "{call}");
     }
     assert!(receiver.accept().is_err(), "a callback got through");
 
-    let open = json!({"egress": "127.0.0.1"}).to_string();
-    assert_eq!(admin.send("PUT", "/api/v1/namespaces/lab", open).status, 204);
-    let retry = format!("/api/v1/calls/{}/retry", dead_letters[0]["number"]);
-    assert_eq!(admin.post(&retry, "").status, 204);
-    demo.wait("the callback that an admin has allowed", || {
-        receiver.accept().ok()
+    // Without any egress, the call is refused at once. This shows that the leader knows which function queued it.
+    let closed = json!({"egress": "none"}).to_string();
+    assert_eq!(admin.send("PUT", "/api/v1/namespaces/lab", closed).status, 204);
+    demo.wait("the new rules", || {
+        let response = queue(json!({"X-Callback-Url": by_name}));
+        response.contains("its egress is none").then_some(())
     });
 }
