@@ -152,9 +152,6 @@ async function report(lesson) {
 }
 
 part("print").addEventListener("click", () => print());
-part("own-pages").addEventListener("change", ({ target }) => {
-  part("work").classList.toggle("own-pages", /** @type {HTMLInputElement} */ (target).checked);
-});
 
 try {
   if (!may("teach")) throw new Refusal(403, t("lessons.admins_only"));
