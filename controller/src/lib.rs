@@ -66,6 +66,7 @@ pub use crate::{
     http::{SESSION_COOKIE, SignedIn, add_session_key},
     kv::{KV_PREFIX, KV_RESPONSE_HEADER},
     leader::{RAFT_PREFIX, VaultError},
+    lessons::devices::expired_device_cookie,
     nodes::{RECOVER_PATH, founding::Founding},
     protection::CALLING_FUNCTION,
     queue::{EGRESS_OWNER, UNKNOWN_CALLER},

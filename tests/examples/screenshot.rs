@@ -173,6 +173,8 @@ fn first_lesson(pictures: &Path) {
     browser.open(&format!("{}/ui/join?code={code}", demo.portal));
     browser.fill("input[name=name]", "Ada");
     browser.click("#join button");
+    tests::classroom::choose_pictures(&browser);
+    browser.wait("the home page", "location.pathname === '/ui/'");
     submit("Ada", &answer.replace("Hello,", "Hello"));
     browser.click("#my-tasks [data-name=greeting] a");
     browser.click("#check");

@@ -10,7 +10,10 @@ use std::{
 use serde_json::{Value, json};
 use wait::Wait;
 
-use crate::demo::{Client, Demo, STEP_TIMEOUT};
+use crate::{
+    browser::Browser,
+    demo::{Client, Demo, STEP_TIMEOUT},
+};
 
 /// Runs the `docker` command, and returns its output.
 pub fn docker(arguments: &[&str]) -> String {
@@ -46,11 +49,28 @@ pub fn all_at_once(pupils: &[String], work: impl Fn(&str) + Sync) {
     });
 }
 
-/// Opens a lesson and lets the given number of pupils join it. Returns the lesson's API path and the pupils'
-/// namespaces.
+/// Selects the three pictures that all pupils in the tests use, when the join page asks for them.
+pub fn enter_pictures(device: &Browser) {
+    for picture in ["cat", "moon", "crown"] {
+        device.click(&format!("[data-picture={picture}]"));
+    }
+}
+
+/// Chooses those pictures, and confirms them.
+pub fn choose_pictures(device: &Browser) {
+    enter_pictures(device);
+    enter_pictures(device);
+}
+
+/// Opens a lesson that is not private, and lets the given number of pupils join it. Returns the lesson's
+/// API path and the pupils' namespaces.
 pub fn open_lesson(teacher: &Client, visitor: &Client, pupils: usize) -> (String, Vec<String>) {
     let text = |value: &Value| value.as_str().expect("the request succeeded").to_owned();
-    let code = text(&teacher.post_json("/api/v1/lessons", &json!({})).json()["code"]);
+    let code = text(
+        &teacher
+            .post_json("/api/v1/lessons", &json!({"private": false}))
+            .json()["code"],
+    );
     let join = |number| {
         let request = json!({"code": code, "name": format!("Pupil {number}")});
         text(&visitor.post_json("/api/v1/join", &request).json()["namespace"])

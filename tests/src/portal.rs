@@ -104,7 +104,7 @@ pub const PUPILS: [&str; 30] = [
 pub fn fill_class(demo: &Demo) -> String {
     let client = demo.client();
     let lesson = client
-        .post_json("/api/v1/lessons", &json!({"title": "Class 7b"}))
+        .post_json("/api/v1/lessons", &json!({"title": "Class 7b", "private": false}))
         .json();
     let mut functions = Vec::new();
     for (number, name) in PUPILS.into_iter().enumerate() {

@@ -7,7 +7,7 @@ use axum::{
     extract::{Query, rejection::FormRejection},
     response::{IntoResponse, Redirect, Response},
 };
-use controller::{AuthError, SESSION_COOKIE, add_session_key};
+use controller::{AuthError, SESSION_COOKIE, add_session_key, expired_device_cookie};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use serde::Deserialize;
 
@@ -130,8 +130,13 @@ pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, F
     }
     let expired = format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0");
     match visit.controller.auth().sign_out(&visit.headers).await {
-        Ok(()) | Err(AuthError::NoSessionKey) if is_pupil => with_cookie(&expired, Redirect::to("/ui/join")),
-        Ok(()) => with_cookie(&expired, Redirect::to(START)),
+        Ok(true) if is_pupil => with_cookie(&expired, Redirect::to("/ui/join")),
+        // The device has not been locked, so the next pupil could otherwise return under this one's name.
+        Ok(false) | Err(AuthError::NoSessionKey) if is_pupil => with_cookie(
+            &expired_device_cookie(),
+            with_cookie(&expired, Redirect::to("/ui/join")),
+        ),
+        Ok(_) => with_cookie(&expired, Redirect::to(START)),
         // A browser that has lost its session key must still be able to discard its session cookie.
         Err(AuthError::NoSessionKey) => with_cookie(
             &expired,
@@ -171,7 +176,7 @@ pub(crate) fn refuse_cross_origin() -> Response {
 fn with_cookie(cookie: &str, response: impl IntoResponse) -> Response {
     let mut response = response.into_response();
     if let Ok(value) = HeaderValue::from_str(cookie) {
-        response.headers_mut().insert(header::SET_COOKIE, value);
+        response.headers_mut().append(header::SET_COOKIE, value);
     }
     response
 }

@@ -64,15 +64,31 @@ pub struct Leftover {
     pub created: String,
 }
 
-/// One entry of GET `/api/v1/lessons/{code}/requests`: a pupil who is waiting for approval to rejoin from a new device.
+/// Why a pupil needs the teacher's approval.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinReason {
+    /// The pupil has not used this device before.
+    #[default]
+    NewDevice,
+    /// The device needs the pupil's pictures, but they have none, have forgotten them, or have run out of guesses.
+    NoPictures,
+    /// The name is new, and the class's first day is over.
+    NewName,
+}
+
+/// One entry of GET `/api/v1/lessons/{code}/requests`: a pupil who is waiting for approval.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JoinRequest {
     /// The request's id.
     pub id: String,
-    /// The pupil's namespace.
+    /// The pupil's namespace. Empty for a new name.
     pub namespace: String,
     /// The pupil's name.
     pub name: String,
+    /// Why the pupil is waiting.
+    #[serde(default)]
+    pub reason: JoinReason,
     /// The browser, such as `Safari on iPad`.
     pub device: String,
     /// The symbol that the waiting device shows. Devices that claim the same name have different symbols.

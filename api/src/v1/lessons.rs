@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Quota;
+use super::{Pictures, Quota};
 use crate::{Message, i18n, ids::FunctionName};
 
 /// One lesson in GET `/api/v1/lessons`.
@@ -62,9 +62,9 @@ pub struct NewLesson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
     /// Whether pupils' work is hidden from classmates, and pupils need the teacher's approval to rejoin from a new
-    /// device.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub private: bool,
+    /// device. A class is private unless this is `false`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private: Option<bool>,
 }
 
 /// Body of PUT `/api/v1/lessons/{code}/pause`.
@@ -125,6 +125,17 @@ pub struct Join {
     /// Whether to reject a new name that resembles existing pupils' names. The response then lists the similar names.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suggest: bool,
+    /// In a private class, the pupil's secret pictures. They are stored if the pupil is new, has none, or has been
+    /// approved after forgetting them. Otherwise they are checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pictures: Option<Pictures>,
+    /// Whether the client can ask for pictures. If they are needed, the response then has status 202 and a `prompt`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prompt: bool,
+    /// Whether the pupil has forgotten their pictures. They wait for the teacher's approval, and can then choose new
+    /// ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forgotten: bool,
 }
 
 /// Response to POST `/api/v1/join`, which also starts a session.

@@ -15,6 +15,7 @@ mod memory;
 mod namespaces;
 mod nodes;
 mod packages;
+mod pictures;
 mod queue;
 mod replacements;
 mod source;
@@ -42,8 +43,8 @@ pub use backup::{
     SKIPPED_APPS_HEADER,
 };
 pub use classes::{
-    ChangeLesson, ClassToJoin, FindClass, JoinRequest, JoinRequestIds, Leftover, MergePupil, Merged,
-    RenamePupil, SimilarNames, WaitingToJoin,
+    ChangeLesson, ClassToJoin, FindClass, JoinReason, JoinRequest, JoinRequestIds, Leftover, MergePupil,
+    Merged, RenamePupil, SimilarNames, WaitingToJoin,
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;
@@ -62,6 +63,7 @@ pub use nodes::{
     RecoverySource, WaitingNode,
 };
 pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
+pub use pictures::{Picture, PicturePrompt, Pictures, PicturesNeeded};
 pub use queue::{
     CallCounts, CallSelection, CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, RetriedCalls,
     Trigger,

@@ -46,7 +46,7 @@ pub(crate) enum ClassCommand {
     /// Reopen a closed class
     #[command(after_help = "Examples:\n  bramble class open 'Class 7b'")]
     Open(ClassArgs),
-    /// Sign a pupil out everywhere, and withdraw the approval of their devices
+    /// Sign a pupil out everywhere, and forget their devices and pictures
     #[command(after_help = "Examples:\n  bramble class forget-devices 'Class 7b' Ben")]
     ForgetDevices {
         #[command(flatten)]
@@ -226,7 +226,7 @@ async fn forget_devices(class: &ClassArgs, query: &str, out: &Out) -> Result<(),
         out.note("This class is not private, so anyone with its code can return under this name.");
     }
     out.line(format!(
-        "Signed {} out and forgot their devices.",
+        "Signed {} out and forgot their devices and pictures.",
         plain(&pupil.name)
     ))
 }

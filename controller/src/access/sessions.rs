@@ -62,13 +62,17 @@ async fn end(
     Path(id): Path<SessionId>,
 ) -> Result<StatusCode, V1Error> {
     let state = bramble.state();
-    let session = state.sessions().get(&id);
-    if !session.is_some_and(|session| may_see(&state, &user, &session.user)) {
+    let session = state.sessions().get(&id).cloned();
+    let Some(session) = session.filter(|session| may_see(&state, &user, &session.user)) else {
         return Err(
             ApiError::not_found(message!("access.session-ended", "this session has already ended")).into(),
         );
-    }
+    };
     drop(state);
+    bramble
+        .lock_devices(&session.user)
+        .await
+        .map_err(ApiError::from)?;
     let ids = [id].into();
     bramble.change(&user, AccessAction::CloseSessions { ids }).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     start: Instant,
+    /// The wall-clock time at which this controller started.
+    pub(crate) started: Timestamp,
 }
 
 impl Clock {
@@ -18,6 +20,7 @@ impl Clock {
     pub(crate) fn new() -> Self {
         Self {
             start: Instant::now(),
+            started: wall(),
         }
     }
 
@@ -62,7 +65,11 @@ impl Clock {
 
     /// Returns the wall-clock time, for display. It may be wrong on a Pi without a network.
     pub(crate) fn wall(&self) -> Timestamp {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Timestamp::from_millis(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))
+        wall()
     }
+}
+
+fn wall() -> Timestamp {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Timestamp::from_millis(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))
 }

@@ -1,4 +1,5 @@
-//! Recognises pupils' devices in private classes, and lets the teacher approve new devices.
+//! Recognises pupils' devices in private classes, locks them when pupils sign out, and lets the teacher approve those
+//! that are waiting.
 //!
 //! A device holds a random key in a cookie. The key's hash is stored for each pupil who may use the device.
 
@@ -10,9 +11,15 @@ use axum::{
     body::Bytes,
     extract::{Path, Query, State},
 };
-use cluster::{LessonAction, access::permissions::Permission::Teach, lessons::requests::Requests};
+use cluster::{
+    LessonAction,
+    access::permissions::Permission::Teach,
+    lessons::{entry::lock_devices, requests::Requests},
+    state::versions::Release,
+};
 use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
+use raft::ProposeError;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -48,10 +55,34 @@ impl DeviceKey {
 
     /// Returns the `Set-Cookie` header. The cookie's `Path` stops browsers from sending the key to functions.
     pub(super) fn cookie(&self) -> String {
-        format!(
-            "{COOKIE}={}; Path=/api/v1/join; Max-Age={LIFETIME_S}; HttpOnly; SameSite=Strict",
-            self.0
-        )
+        cookie(&self.0, LIFETIME_S)
+    }
+}
+
+fn cookie(key: &str, lifetime_s: u32) -> String {
+    format!("{COOKIE}={key}; Path=/api/v1/join; Max-Age={lifetime_s}; HttpOnly; SameSite=Strict")
+}
+
+/// Returns the `Set-Cookie` header that deletes a browser's device key, so that every pupil needs approval there.
+pub fn expired_device_cookie() -> String {
+    cookie("", 0)
+}
+
+impl Bramble {
+    /// Locks the devices of a `user` who is signing out, if they are a pupil. Returns `false` if a controller is too
+    /// old for that.
+    pub(crate) async fn lock_devices(&self, user: &str) -> Result<bool, ProposeError> {
+        let Some(action) = lock_devices(&self.state(), user) else {
+            return Ok(true);
+        };
+        if !self.all_controllers_have(Release::V0_11) {
+            return Ok(false);
+        }
+        tokio::select! {
+            biased;
+            () = self.standstill.wait_until_active() => Err(ProposeError::NoLeader),
+            outcome = self.propose(action) => outcome.map(|_| true),
+        }
     }
 }
 
@@ -67,18 +98,18 @@ impl WaitingDevices {
 
 pub(super) fn routes() -> Vec<Route<Lessons>> {
     vec![
-        get("/api/v1/lessons/{code}/requests", Teach, list).doc(
-            Tag::Lessons,
-            "List the pupils who are waiting to return on a new device",
-        ),
+        get("/api/v1/lessons/{code}/requests", Teach, list)
+            .doc(Tag::Lessons, "List the pupils who are waiting for approval"),
         post("/api/v1/lessons/{code}/requests/approve", Teach, approve)
             .doc(Tag::Lessons, "Let waiting pupils in, and remember their devices")
             .describe(|op| op.json_body::<v1::JoinRequestIds>()),
         post("/api/v1/lessons/{code}/requests/refuse", Teach, refuse)
             .doc(Tag::Lessons, "Refuse the requests of waiting pupils")
             .describe(|op| op.json_body::<v1::JoinRequestIds>()),
-        delete("/api/v1/lessons/{code}/pupils/{pupil}/devices", Teach, forget)
-            .doc(Tag::Lessons, "Forget a pupil's devices, and sign the pupil out"),
+        delete("/api/v1/lessons/{code}/pupils/{pupil}/devices", Teach, forget).doc(
+            Tag::Lessons,
+            "Forget a pupil's devices and pictures, and sign the pupil out",
+        ),
     ]
 }
 
@@ -111,12 +142,9 @@ async fn approve(
     let v1::JoinRequestIds { ids } = read_json(&body)?;
     let state = bramble.state();
     state.lessons().get(&code).ok_or_else(no_such_lesson)?;
-    let devices = {
-        let mut requests = waiting.requests();
-        let devices = requests.devices(&state, &code, &ids, skip_disputed, bramble.clock.now());
-        requests.refuse_rivals(&devices);
-        devices
-    };
+    let devices = waiting
+        .requests()
+        .approve(&state, &code, &ids, skip_disputed, bramble.clock.now());
     drop(state);
     if !devices.is_empty() {
         bramble
@@ -140,11 +168,13 @@ async fn refuse(
 
 async fn forget(
     State(bramble): State<Bramble>,
+    State(waiting): State<WaitingDevices>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((code, namespace)): Path<(String, String)>,
 ) -> Result<StatusCode, V1Error> {
     bramble.state().check_pupil(&code, &namespace)?;
     bramble.flush_last_keystrokes().await;
+    waiting.requests().forget_pupil(&namespace);
     bramble
         .change(&user, LessonAction::ForgetDevices { code, namespace })
         .await?;

@@ -89,6 +89,7 @@ async fn start(
         private,
     } = read_json(&body)?;
     let title = read_title(&title)?;
+    let private = private.unwrap_or(true);
     let state = bramble.state();
     if private {
         check_privacy(&state)?;
@@ -108,6 +109,7 @@ async fn start(
         by: user.clone(),
         quota: quota.map_or(DEFAULT_QUOTA, read_quota),
         is_private: private,
+        is_shared: !private,
         ..Lesson::default()
     };
     bramble
@@ -125,7 +127,7 @@ fn check_privacy(state: &cluster::State) -> Result<(), ApiError> {
     }
     Err(ApiError::unavailable(message!(
         "lessons.nodes-outdated",
-        "a class cannot be private until these nodes are updated: {outdated}. Meanwhile, you can create a class that is not private",
+        "a class cannot be private until these nodes are updated: {outdated}",
         outdated
     )))
 }

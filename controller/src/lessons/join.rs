@@ -3,7 +3,10 @@
 
 use std::sync::Arc;
 
-use api::{SessionId, ToMessage, message, v1};
+use api::{
+    SessionId, ToMessage, message,
+    v1::{self, JoinReason},
+};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -16,8 +19,10 @@ use cluster::{
     lessons::{
         Lesson, Pupil,
         drafts::last_edited,
-        requests::{Reply, Request},
+        entry::{Attempt, PictureSecret, Step, use_device},
+        requests::{Claim, Reply, Request},
     },
+    state::versions::Release,
 };
 use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
@@ -32,7 +37,7 @@ use super::{
 use crate::{
     access::{
         Visitor,
-        auth::{AuthError, client_name, is_same_origin},
+        auth::{AuthError, client_name, is_same_origin, new_token},
     },
     http::{Allow, ApiError, Route, Tag, V1Error, get, post, read_json},
 };
@@ -68,7 +73,7 @@ async fn find_class(
 ) -> Result<Json<v1::ClassToJoin>, V1Error> {
     check_origin(&headers)?;
     let v1::FindClass { code } = read_json(&body)?;
-    let (_, class) = lessons.class_by_code(&code, visitor)?;
+    let (_, class) = lessons.class_by_code(&code, sender(visitor))?;
     Ok(Json(v1::ClassToJoin {
         title: class.title.clone(),
         closed: class.is_closed,
@@ -77,7 +82,7 @@ async fn find_class(
 }
 
 /// Opens a session for a new or returning pupil. Responds with 409 if the name is taken, unless the request marks the
-/// pupil as returning. Responds with 202 while the device is waiting for the teacher's approval.
+/// pupil as returning. Responds with 202 while the pupil has to wait for the teacher's approval, or to select pictures.
 async fn join(
     State(lessons): State<Lessons>,
     visitor: Option<Extension<Visitor>>,
@@ -86,23 +91,27 @@ async fn join(
 ) -> Result<Response, V1Error> {
     check_origin(&headers)?;
     let request: v1::Join = read_json(&body)?;
-    let (code, class) = lessons.class_by_code(&request.code, visitor)?;
+    let from = sender(visitor);
+    let (code, class) = lessons.class_by_code(&request.code, from)?;
     if class.is_closed {
         return Err(Refusal::ClassClosed(class.title.clone()).into());
     }
     let name = read_name(&request.name).map_err(ApiError::bad_request)?;
-    let key = class.is_private.then(|| DeviceKey::from_headers(&headers));
+    let key = DeviceKey::from_headers(&headers);
     let request = v1::Join {
         code,
         name,
         ..request
     };
-    let device = key.as_ref().map(DeviceKey::hash);
-    let response = lessons.admit(request, &class, device, &headers).await;
+    let response = lessons.admit(request, &class, key.hash(), from, &headers).await;
     // Set the cookie on error responses too, because the device may have been registered even if the commit was not
     // confirmed.
-    let cookie = AppendHeaders(key.map(|key| (header::SET_COOKIE, key.cookie())));
+    let cookie = AppendHeaders([(header::SET_COOKIE, key.cookie())]);
     Ok((cookie, response).into_response())
+}
+
+fn sender(visitor: Option<Extension<Visitor>>) -> Visitor {
+    visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor)
 }
 
 fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
@@ -115,11 +124,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
 
 impl Lessons {
     /// Looks up the class whose code matches `typed`. Returns the stored spelling of the code, and the class.
-    fn class_by_code(
-        &self,
-        typed: &str,
-        visitor: Option<Extension<Visitor>>,
-    ) -> Result<(String, Arc<Lesson>), ApiError> {
+    fn class_by_code(&self, typed: &str, from: Visitor) -> Result<(String, Arc<Lesson>), ApiError> {
         // During an election, this controller may not know yet that the class exists or has reopened.
         if !self.bramble.is_leader() {
             return Err(ApiError::unavailable(AuthError::NoLeader.message()));
@@ -129,7 +134,6 @@ impl Lessons {
             .lessons()
             .iter()
             .find(|(code, _)| codes::normalise(code) == typed);
-        let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
         if !self
             .limiter
             .allow_lesson_attempt(from, Instant::now(), found.is_some())
@@ -151,25 +155,40 @@ impl Lessons {
         Ok((code.clone(), Arc::clone(class)))
     }
 
-    /// Finds or assigns the pupil's namespace, and signs the pupil in if they are allowed to join. `device` is set only
-    /// for a private class.
+    /// Finds or assigns the pupil's namespace, and signs the pupil in if they are allowed to join.
     async fn admit(
         &self,
-        v1::Join {
-            code,
-            name,
-            again,
-            suggest,
-        }: v1::Join,
+        request: v1::Join,
         class: &Lesson,
-        device: Option<SessionId>,
+        device: SessionId,
+        from: Visitor,
         headers: &HeaderMap,
     ) -> Result<Response, V1Error> {
-        let state = self.bramble.state();
+        let can_store = self.bramble.all_controllers_have(Release::V0_11);
+        check_pictures(request.pictures, class, can_store)?;
+        let (state, clock) = (self.bramble.state(), self.bramble.clock);
         // Hold the reservation until this controller has applied the command.
-        let (seat, _reservation) = self.joins.seat(&state, &code, &name);
-        let (namespace, pupil) = match seat {
-            Seat::Taken { pupil, .. } if !again => {
+        let (seat, _reservation) = self.joins.seat(&state, &request.code, &request.name);
+        let claim = match &seat {
+            Seat::Taken { namespace, .. } => Claim::Pupil(namespace.clone()),
+            Seat::Free { .. } => Claim::NewName(request.name.clone()),
+        };
+        let is_new = matches!(seat, Seat::Free { .. });
+        let attempt = Attempt {
+            device,
+            pictures: request.pictures,
+            can_prompt: request.prompt && can_store && !class.is_shared,
+            has_forgotten: request.forgotten,
+            is_approved: self.waiting.requests().is_approved(
+                &state,
+                &request.code,
+                &claim,
+                device,
+                clock.now(),
+            ),
+        };
+        let (namespace, pupil, step) = match seat {
+            Seat::Taken { pupil, .. } if !request.again => {
                 let reason = message!(
                     "lessons.name-in-use",
                     "{name} has already joined; if that is not you, choose another name",
@@ -179,39 +198,71 @@ impl Lessons {
             }
             Seat::Taken { namespace, pupil } => {
                 check_no_password(&state, &namespace, &pupil)?;
-                if let Some(device) = device.filter(|device| !pupil.devices.contains(device)) {
-                    return self.request_approval(&state, namespace, &pupil, device, headers);
-                }
+                let step = if class.is_shared {
+                    Step::Enter
+                } else {
+                    attempt.resume(&state, &namespace, &pupil)
+                };
                 // The namespace already stores the other fields, so they need not be written to the log again.
-                let Pupil {
-                    lesson, name, colour, ..
-                } = pupil;
-                (
-                    namespace,
-                    Pupil {
-                        lesson,
-                        name,
-                        colour,
-                        ..Pupil::default()
-                    },
-                )
+                let pupil = Pupil {
+                    lesson: pupil.lesson,
+                    name: pupil.name,
+                    colour: pupil.colour,
+                    ..Pupil::default()
+                };
+                (namespace, pupil, step)
             }
-            Seat::Free { namespace, pupil } => {
-                let names = state.pupils(&code).map(|(_, pupil)| pupil.name.as_str());
-                let similar = similar(&name, names.filter(|_| suggest));
+            Seat::Free { namespace, mut pupil } => {
+                let names = state.pupils(&request.code).map(|(_, pupil)| pupil.name.as_str());
+                let similar = similar(&request.name, names.filter(|_| request.suggest));
                 if !similar.is_empty() {
                     return Ok(suggestions(similar));
                 }
                 if class.is_joining_closed {
                     return Err(Refusal::JoiningClosed(class.title.clone()).into());
                 }
-                let devices = Vec::from_iter(device);
-                (namespace, Pupil { devices, ..pupil })
+                pupil.devices.extend(class.is_private.then_some(device));
+                let step = if attempt.is_approved || class.is_first_day(clock.started, clock.wall()) {
+                    attempt.choose()
+                } else {
+                    Step::Wait(JoinReason::NewName)
+                };
+                (namespace, pupil, step)
             }
         };
         let is_user = state.users().contains_key(&namespace);
         drop(state);
+        let mut pictures = match step {
+            Step::Enter => None,
+            Step::Choose(chosen) => Some(PictureSecret::new(chosen, SessionId::from_token(&new_token()))),
+            Step::Check(guess) => Some(self.check_guess(&namespace, guess).await?),
+            Step::Prompt(prompt) => {
+                return Ok((StatusCode::ACCEPTED, Json(v1::PicturesNeeded { prompt })).into_response());
+            }
+            Step::Wait(reason) => {
+                let request = Request {
+                    code: request.code,
+                    claim,
+                    reason,
+                    device,
+                    address: from.address(),
+                    client: client_name(headers),
+                    since: clock.wall(),
+                };
+                return self.request_approval(request, &pupil.name);
+            }
+        };
+        // A new pupil's pictures are stored with their namespace.
+        let pupil = Pupil {
+            pictures: pictures.take_if(|_| is_new),
+            ..pupil
+        };
+        let action = use_device(&self.bramble.state(), &namespace, device, pictures);
+        if let Some(action) = action.filter(|_| can_store) {
+            self.bramble.propose(action).await.map_err(ApiError::from)?;
+        }
         let cookie = self.sign_in(&namespace, pupil, is_user, headers).await?;
+        self.waiting.requests().forget_device(device);
         if !is_user {
             wait_for_current_task(&self.bramble, &namespace).await;
         }
@@ -223,26 +274,34 @@ impl Lessons {
         Ok(([(header::SET_COOKIE, cookie)], Json(joined)).into_response())
     }
 
-    /// Puts an unknown device on the teacher's list, or reports that the teacher has refused it.
-    fn request_approval(
-        &self,
-        state: &cluster::State,
-        namespace: String,
-        pupil: &Pupil,
-        device: SessionId,
-        headers: &HeaderMap,
-    ) -> Result<Response, V1Error> {
-        let request = Request {
-            code: pupil.lesson.clone(),
-            namespace,
-            device,
-            client: client_name(headers),
-            since: self.bramble.clock.wall(),
+    /// Checks a guess at a pupil's pictures. It is counted first, so that neither simultaneous nor abandoned requests
+    /// get extra guesses.
+    async fn check_guess(&self, namespace: &str, guess: v1::Pictures) -> Result<PictureSecret, ApiError> {
+        let secret = || self.bramble.state().pupil(namespace)?.pictures;
+        let wrong = || {
+            ApiError::forbidden(message!(
+                "lessons.wrong-pictures",
+                "those are not the right pictures; try again, or ask your teacher"
+            ))
         };
+        let _one_at_a_time = self.guesses.lock().await;
+        secret()
+            .filter(|secret| secret.has_guesses_left())
+            .ok_or_else(wrong)?;
+        let namespace = namespace.to_owned();
+        self.bramble
+            .propose(LessonAction::CountGuess { namespace })
+            .await?;
+        secret().and_then(|secret| secret.check(guess)).ok_or_else(wrong)
+    }
+
+    /// Puts a request on the teacher's list, or reports that the teacher has refused it.
+    fn request_approval(&self, request: Request, name: &str) -> Result<Response, V1Error> {
+        let state = self.bramble.state();
         match self
             .waiting
             .requests()
-            .submit(state, request, self.bramble.clock.now())
+            .submit(&state, request, self.bramble.clock.now())
         {
             Reply::Wait(symbol) => Ok((
                 StatusCode::ACCEPTED,
@@ -255,7 +314,7 @@ impl Lessons {
             Reply::Refused => Err(ApiError::forbidden(message!(
                 "lessons.device-refused",
                 "your teacher did not approve this device for {name}; check the name, or ask your teacher",
-                name = pupil.name
+                name
             ))
             .into()),
         }
@@ -296,6 +355,25 @@ impl Lessons {
             refusal => refusal.into(),
         })?;
         Ok(token.cookie())
+    }
+}
+
+/// Refuses pictures that cannot be used.
+fn check_pictures(pictures: Option<v1::Pictures>, class: &Lesson, can_store: bool) -> Result<(), ApiError> {
+    match pictures {
+        Some(_) if class.is_shared => Err(ApiError::bad_request(message!(
+            "lessons.pictures-not-used",
+            "this class is not private, so it does not use pictures; join without them"
+        ))),
+        Some(pictures) if !pictures.are_different() => Err(ApiError::bad_request(message!(
+            "lessons.pictures-repeated",
+            "a picture is repeated; select three different pictures"
+        ))),
+        Some(_) if !can_store => Err(ApiError::unavailable(message!(
+            "lessons.pictures-need-update",
+            "pictures cannot be used until all controllers have been updated; join without them"
+        ))),
+        _ => Ok(()),
     }
 }
 

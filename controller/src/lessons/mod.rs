@@ -2,7 +2,8 @@
 //!
 //! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes; [`progress`]: their results
 //! - [`reviews`]: accepting an answer, and commenting on it
-//! - [`devices`]: approving a new device; [`names`]: reading and comparing pupils' names
+//! - [`devices`]: approving and locking devices; [`names`]: reading and comparing pupils' names
+//! - [`defaults`]: making the classes of earlier releases private
 //! - [`codes`], [`seats`]: pure logic for lesson codes and pupils' namespaces
 //! - [`tasks`], [`copies`]: handing out a task or another function; [`export`], [`archive`]: downloading work
 //!
@@ -11,7 +12,8 @@
 mod archive;
 mod codes;
 mod copies;
-mod devices;
+mod defaults;
+pub(crate) mod devices;
 mod drafts;
 mod export;
 mod http;
@@ -23,6 +25,9 @@ mod reviews;
 mod seats;
 mod tasks;
 
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -43,6 +48,8 @@ pub(crate) struct Lessons {
     limiter: CodeRateLimiter,
     joins: Joins,
     waiting: WaitingDevices,
+    /// Locked while a guess at pictures is counted, so that a burst of guesses causes only a few writes.
+    guesses: Arc<Mutex<()>>,
     vault: Vault,
     storage: Storage,
     runs: Runs,
@@ -72,15 +79,19 @@ impl Lessons {
             limiter: limiter.clone(),
             joins: Joins::default(),
             waiting: WaitingDevices::default(),
+            guesses: Arc::default(),
             vault: vault.clone(),
             storage: storage.clone(),
             runs: runs.clone(),
         }
     }
 
-    /// Gives pupils the tasks that they have missed, until `stop` is cancelled.
+    /// Gives pupils the tasks that they have missed, and applies the safe defaults, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        run_while_leading(&self.bramble, stop, tasks::Latecomers::new(&self.bramble)).await;
+        tokio::join!(
+            run_while_leading(&self.bramble, stop, tasks::Latecomers::new(&self.bramble)),
+            run_while_leading(&self.bramble, stop, defaults::SafeDefaults(&self.bramble)),
+        );
     }
 
     /// Returns the feature's management API routes.

@@ -30,6 +30,7 @@ fn join(browser: &Browser, demo: &Demo, code: &str) {
     browser.open(&format!("{}/join?code={code}", demo.portal));
     browser.fill("#join [name=name]", "Zoë");
     browser.click("#join [name=send]");
+    tests::classroom::choose_pictures(browser);
     browser.wait_for_text("#no-tasks:not([hidden])", "Tasks appear here");
     browser.click("#new-program");
     browser.wait_for_text(".cm-content", "What is your name?");

@@ -1,6 +1,7 @@
 //! Lessons: pupils join with a code, and each works in a separate namespace.
 
 mod classes;
+mod returning;
 
 use std::time::Duration;
 
@@ -61,7 +62,12 @@ fn thirty_pupils_join_a_lesson_and_work_in_separate_namespaces() {
     let up = nodes.wait_for_up(0, 4);
     let id = |node: &Value| serde_json::from_value::<NodeId>(node["id"].clone()).unwrap();
     let ids: Vec<NodeId> = up.iter().map(id).collect();
-    let created = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
+    let created = nodes.request(
+        0,
+        "POST",
+        "/api/v1/lessons",
+        &json!({"title": "Class 7b", "private": false}),
+    );
     assert_eq!(created.status, 201, "{}", created.text());
     let code = created.json()["code"].as_str().unwrap().to_owned();
     let lesson = format!("/api/v1/lessons/{code}");

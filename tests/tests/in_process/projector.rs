@@ -25,7 +25,9 @@ fn projector_link_gives_limited_access_and_can_be_revoked() {
     let (admin, guest) = (nodes.admin(0), nodes.visitor(0));
     let function = json!({"service": "env", "image": "bramble/env:latest", "envVars": {"WORD": "hidden"}});
     deploy_and_wait(&mut nodes, &function);
-    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
+    let lesson = nodes
+        .request(0, "POST", "/api/v1/lessons", &json!({"private": false}))
+        .json();
     let lesson = lesson["code"].as_str().unwrap();
     assert_eq!(nodes.get(&admin, LINK).json(), json!({}));
     assert_eq!(
@@ -108,7 +110,12 @@ fn class_projector_link_shows_only_pupils_of_that_class() {
     let (admin, guest) = (nodes.admin(0), nodes.visitor(0));
     let classes = [("7b", "ada"), ("8a", "ben")].map(|(title, pupil)| {
         let code = nodes
-            .request(0, "POST", "/api/v1/lessons", &json!({"title": title}))
+            .request(
+                0,
+                "POST",
+                "/api/v1/lessons",
+                &json!({"title": title, "private": false}),
+            )
             .json()["code"]
             .take();
         nodes.request_as(

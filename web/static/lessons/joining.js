@@ -34,9 +34,10 @@ async function postPatiently(path, body) {
 export const findClass = async (code) => (await accepted(await postPatiently("/api/v1/join/class", { code }))).json();
 
 /**
- * Asks to join. The result is the pupil's namespace, or says that the name is taken, resembles others or awaits approval.
- * @param {{ code: string, name: string, again?: boolean, suggest?: boolean }} body
- * @returns {Promise<{ namespace?: string, function?: string, taken?: boolean, similar?: string[], waiting?: boolean, symbol?: string }>}
+ * Asks to join. The result is the pupil's namespace, or says that the name is taken, resembles others, needs pictures or awaits
+ * approval.
+ * @param {{ code: string, name: string, again?: boolean, suggest?: boolean, prompt?: boolean, pictures?: string[], forgotten?: boolean }} body
+ * @returns {Promise<{ namespace?: string, function?: string, taken?: boolean, similar?: string[], waiting?: boolean, symbol?: string, prompt?: string }>}
  */
 export async function askToJoin(body) {
   const response = await postPatiently("/api/v1/join", body);

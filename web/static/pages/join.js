@@ -1,10 +1,11 @@
-// A pupil joins a class: a code, a first name, and their home page opens.
+// A pupil joins a class: a code, a first name, three pictures, and their home page opens.
 
 import "./door.js";
 import { $, h, say, set } from "../dom.js";
 import { Refusal } from "../api.js";
 import { joinedClass, setJoinedClass } from "../lessons/joined.js";
 import { askToJoin, findClass, pause } from "../lessons/joining.js";
+import { choosePictures, enterPictures, forgetPictures } from "../lessons/pictures.js";
 import { t } from "../texts.js";
 
 const { code, name, send: button } = $("join").elements;
@@ -12,7 +13,7 @@ const { code, name, send: button } = $("join").elements;
 /** The interval at which a pupil who is waiting for approval asks again. */
 const APPROVAL_MS = 2000;
 
-/** "code", "name", "taken" or "waiting". */
+/** "code", "name", "taken", "pictures" or "waiting". */
 let step = $("code-field").hidden ? "name" : "code";
 /** Counts the steps shown, so that a response to an abandoned one is ignored. */
 let turn = 0;
@@ -28,11 +29,12 @@ function busy(is) {
 function show(next) {
   step = next;
   turn += 1;
+  forgetPictures();
   $("join").hidden = step !== "code" && step !== "name";
   $("code-field").hidden = step !== "code";
   $("name-field").hidden = $("other-class").hidden = step === "code";
   name.required = step === "name";
-  for (const id of ["taken", "waiting"]) $(id).hidden = step !== id;
+  for (const id of ["taken", "pictures", "waiting"]) $(id).hidden = step !== id;
   if (step === "code") say($("heading"), t("join.title"));
   busy(false);
   ({ code, name }[step] ?? $(step)).focus();
@@ -88,24 +90,43 @@ function chooseAnother(taken) {
 }
 
 async function awaitApproval(body) {
-  say($("waiting-hint"), t("join.waiting_hint", { name: body.name }));
+  say($("waiting-hint"), body.again ? t("join.waiting_hint", { name: body.name }) : t("join.waiting_hint_new", { name: body.name }));
   if (step !== "waiting") show("waiting");
   const own = turn;
   await pause(APPROVAL_MS);
   if (own === turn) await join(body);
 }
 
-async function join(body) {
+/** Asks the pupil to "choose" or "enter" their pictures, and sends them. */
+function askForPictures(prompt, body, problem) {
+  show("pictures");
+  $("forgotten").hidden = prompt !== "enter";
+  $("forgotten").onclick = () => attempt(() => join({ ...body, forgotten: true }));
+  (prompt === "enter" ? enterPictures : choosePictures)(body.name, problem, (pictures) => attempt(async () => {
+    try {
+      await join(body, { pictures });
+    } catch (error) {
+      if (error.id?.id !== "lessons.wrong-pictures") throw error;
+      // After the last guess, this waits for the teacher.
+      await join(body, { problem: error.message });
+    }
+  }));
+}
+
+/** Sends `body`, with `pictures` only this once. `problem` is shown if pictures are needed. */
+async function join(body, { pictures, problem = "" } = {}) {
   // A second press would find the name taken.
   busy(true);
   const own = turn;
-  const { namespace, taken, similar, waiting, symbol } = await askToJoin({ code: code.value, ...body });
+  const { namespace, taken, similar, waiting, symbol, prompt } = await askToJoin({ code: code.value, prompt: true, pictures, ...body });
   const comeBack = (known) => () => join({ name: known, again: true });
   const asNew = () => join({ name: body.name });
   if (namespace) {
     window.announceUser(namespace);
     setJoinedClass(code.value);
     location.assign("/ui/");
+  } else if (prompt) {
+    if (own === turn) askForPictures(prompt, body, problem);
   } else if (waiting) {
     say($("symbol"), symbol);
     if (own === turn) await awaitApproval(body);
@@ -141,7 +162,7 @@ $("other-class").addEventListener("click", () => attempt(() => {
   say($("news"), "");
   show("code");
 }));
-$("cancel").addEventListener("click", () => show("name"));
+for (const id of ["cancel", "pictures-cancel"]) $(id).addEventListener("click", () => show("name"));
 // Someone who comes back with the browser's button finds the page as it was left.
 addEventListener("pageshow", ({ persisted }) => persisted && show(step === "code" ? "code" : "name"));
 

@@ -136,7 +136,7 @@ async function poll() {
   if (lesson && !document.hidden) {
     // The banner reports a lost connection, and the next round tries again.
     const fetched = (rest) => get(classPath(rest)).catch(() => null);
-    const [progress, requests] = await Promise.all([wantsResults ? fetched("/progress") : null, lesson.private && !lesson.closed ? fetched("/requests") : []]);
+    const [progress, requests] = await Promise.all([wantsResults ? fetched("/progress") : null, lesson.closed ? [] : fetched("/requests")]);
     if (own !== polls) return;
     results = progress ?? results;
     if (requests) showRequests(requests);

@@ -80,6 +80,7 @@ impl Namespace {
             Release::V0_6,
             Release::V0_7.when(!self.shares.is_empty() || !self.publish_prefixes.is_empty()),
             Release::V0_8.when(self.auth_required),
+            Release::newest(self.pupil.as_ref().map(Pupil::sign_in_release)),
         ])
     }
 

@@ -222,9 +222,8 @@ impl Item {
             Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
                 function.earlier_files.release().max(Release::V0_8)
             }
-            Self::Class { .. } | Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => {
-                Release::V0_8
-            }
+            Self::Class { lesson, .. } => lesson.release().max(Release::V0_8),
+            Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => Release::V0_8,
             Self::ReviewedNamespace { .. } => Release::V0_10,
         };
         kind.max(self.contents_release())

@@ -115,6 +115,11 @@ impl DisplacedPupils {
         Self(places)
     }
 
+    /// Forgets the pupils whose namespace in the backup is not to be restored.
+    pub fn retain(&mut self, is_restored: impl Fn(&str) -> bool) {
+        self.0.retain(|old, _| is_restored(old));
+    }
+
     /// Returns the name under which the backup's secret `name` is restored.
     pub fn secret(&self, name: &SecretName) -> SecretName {
         SecretName::new(self.namespace(name.namespace()), name.name())
@@ -139,9 +144,13 @@ impl DisplacedPupils {
                     pupil.name.clone_from(&place.name);
                     // A merge would otherwise let the old devices open the namesake's work without approval.
                     if place.namesake.is_some() {
-                        pupil.devices.clear();
+                        pupil.forget_sign_in();
                     }
                 }
+            }
+            Item::Lesson { lesson, .. } | Item::Class { lesson, .. } => {
+                // Earlier releases did not record whether the teacher had chosen to share the pupils' work.
+                Arc::make_mut(lesson).is_private = !lesson.is_shared;
             }
             Item::User { name, user } => {
                 *name = moved(name);

@@ -6,7 +6,7 @@ use api::{FunctionName, FunctionSpec, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    lessons::{ClassChange, Lesson, Pupil},
+    lessons::{ClassChange, Lesson, Pupil, entry::PictureSecret},
     roles::{Permission, Requirement},
     state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
 };
@@ -63,8 +63,8 @@ pub enum LessonAction {
         /// Whether to keep the pupils' namespaces and their contents.
         keep: bool,
     },
-    /// Like [`Self::StartLesson`], for a private class. This is a separate variant so that earlier releases reject it
-    /// instead of ignoring the privacy setting.
+    /// Like [`Self::StartLesson`], for a class with more settings. This is a separate variant so that earlier releases reject it
+    /// instead of ignoring them.
     StartClass {
         /// The code that pupils use to join the class.
         code: String,
@@ -106,12 +106,37 @@ pub enum LessonAction {
         /// Each pupil's namespace, with the hash of a device's key.
         devices: Vec<(String, SessionId)>,
     },
-    /// Withdraw the approval of all of a pupil's devices, and end the pupil's sessions.
+    /// Withdraw the approval of all of a pupil's devices, forget their pictures, and end the pupil's sessions.
     ForgetDevices {
         /// The code of the class.
         code: String,
         /// The pupil's namespace.
         namespace: String,
+    },
+    /// Unlock a device for the pupil who is signing in on it, and lock it for all other pupils.
+    UseDevice {
+        /// The pupil's namespace. It does not exist yet if the pupil is new.
+        namespace: String,
+        /// The hash of the device's key.
+        device: SessionId,
+        /// The pictures that the pupil has just chosen or entered.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pictures: Option<PictureSecret>,
+    },
+    /// Lock the devices of a pupil who is signing out.
+    LockDevices {
+        /// The pupil's namespace.
+        namespace: String,
+    },
+    /// Count a guess at a pupil's pictures, before it is checked.
+    CountGuess {
+        /// The pupil's namespace.
+        namespace: String,
+    },
+    /// Make new names wait for approval, whatever the clock says.
+    EndFirstDay {
+        /// The code of the class.
+        code: String,
     },
 }
 
@@ -169,6 +194,23 @@ impl FeatureAction for LessonAction {
             Self::RemovePupil { code, namespace } => change.remove_pupil(&code, &namespace),
             Self::ApproveDevices { code, devices } => change.approve_devices(&code, devices),
             Self::ForgetDevices { code, namespace } => change.forget_devices(&code, &namespace),
+            Self::UseDevice {
+                namespace,
+                device,
+                pictures,
+            } => {
+                change.use_device(&namespace, device, pictures);
+                Ok(())
+            }
+            Self::LockDevices { namespace } => {
+                change.lock_devices(&namespace);
+                Ok(())
+            }
+            Self::CountGuess { namespace } => {
+                change.count_guess(&namespace);
+                Ok(())
+            }
+            Self::EndFirstDay { code } => change.end_first_day(&code),
         }
     }
 
@@ -180,14 +222,18 @@ impl FeatureAction for LessonAction {
         match self {
             Self::JoinLesson { pupil, .. } => pupil.release(),
             Self::StartLesson { .. } | Self::PauseLesson { .. } | Self::EndLesson { .. } => Release::V0_6,
+            Self::StartClass { lesson, .. } => lesson.release().max(Release::V0_8),
+            Self::ChangeClass { change, .. } => Release::V0_11.when(change.is_shared).max(Release::V0_8),
             Self::ExemptFromPause { .. }
-            | Self::StartClass { .. }
-            | Self::ChangeClass { .. }
             | Self::DeleteClass { .. }
             | Self::RenamePupil { .. }
             | Self::RemovePupil { .. }
             | Self::ApproveDevices { .. } => Release::V0_8,
             Self::ForgetDevices { .. } | Self::SaveDrafts { .. } => Release::V0_9,
+            Self::UseDevice { .. }
+            | Self::LockDevices { .. }
+            | Self::CountGuess { .. }
+            | Self::EndFirstDay { .. } => Release::V0_11,
         }
     }
 
@@ -218,6 +264,10 @@ impl fmt::Display for LessonAction {
             Self::RemovePupil { .. } => f.write_str("remove a pupil"),
             Self::ApproveDevices { devices, .. } => write!(f, "approve {} devices", devices.len()),
             Self::ForgetDevices { .. } => f.write_str("forget a pupil's devices"),
+            Self::UseDevice { .. } => f.write_str("note which pupil is using a device"),
+            Self::LockDevices { .. } => f.write_str("lock a pupil's devices"),
+            Self::CountGuess { .. } => f.write_str("count a guess at a pupil's pictures"),
+            Self::EndFirstDay { .. } => f.write_str("end the first day of a class"),
         }
     }
 }

@@ -4,7 +4,9 @@
 mod action;
 pub(crate) mod apply;
 pub mod checks;
+pub mod defaults;
 pub mod drafts;
+pub mod entry;
 mod erase;
 pub mod progress;
 mod pupils;
@@ -28,6 +30,7 @@ pub use settings::ClassChange;
 
 use crate::state::{State, versions::Release};
 use drafts::Draft;
+use entry::PictureSecret;
 use progress::Progress;
 use reviews::Review;
 
@@ -63,6 +66,12 @@ pub struct Lesson {
     /// in on a new device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_private: bool,
+    /// Whether the teacher has chosen that the class is not private. The leader makes every other class private.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shared: bool,
+    /// Whether new names need approval whatever the clock says. See [`Self::is_first_day`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_first_day_over: bool,
     /// Whether new pupils are prevented from joining. Existing pupils can still sign in again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining_closed: bool,
@@ -76,7 +85,11 @@ impl Lesson {
     /// Returns the first release that can hold the lesson.
     pub(crate) fn release(&self) -> Release {
         let is_class = self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty();
-        Release::V0_8.when(is_class).max(Release::V0_6)
+        Release::newest([
+            Release::V0_6,
+            Release::V0_8.when(is_class),
+            Release::V0_11.when(self.is_shared || self.is_first_day_over),
+        ])
     }
 }
 
@@ -93,6 +106,12 @@ pub struct Pupil {
     /// device key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<SessionId>,
+    /// The devices that need the pupil's pictures, because the pupil has signed out or another pupil has used them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub locked_devices: BTreeSet<SessionId>,
+    /// The pictures with which the pupil returns on a shared device.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pictures: Option<PictureSecret>,
     /// Code that has been typed but not saved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drafts: Vec<Arc<Draft>>,
@@ -119,7 +138,13 @@ impl Pupil {
             Release::V0_6,
             Release::V0_8.when(has_class_data),
             Release::V0_10.when(!self.reviews.is_empty()),
+            self.sign_in_release(),
         ])
+    }
+
+    /// Returns the first release that obeys the pupil's pictures and locked devices.
+    pub(crate) fn sign_in_release(&self) -> Release {
+        Release::V0_11.when(self.pictures.is_some() || !self.locked_devices.is_empty())
     }
 }
 

@@ -16,6 +16,14 @@ impl Pupil {
         self.devices.push(device);
         self.devices
             .drain(..self.devices.len().saturating_sub(MAX_DEVICES));
+        self.locked_devices.retain(|locked| self.devices.contains(locked));
+    }
+
+    /// Forgets the pupil's devices and pictures, so that they can return only with the teacher's approval.
+    pub(crate) fn forget_sign_in(&mut self) {
+        self.devices.clear();
+        self.locked_devices.clear();
+        self.pictures = None;
     }
 }
 
@@ -65,7 +73,7 @@ impl Change<'_> {
 
     pub(crate) fn forget_devices(&mut self, code: &str, namespace: &str) -> Result<(), Refusal> {
         let title = self.state.check_pupil(code, namespace)?;
-        self.with_pupil(namespace, |pupil| pupil.devices.clear());
+        self.with_pupil(namespace, Pupil::forget_sign_in);
         self.state.sessions.retain(|_, session| session.user != namespace);
         let text = message!(
             "lessons.devices-forgotten",

@@ -20,6 +20,9 @@ pub struct ClassChange {
     /// Whether the class is private.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_private: Option<bool>,
+    /// Whether the teacher is choosing that the class is not private.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_shared: bool,
     /// Whether new pupils are refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_joining_closed: Option<bool>,
@@ -45,6 +48,7 @@ impl ClassChange {
             title: request.title,
             is_closed: request.closed,
             is_private: request.private,
+            is_shared: request.private == Some(false),
             is_joining_closed: request.joining_closed,
             asleep: awake.map(|(name, _)| name.clone()).collect(),
         }
@@ -52,6 +56,12 @@ impl ClassChange {
 }
 
 impl Change<'_> {
+    pub(crate) fn end_first_day(&mut self, code: &str) -> Result<(), Refusal> {
+        let stored = self.state.lessons.get_mut(code).ok_or(Refusal::NoSuchLesson)?;
+        Arc::make_mut(stored).is_first_day_over = true;
+        Ok(())
+    }
+
     pub(crate) fn change_class(&mut self, code: &str, new: ClassChange) -> Result<(), Refusal> {
         let stored = self.state.lessons.get_mut(code).ok_or(Refusal::NoSuchLesson)?;
         let before = Arc::clone(stored);
@@ -59,6 +69,7 @@ impl Change<'_> {
         class.title = new.title.unwrap_or_else(|| before.title.clone());
         class.is_closed = new.is_closed.unwrap_or(before.is_closed);
         class.is_private = new.is_private.unwrap_or(before.is_private);
+        class.is_shared = !class.is_private && (new.is_shared || before.is_shared);
         class.is_joining_closed = new.is_joining_closed.unwrap_or(before.is_joining_closed);
         if *class == *before {
             return Ok(());

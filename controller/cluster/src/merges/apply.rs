@@ -61,10 +61,12 @@ impl Change<'_> {
             self.with_pupil(&merge.into, |pupil| {
                 pupil.drafts.extend(drafts.into_iter().flatten());
                 pupil.drafts.sort_by_key(|draft| draft.at);
+                pupil.pictures = pupil.pictures.or(source.pictures);
                 source
                     .devices
                     .into_iter()
                     .for_each(|device| pupil.add_device(device));
+                pupil.locked_devices.extend(source.locked_devices);
             });
         }
         for (name, value) in merge.secrets.into_values() {

@@ -373,19 +373,20 @@ impl Auth {
         self.sessions.open(headers, build_action).await
     }
 
-    /// Ends the session in these headers, if any.
+    /// Ends the session in these headers, if any, and locks a pupil's devices. Returns `false` if they could not be
+    /// locked, in which case a pupil's browser must [forget its key](crate::expired_device_cookie).
     ///
     /// # Errors
     /// [`AuthError::NoLeader`] if the session stays open because there is no leader at the moment, and
     /// [`AuthError::NoSessionKey`] if the request lacks the session key.
-    pub async fn sign_out(&self, headers: &HeaderMap) -> Result<(), AuthError> {
+    pub async fn sign_out(&self, headers: &HeaderMap) -> Result<bool, AuthError> {
         match Credentials::read(headers) {
             Some(Credentials::Session(token)) => {
                 self.check_key(&token, headers)?;
                 let ended = self.sessions.end(&token).await;
                 ended.map_err(|_| AuthError::NoLeader)
             }
-            _ => Ok(()),
+            _ => Ok(false),
         }
     }
 }

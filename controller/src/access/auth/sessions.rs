@@ -141,14 +141,16 @@ impl Sessions {
         }
     }
 
-    /// Ends the session with this token.
-    pub(super) async fn end(&self, token: &str) -> Result<(), ProposeError> {
+    /// Ends the session with this token. Returns whether the session was open, and its user's devices are now locked.
+    pub(super) async fn end(&self, token: &str) -> Result<bool, ProposeError> {
         let id = SessionId::from_token(token);
         self.provisional.lock().remove(&id);
-        if !self.bramble.state().sessions().contains_key(&id) {
-            return Ok(());
-        }
-        self.close([id].into()).await
+        let Some(session) = self.bramble.state().sessions().get(&id).cloned() else {
+            return Ok(false);
+        };
+        let is_locked = self.bramble.lock_devices(&session.user).await?;
+        self.close([id].into()).await?;
+        Ok(is_locked)
     }
 
     async fn close(&self, ids: BTreeSet<SessionId>) -> Result<(), ProposeError> {

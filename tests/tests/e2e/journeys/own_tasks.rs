@@ -1,6 +1,9 @@
 //! The teacher writes a drawing task and a dice task with the form alone, and has the last word on an answer.
 
-use tests::browser::{Browser, Screen};
+use tests::{
+    browser::{Browser, Screen},
+    classroom::choose_pictures,
+};
 
 use super::{class::Classroom, target::Target};
 use crate::portal::{
@@ -60,6 +63,7 @@ pub(super) fn teach(target: &Target, room: &Classroom) {
 
     pupil.screen(Screen::TABLET);
     room.scan(pupil, &code, "Mia");
+    choose_pictures(pupil);
     open_from_home(pupil, "square");
     wait_for_pictures(pupil, 1);
     paste(pupil, &SQUARE.replace("range(4)", "range(3)"));

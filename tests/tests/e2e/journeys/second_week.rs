@@ -1,6 +1,9 @@
 //! The second week of the teacher's journey: both classes reopen after a power cut, with everyone's work in place.
 
-use tests::browser::Screen;
+use tests::{
+    browser::Screen,
+    classroom::{choose_pictures, enter_pictures},
+};
 
 use super::{
     class::{Classroom, PROGRAMS, confirm, row},
@@ -22,6 +25,7 @@ pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
     room.teacher.wait_for_text("#code", &codes.class_8a);
     room.scan(&room.pupil, &codes.class_8a, "Zoë");
     room.pupil.click("#yes");
+    enter_pictures(&room.pupil);
     open_from_home(&room.pupil, "hello");
     wait_for_code(&room.pupil, "from 8a");
     room.pupil.wait_for_text("#class", "Class 8a");
@@ -66,6 +70,9 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
 
     // A pupil joins late as "Li" and receives the tasks. This turns out to be the pupil who joined as "李" last week.
     room.scan(pupil, code, "Li");
+    teacher.wait_for_text("#request-list", "New name");
+    teacher.click("#approve-all");
+    choose_pictures(pupil);
     room.wait_for_result("li", "greeting", "Not run yet");
     open_from_home(pupil, "greeting");
     pupil.wait_for_text("#instructions", "greets you");
@@ -93,6 +100,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
 
     room.scan(pupil, code, "zoë b.");
     pupil.click("#yes");
+    enter_pictures(pupil);
     pupil.wait_for_text("#tasks-done", "1 of 3 done");
 }
 

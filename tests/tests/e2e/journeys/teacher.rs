@@ -2,7 +2,10 @@
 //! The pupils write code, solve three tasks, add a package, start a job and play a game.
 
 use serde_json::json;
-use tests::browser::Screen;
+use tests::{
+    browser::Screen,
+    classroom::{choose_pictures, enter_pictures},
+};
 
 use super::{
     class::{Classroom, PROGRAMS, enter_name, is_visible, row},
@@ -109,6 +112,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     let Classroom { teacher, pupil, .. } = room;
     pupil.screen(Screen::phone(false));
     room.scan(pupil, code, "Zoë");
+    choose_pictures(pupil);
     open_new_program(pupil);
     assert_eq!(pupil.text("header .user"), "Zoë");
     greet(pupil);
@@ -126,6 +130,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     enter_name(pupil, "zoë");
     pupil.click("#no");
     enter_name(pupil, "Zoë B.");
+    choose_pictures(pupil);
     open_new_program(pupil);
     greet(pupil);
     assert!(pupil.address().ends_with("/ui/functions/zoe-b/hello/code"));
@@ -151,6 +156,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
 
     pupil.screen(Screen::phone(true));
     room.scan(pupil, code, "李");
+    choose_pictures(pupil);
     pupil.wait_for_text("h1", "李");
     room.wait_for_result("pupil", PROGRAMS, "No programs yet");
 
@@ -186,6 +192,7 @@ fn solve_tasks(target: &Target, room: &Classroom, code: &str) {
     let continue_as = |name: &str| {
         room.scan(pupil, code, name);
         pupil.click("#yes");
+        enter_pictures(pupil);
     };
     pupil.screen(Screen::TABLET);
     solve_first_tasks(pupil, "zoe", || continue_as("Zoë"));
@@ -237,6 +244,7 @@ fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
     teacher.click("#new-class");
     let code = room.create("Class 8a");
     room.scan(pupil, &code, "Zoë");
+    choose_pictures(pupil);
     open_new_program(pupil);
     start(pupil, "print('from 8a')");
     room.wait_for_result("zoe-2", PROGRAMS, "Ran without errors");

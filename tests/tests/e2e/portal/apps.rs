@@ -393,7 +393,7 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     let lesson = visit
         .demo
         .client()
-        .post_json("/api/v1/lessons", &json!({"title": "7b"}));
+        .post_json("/api/v1/lessons", &json!({"title": "7b", "private": false}));
     visit.open(&format!(
         "/ui/join?code={}",
         lesson.json()["code"].as_str().unwrap()

@@ -15,12 +15,12 @@ use super::{
     visit::Visit,
 };
 
-/// Starts a class, and returns its join code.
+/// Starts a class that pupils can return to on any device, and returns its join code.
 pub(super) fn start_class(visit: &Visit) -> String {
     let class = visit
         .demo
         .client()
-        .post_json("/api/v1/lessons", &json!({"title": "7b"}));
+        .post_json("/api/v1/lessons", &json!({"title": "7b", "private": false}));
     class.json()["code"].as_str().unwrap().to_owned()
 }
 

@@ -155,11 +155,6 @@ fn private_class_remembers_the_devices_of_its_pupils() {
     );
     let token = nodes.request_as(&zoe, "POST", "/api/v1/tokens", &json!({"name": "home"}));
     assert_eq!(error_id(&token), (403, json!("lessons.denied-token")));
-    assert_eq!(
-        class.request_join(&mut nodes, &tablet, "Ben", "suggest").status,
-        200,
-        "a tablet can be shared"
-    );
     let similar = class.request_join(&mut nodes, &visitor, "Zoe", "suggest");
     assert_eq!(
         (similar.status.as_u16(), &similar.json()["similar"]),
@@ -177,13 +172,11 @@ fn private_class_remembers_the_devices_of_its_pupils() {
         class.request_join(&mut nodes, &laptop, "Zoë", "again").status,
         403
     );
-    for (status, approved) in [(202, 2), (200, 0)] {
-        for name in ["Zoë", "Ben"] {
-            assert_eq!(
-                class.request_join(&mut nodes, &laptop, name, "again").status,
-                status
-            );
-        }
+    for (status, approved) in [(202, 1), (200, 0)] {
+        assert_eq!(
+            class.request_join(&mut nodes, &laptop, "Zoë", "again").status,
+            status
+        );
         assert_eq!(class.decide(&mut nodes, "approve"), approved);
     }
 

@@ -1,6 +1,9 @@
 //! Tests closing and deleting classes, renaming pupils, and approving devices.
 
-use api::{SessionId, Timestamp, ToMessage, v1::ChangeLesson};
+use api::{
+    SessionId, Timestamp, ToMessage,
+    v1::{ChangeLesson, JoinReason},
+};
 
 use super::{CODE, join, lesson, pause};
 use crate::{
@@ -12,8 +15,8 @@ use crate::{
     backup,
     helpers::callee,
     lessons::{
-        ClassChange, MAX_DEVICES,
-        requests::{Reply, Request, Requests},
+        ClassChange, Lesson, MAX_DEVICES, defaults,
+        requests::{Claim, MAX_NEW_NAMES, Reply, Request, Requests},
     },
     memory::pools::pools,
     queue::QueuedCall,
@@ -185,16 +188,105 @@ fn only_the_newest_devices_are_remembered() {
     );
 }
 
+fn request(device: &str) -> Request {
+    Request {
+        code: CODE.to_owned(),
+        claim: Claim::Pupil("zoe".to_owned()),
+        reason: JoinReason::NewDevice,
+        device: SessionId::from_token(device),
+        address: [10, 0, 0, 1].into(),
+        client: device.to_owned(),
+        since: Timestamp::default(),
+    }
+}
+
+#[test]
+fn one_computer_cannot_crowd_out_other_new_names() {
+    let (state, mut requests) = (lesson().state, Requests::default());
+    for number in 0..200 {
+        let request = Request {
+            claim: Claim::NewName(format!("Pupil {number}")),
+            reason: JoinReason::NewName,
+            address: [10, 0, 0, u8::from(number == 0)].into(),
+            ..request(&number.to_string())
+        };
+        requests.submit(&state, request, moment(number));
+    }
+    let rows = requests.list(&state, CODE, moment(200));
+    assert_eq!(rows.len(), MAX_NEW_NAMES);
+    assert!(rows.iter().any(|row| row.name == "Pupil 0"));
+}
+
+#[test]
+fn an_approval_is_for_one_device_and_expires() {
+    let (state, mut requests) = (lesson().state, Requests::default());
+    requests.submit(&state, request("a"), moment(0));
+    let id = requests.list(&state, CODE, moment(0)).remove(0).id;
+    requests.approve(&state, CODE, &[id], false, moment(0));
+    for (device, ms, expected) in [("b", 1, false), ("a", 200_000, true), ("a", 300_000, false)] {
+        let Request { claim, device, .. } = request(device);
+        assert_eq!(
+            requests.is_approved(&state, CODE, &claim, device, moment(ms)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn only_a_class_that_the_teacher_shared_stays_public() {
+    let old = lesson();
+    let action = defaults::make_private(&old.state).unwrap();
+    let world = old.does(action);
+    assert!(world.state.lessons()[CODE].is_private);
+    let world = changed(world, r#"{"private":false}"#);
+    let world = changed(world, r#"{"title":"8b"}"#);
+    assert_eq!(defaults::make_private(&world.state), None);
+    assert_eq!(world.state.release(), Release::V0_11);
+    assert!(!changed(world, r#"{"private":true}"#).state.lessons()[CODE].is_shared);
+}
+
+#[test]
+fn a_class_from_an_old_backup_is_restored_as_private() {
+    let items = backup::items(&lesson().state);
+    let plan = backup::DisplacedPupils::plan(&State::default(), &[], |a, b| a == b);
+    let world = bramble().does(BackupAction::Restore {
+        revision: api::Revision(1),
+        items: items.into_iter().filter_map(|item| plan.relocate(item)).collect(),
+    });
+    assert!(world.state.lessons()[CODE].is_private);
+}
+
+#[test]
+fn the_first_day_ends_with_time_a_restart_or_a_clock_that_goes_back() {
+    let hour = |hours: u64| Timestamp::from_millis(hours * 3_600_000);
+    let class = Lesson {
+        began: hour(10),
+        ..Lesson::default()
+    };
+    for (started, now, expected) in [
+        (9, 10, true),
+        (9, 21, true),
+        (9, 22, false),
+        (11, 11, false),
+        (1, 2, false),
+    ] {
+        assert_eq!(
+            class.is_first_day(hour(started), hour(now)),
+            expected,
+            "{started} {now}"
+        );
+    }
+    let world = bramble().does(LessonAction::start(CODE.to_owned(), class));
+    assert_eq!(defaults::end_first_day(&world.state, hour(99)), None);
+    let action = defaults::end_first_day(&world.state, hour(2)).unwrap();
+    let state = world.does(action).state;
+    assert!(!state.lessons()[CODE].is_first_day(hour(1), hour(11)));
+    assert_eq!(defaults::end_first_day(&state, hour(2)), None);
+}
+
 #[test]
 fn join_requests_are_kept_until_decided_expired_or_evicted() {
     let world = changed(lesson(), r#"{"private":true}"#);
-    let request = |device: &str| Request {
-        code: CODE.to_owned(),
-        namespace: "zoe".to_owned(),
-        device: SessionId::from_token(device),
-        client: device.to_owned(),
-        since: Timestamp::default(),
-    };
     let mut requests = Requests::default();
     for (ms, device) in (0..).zip(["a", "b", "c", "a", "d"]) {
         let reply = requests.submit(&world.state, request(device), moment(ms));
@@ -211,20 +303,20 @@ fn join_requests_are_kept_until_decided_expired_or_evicted() {
     };
     assert_eq!((listed.len(), id("b").len()), (3, 0));
     assert_eq!(
-        requests.devices(&world.state, "other-class", &id("a"), false, moment(5)),
+        requests.approve(&world.state, "other-class", &id("a"), false, moment(5)),
         []
     );
 
     requests.refuse(CODE, &id("c"));
     assert_eq!(
-        requests.devices(&world.state, CODE, &id("c"), false, moment(5)),
+        requests.approve(&world.state, CODE, &id("c"), false, moment(5)),
         []
     );
     assert_eq!(
         requests.submit(&world.state, request("c"), moment(6)),
         Reply::Refused
     );
-    let world = world.does(approve("a"));
+    requests.forget_device(SessionId::from_token("a"));
     assert_eq!(requests.list(&world.state, CODE, moment(7)).len(), 1);
     assert_eq!(requests.list(&world.state, CODE, moment(100_000)), []);
 }
@@ -234,13 +326,7 @@ fn devices_that_claim_one_name_show_different_symbols() {
     let world = changed(lesson(), r#"{"private":true}"#);
     let mut requests = Requests::default();
     for number in 0..100 {
-        let request = Request {
-            code: CODE.to_owned(),
-            namespace: "zoe".to_owned(),
-            device: SessionId::from_token(&number.to_string()),
-            client: String::new(),
-            since: Timestamp::default(),
-        };
+        let request = request(&number.to_string());
         let reply = requests.submit(&world.state, request.clone(), moment(number));
         assert_eq!(requests.submit(&world.state, request, moment(number)), reply);
         let mut rows = requests.list(&world.state, CODE, moment(number));

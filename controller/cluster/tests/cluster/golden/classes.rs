@@ -1,11 +1,15 @@
 //! Golden files for private and closed classes, in the state and in backups.
 
-use api::{FunctionName, Revision, SessionId, Timestamp, encoding::versioned::Versioned as _};
+use api::{
+    FunctionName, Revision, SessionId, Timestamp,
+    encoding::versioned::Versioned as _,
+    v1::{Picture, Pictures},
+};
 use cluster::{
     BackupAction, Command, LessonAction, State,
     backup::items,
     functions::secrets::SecretName,
-    lessons::{ClassChange, Lesson, Pupil},
+    lessons::{ClassChange, Lesson, Pupil, entry::PictureSecret},
     merges::{Merge, MergeAction},
     sealed::Sealed,
 };
@@ -48,6 +52,7 @@ fn classes_match_their_golden_files() {
         title: Some("8b".to_owned()),
         is_closed: Some(true),
         is_private: Some(true),
+        is_shared: false,
         is_joining_closed: Some(true),
         asleep: vec![function("dice", "zoe")],
     };
@@ -124,4 +129,79 @@ fn classes_match_their_golden_files() {
     let drafts = vec![("tablet".to_owned(), spec.into())];
     command("save-drafts", LessonAction::SaveDrafts { drafts });
     command("delete", LessonAction::DeleteClass { code: code() });
+}
+
+#[test]
+fn shared_classes_and_pictures_match_their_golden_files() {
+    let lesson = Lesson {
+        title: "7b".to_owned(),
+        is_shared: true,
+        ..Lesson::default()
+    };
+    let (namespace, device) = (|| "zoe".to_owned(), SessionId::from_token("tablet"));
+    let chosen = Pictures([Picture::Cat, Picture::Moon, Picture::Crown]);
+    let pictures = Some(PictureSecret::new(chosen, SessionId::from_token("salt")));
+    let pupil = Pupil {
+        name: "Zoe".to_owned(),
+        devices: vec![device],
+        pictures,
+        ..Pupil::default()
+    };
+    let change = ClassChange {
+        is_private: Some(false),
+        is_shared: true,
+        ..ClassChange::default()
+    };
+    let mut state = State::default();
+    for (kind, action) in [
+        ("start-shared", LessonAction::start(code(), lesson)),
+        ("share", LessonAction::ChangeClass { code: code(), change }),
+        (
+            "join-with-pictures",
+            LessonAction::JoinLesson {
+                code: code(),
+                namespace: namespace(),
+                pupil,
+                session: None,
+                client: None,
+            },
+        ),
+        (
+            "use-device",
+            LessonAction::UseDevice {
+                namespace: namespace(),
+                device,
+                pictures,
+            },
+        ),
+        (
+            "lock-devices",
+            LessonAction::LockDevices {
+                namespace: namespace(),
+            },
+        ),
+        (
+            "count-guess",
+            LessonAction::CountGuess {
+                namespace: namespace(),
+            },
+        ),
+        ("end-first-day", LessonAction::EndFirstDay { code: code() }),
+    ] {
+        let command = command(kind, action);
+        assert_eq!(command.version(), 6, "{kind}");
+        state.apply(command).into_result().unwrap();
+    }
+    assert_eq!(state.version(), 10);
+    matches_golden("state-class-pictures", &state);
+    let restores = items(&state).into_iter().map(|item| BackupAction::Restore {
+        revision: Revision(42),
+        items: vec![item],
+    });
+    let versions = restores.map(|restore| Command::by_user("admin", AT, restore).version());
+    assert_eq!(
+        Vec::from_iter(versions),
+        [6, 6, 1],
+        "the namespace, the class and the user"
+    );
 }

@@ -73,7 +73,9 @@ fn each_role_sees_its_first_steps_and_can_open_help() {
     visit.sign_in();
     assert_first_steps(browser, ["/ui/functions", "/ui/show", "/ui/help/glossary"]);
 
-    let lesson = admin.post_json("/api/v1/lessons", &json!({})).json();
+    let lesson = admin
+        .post_json("/api/v1/lessons", &json!({"private": false}))
+        .json();
     browser.set_language("de");
     browser.screen(Screen::LAPTOP);
     visit.open(&format!("/ui/join?code={}", lesson["code"].as_str().unwrap()));

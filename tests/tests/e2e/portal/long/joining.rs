@@ -1,8 +1,9 @@
-//! A pupil's first lesson, from joining to signing out.
+//! A pupil's first lesson, from joining to signing out, and returning with pictures.
 
 use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
+    classroom::{choose_pictures, enter_pictures},
     demo::Demo,
 };
 
@@ -63,12 +64,32 @@ fn pupil_joins_during_an_election_and_works_from_the_home_page() {
     browser.click("header form button");
     browser.wait("the join page", "location.pathname === '/ui/join'");
     assert_eq!(browser.value("document.documentElement.dataset.viewer"), "");
+
+    return_with_pictures(&visit, lesson["code"].as_str().unwrap());
+}
+
+fn return_with_pictures(visit: &Visit, code: &str) {
+    let browser = &visit.browser;
+    browser.screen(Screen::phone(false));
+    visit.open(&format!("/join?code={code}"));
+    browser.wait_for_text("h1", "7b");
+    browser.type_into("[name=name]", "Ada\n");
+    browser.click("#yes");
+    for picture in ["fish", "car", "pizza"] {
+        browser.click(&format!("[data-picture={picture}]"));
+    }
+    browser.wait_for_text("#pictures-problem", "not the right pictures");
+    assert_eq!(faults(browser), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
+    enter_pictures(browser);
+    browser.wait_for_text("#tasks-done", "3 of 3 done");
 }
 
 fn join_during_an_election(browser: &Browser) {
     browser.wait_for_text("h1", "7b");
     browser.run(ELECTION, Vec::new());
     browser.type_into("[name=name]", "Ada\n");
+    choose_pictures(browser);
     let shown = browser
         .wait(
             "the home page",

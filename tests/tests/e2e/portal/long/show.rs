@@ -67,7 +67,7 @@ fn projector_shows_calls_and_failover() {
 
     let lesson = demo
         .client()
-        .post_json("/api/v1/lessons", &json!({"title": "7b"}))
+        .post_json("/api/v1/lessons", &json!({"title": "7b", "private": false}))
         .json();
     let shows_code = format!("document.body.innerText.includes({})", lesson["code"]);
     browser.wait("the lesson's code", &shows_code);

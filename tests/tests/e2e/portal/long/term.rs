@@ -4,7 +4,7 @@
 use serde_json::json;
 use tests::{
     browser::Browser,
-    classroom::{change, python},
+    classroom::{change, choose_pictures, python},
     demo::{Client, Demo},
 };
 
@@ -81,6 +81,7 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     pupil.wait_for_text("#symbol", " ");
     assert_eq!(teacher.text("#request-list .symbol"), pupil.text("#symbol"));
     teacher.click("#approve-all");
+    choose_pictures(&pupil);
     pupil.click("#my-programs [data-name=hello] a");
     pupil.wait_for_text(".cm-content", "first");
     pupil.wait_for_text("#class", "Class 7b");
@@ -109,6 +110,7 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     pupil.type_into("[name=name]", "Zoë B.\n");
     pupil.click("#yes");
     teacher.click("#request-list .approve");
+    choose_pictures(&pupil);
     pupil.wait_for_text("#class", "Class 7b");
 
     hand_out_and_check(&visit, &zoe);
@@ -125,6 +127,11 @@ fn teacher_can_manage_a_class_from_creation_to_deletion() {
     wait_for_count(teacher, "#work > section", 1);
     // The task `blink` and the program `dice` are untouched.
     wait_for_count(teacher, "#work h3", 3);
+    assert_eq!(
+        teacher.value("[...document.styleSheets].flatMap((sheet) => [...sheet.cssRules]).some((rule) => rule.media?.mediaText === 'print' && rule.cssText.includes('#work > section { break-before: page'))"),
+        true,
+        "each pupil is printed on a new page"
+    );
     teacher.click("#starters");
     wait_for_count(teacher, "#work h3", 5);
 

@@ -1,0 +1,45 @@
+//! Makes classes private unless their teacher has chosen otherwise, and decides when new names need approval.
+
+use std::time::Duration;
+
+use api::Timestamp;
+
+use crate::{
+    LessonAction,
+    lessons::{ClassChange, Lesson},
+    state::State,
+};
+
+/// How long new names can join a class without approval. It covers a school day, and ends before the next one.
+const FIRST_DAY: Duration = Duration::from_hours(12);
+
+impl Lesson {
+    /// Whether new names can join without approval at `now`, on a controller that has been running since `started`.
+    ///
+    /// A Pi's clock may stand still while it is switched off, so a restart also ends the first day.
+    pub fn is_first_day(&self, started: Timestamp, now: Timestamp) -> bool {
+        !self.is_first_day_over && (started..=now).contains(&self.began) && now.since(self.began) < FIRST_DAY
+    }
+}
+
+/// Returns an action that makes a class of an earlier release private. Those releases did not record whether the
+/// teacher had chosen to share the pupils' work.
+pub fn make_private(state: &State) -> Option<LessonAction> {
+    let mut classes = state.lessons().iter();
+    let (code, _) = classes.find(|(_, class)| !class.is_private && !class.is_shared)?;
+    Some(LessonAction::ChangeClass {
+        code: code.clone(),
+        change: ClassChange {
+            is_private: Some(true),
+            ..ClassChange::default()
+        },
+    })
+}
+
+/// Returns an action that ends the first day of a class that began after `now`. The clock has gone back, so that day
+/// would otherwise come round again.
+pub fn end_first_day(state: &State, now: Timestamp) -> Option<LessonAction> {
+    let mut classes = state.lessons().iter();
+    let (code, _) = classes.find(|(_, class)| !class.is_first_day_over && now < class.began)?;
+    Some(LessonAction::EndFirstDay { code: code.clone() })
+}
